@@ -203,8 +203,8 @@ func (n *Node) startWorker() error {
 	n.worker, err = worker.New(worker.Setup{ID: n.store.ID, Node: n.store.ID, Incarnation: incarnation, Slots: n.granted.Slots, MaxChildren: n.granted.Processes,
 		CPUs: n.cfg.CPUs, Memory: n.cfg.Memory, Resources: n.cfg.Resources, Allow: n.cfg.allowance(),
 		Has: label.Capabilities(n.cfg.Labels), Dial: n.router.DialLeader, Parts: n.router.OwnChunks(),
-		Messages:     func() bool { return n.store.Level() >= scheduler.Transactions },
-		LargeResults: func() bool { return n.store.Level() >= scheduler.LargeResults }, Limits: worker.Limits{Patience: n.cfg.Patience}, Logger: n.log})
+		Messages:     func() bool { return n.router.OwnLevel() >= scheduler.Transactions },
+		LargeResults: func() bool { return n.router.OwnLevel() >= scheduler.LargeResults }, Limits: worker.Limits{Patience: n.cfg.Patience}, Logger: n.log})
 	if err != nil {
 		return err
 	}

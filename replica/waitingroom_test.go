@@ -69,6 +69,12 @@ func TestCancelWhileWaitingForRoom(t *testing.T) {
 			expect(t, reply, "task b was cancelled while it waited for room")
 		}
 	})
+	t.Run("behind another one", func(t *testing.T) {
+		send(submit("first"))
+		waiting(t, 1)
+		expect(t, send(submit("second"), cancel("second"))[0], "task second was cancelled while it waited for room")
+		expect(t, send(cancel("first"))[0], "cancelled")
+	})
 	t.Run("repeated after it was accepted", func(t *testing.T) {
 		other := send(submit("c"))[0]
 		waiting(t, 1)

@@ -45,7 +45,7 @@ func (d *Dispatcher) Attach(g api.Workers_AttachServer) error {
 	if err != nil {
 		return err
 	}
-	if err := d.acceptMachine(hello, token); err != nil {
+	if err := d.store.Check(ctx, func() error { return d.acceptMachine(hello, token) }); err != nil {
 		return err
 	}
 	if err := d.admitWorker(ctx, hello, token); err != nil {
@@ -102,7 +102,7 @@ func receiveHello(ctx context.Context, g api.Workers_AttachServer) (*api.Hello, 
 func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string) error {
 	up := &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has}
 	up.Offer = apiconv.Offer(h, d.store.Level(), d.store.Clock.LogTime())
-	if denied := d.guard.CheckWorker(token, up); denied != nil { // it must not end the session of another worker
+	if denied := d.guard.CheckWorker(ctx, token, up); denied != nil { // it must not end the session of another worker
 		return denied
 	}
 	defer d.arrive(h.Worker)()

@@ -168,6 +168,9 @@ func (n *Members) findLeader(ctx context.Context, me consensus.Server) error {
 		n.store.Raft.RecordAddress(consensus.JoinAddress(p.Info.Raft, p.Info.Api, p.Info.Instance))
 	}
 	leader, members := n.askLeader(ctx, found)
+	if leader != nil && !n.isAmong(members) {
+		leader, members = n.confirmMembers(ctx, leader)
+	}
 	if leader == nil {
 		for _, p := range found {
 			if p.Err == nil && !n.IsConfigured(me) {
@@ -176,7 +179,7 @@ func (n *Members) findLeader(ctx context.Context, me consensus.Server) error {
 		}
 		return fmt.Errorf("%w%s", errNoLeader, noAnswer(silent))
 	}
-	if !slices.ContainsFunc(members, func(m *api.NodeInfo) bool { return m.Id == n.store.ID }) {
+	if !n.isAmong(members) {
 		return fmt.Errorf("%w: node %s is no longer a member of farm %s, according to its leader %s at %s. To add this machine again, start it with an empty data folder and --join",
 			ErrRemoved, n.store.ID, n.store.Cluster(), leader.Id, leader.Api)
 	}
@@ -187,6 +190,23 @@ func (n *Members) findLeader(ctx context.Context, me consensus.Server) error {
 		return errors.New("this node has not caught up yet")
 	}
 	return fmt.Errorf("the leader %s at %s does not reach this node at %s: check that other machines can use this address, or set --advertise-raft", leader.Id, leader.Raft, n.store.RaftAddr)
+}
+
+func (n *Members) isAmong(members []*api.NodeInfo) bool {
+	return slices.ContainsFunc(members, func(m *api.NodeInfo) bool { return m.Id == n.store.ID })
+}
+
+// confirmMembers asks a leader for the members after a barrier, because a deposed leader does not know the newest
+// ones. Its results are those of askLeader.
+func (n *Members) confirmMembers(ctx context.Context, leader *api.NodeInfo) (*api.NodeInfo, []*api.NodeInfo) {
+	if n.peers.Barrier(ctx, leader.Api) != nil {
+		return nil, nil
+	}
+	members := n.askMembers(ctx, leader.Api)
+	if len(members) == 0 {
+		return nil, nil
+	}
+	return leader, members
 }
 
 // IsConfigured reports whether the cluster's configuration contains a server with this ID and

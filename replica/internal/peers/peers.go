@@ -100,6 +100,12 @@ func (p *Pool) Ask(ctx context.Context, addr string, q *api.InfoRequest) (*api.N
 	return info, c.Explain(err)
 }
 
+// Barrier returns nil if the node at addr leads, and has applied all changes that were committed before.
+func (p *Pool) Barrier(ctx context.Context, addr string) error {
+	_, err := p.Ask(ctx, addr, &api.InfoRequest{Barrier: true})
+	return err
+}
+
 // NameCluster returns connection options that add the cluster's ID to each call, as soon as the
 // ID is known. They omit it in requests to join. These contain the ID as a field, and their
 // replies explain a refusal.

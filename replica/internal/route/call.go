@@ -19,23 +19,33 @@ type Call struct {
 	Reply      func(*api.Reply)
 	waitsUntil time.Time // end of the wait for a leader; zero before that wait
 	RoomWait   *RoomWait // of a submission that may wait for room; set by the leader
+	OnRestart  func()    // if not nil, it is called when a refusal is held back and the call starts again
+	doubt      doubt
 }
 
-// Fail answers a call with an error.
+// Fail answers a call with an error. If the error is final and the state may be behind, the call starts
+// again instead. The caller must not use the call afterwards.
 func (c *Call) Fail(code api.Code, format string, args ...any) {
 	c.FailWith(errs.API(code, format, args...))
 }
 
 // FailWith is Fail for an error that exists.
-func (c *Call) FailWith(e *api.Error) { c.Reply(&api.Reply{Seq: c.Seq, Error: e}) }
+func (c *Call) FailWith(e *api.Error) {
+	if c.doubt.covers(e.GetCode()) {
+		c.doubt.router.handleAgain(c)
+		return
+	}
+	c.Reply(&api.Reply{Seq: c.Seq, Error: e})
+}
 
 // Refuse answers a call with the reason why the scheduler refused its command.
 func (c *Call) Refuse(r scheduler.Result) {
 	c.Fail(apiconv.Code(r.Code), "%s", r.Detail)
 }
 
-// Request returns a command as the request of the call's token.
+// Request returns a command as the request of the call's token. The caller must propose it.
 func (c *Call) Request(cmd scheduler.Command) scheduler.Command {
+	c.doubt.proposed = true
 	return scheduler.WithToken(c.By, cmd)
 }
 

@@ -5,9 +5,10 @@
 //  2. It authorizes each call that this node will answer. Package security has the rules.
 //  3. It passes the request to a part of this node, or forwards it to the leader.
 //
-// router.go has these decisions, and parts.go those for chunks. While there is no leader, forward.go
-// keeps a limited number of calls for a limited time. Every call has an ID from its client, so it
-// can be forwarded twice without harm.
+// router.go has these decisions, and parts.go and getchunks.go those for chunks. While there is no
+// leader, forward.go keeps a limited number of calls for a limited time. doubt.go repeats a call that
+// was refused from a state that may be behind. Every call has an ID from its client, so it can be
+// forwarded or repeated without harm.
 //
 // The package never carries out a call.
 package route

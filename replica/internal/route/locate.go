@@ -6,6 +6,7 @@ import (
 	"farm/api"
 	"farm/replica/consensus"
 	"farm/replica/internal/store"
+	"farm/scheduler"
 )
 
 // Locator returns the service with which worker machines find the leader.
@@ -16,9 +17,11 @@ type locator struct {
 	store *store.Store
 }
 
-// Locate implements api.LocatorServer. It answers from this node's own knowledge.
-func (n locator) Locate(context.Context, *api.LocateRequest) (*api.Location, error) {
-	l := &api.Location{Cluster: n.store.Cluster(), Level: n.store.Level(), Leads: n.store.Leads(), Leader: n.store.LeaderAPI()}
+// Locate implements api.LocatorServer. It answers from this node's own knowledge. A worker machine ends
+// if the leader has too low a level, so a node with such a level claims to lead only after a barrier.
+func (n locator) Locate(ctx context.Context, _ *api.LocateRequest) (*api.Location, error) {
+	leads := n.store.Leads() && (n.store.Level() >= scheduler.WorkerMachines || n.store.Barrier(ctx) == nil)
+	l := &api.Location{Cluster: n.store.Cluster(), Level: n.store.Level(), Leads: leads, Leader: n.store.LeaderAPI()}
 	for _, s := range n.store.Raft.Servers() {
 		_, addr, _ := consensus.SplitAddress(s.Address)
 		l.Nodes = append(l.Nodes, addr)

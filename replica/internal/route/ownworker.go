@@ -10,6 +10,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/text"
+	"farm/scheduler"
 	"farm/worker"
 )
 
@@ -29,7 +30,28 @@ func (n *Router) DialLeader(ctx context.Context) (worker.Stream, error) {
 		cancel()
 		return nil, err
 	}
-	return s, nil // ctx ends together with the caller's context, so no call of cancel is needed
+	return ownStream{s, n}, nil // ctx ends together with the caller's context, so no call of cancel is needed
+}
+
+// OwnLevel returns the feature level for the node's own worker. That worker gets its tasks from the leader, so
+// they can prove a level that the state of this node has not reached yet.
+func (n *Router) OwnLevel() uint64 { return max(n.store.Level(), n.assignedLevel.Load()) }
+
+// ownStream is the stream of the node's own worker. It notes the level that its tasks prove.
+type ownStream struct {
+	worker.Stream
+	n *Router
+}
+
+// Recv implements worker.Stream.
+func (s ownStream) Recv() (*api.ToWorker, error) {
+	m, err := s.Stream.Recv()
+	for _, i := range m.GetInstructions() {
+		if i.GetAssign().GetMayCheckpoint() {
+			s.n.assignedLevel.Store(scheduler.Checkpoints)
+		}
+	}
+	return m, err
 }
 
 // OwnChunks returns the access of the node's own worker to the chunks of the farm.

@@ -11,7 +11,8 @@ import (
 	"farm/replica/internal/errs"
 )
 
-// Offer implements api.PartsServer. It returns the offered hashes whose chunks the farm needs.
+// Offer implements api.PartsServer. It returns the offered hashes whose chunks the farm needs. The answer
+// has no barrier, so it asks for an upload, but does not prove that the farm lacks a chunk.
 func (n *Router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded, error) {
 	if _, err := n.guard.ChunkWorker(ctx); err != nil {
 		return nil, err
@@ -58,37 +59,6 @@ func (n *Router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, erro
 	return &api.PartsKept{Error: toAPIError(n.values.CommitChunks(ctx, q.Owner, parts))}, nil
 }
 
-// Get implements api.PartsServer. It returns chunks from this node, or from the leader if this
-// node lacks one.
-func (n *Router) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, error) {
-	hashes, fault := parseHashes(q.GetHashes())
-	if fault != nil {
-		return &api.PartsFound{Error: fault}, nil
-	}
-	worker, err := n.guard.ChunkWorker(ctx)
-	if err != nil {
-		return nil, err
-	}
-	found, missing := n.values.FindChunks(hashes)
-	if worker != "" { // other chunks look as if the farm did not have them
-		permitted := n.values.OfWorker(worker, hashes[:len(found)])
-		for i := range found {
-			if !permitted[hashes[i]] {
-				found[i] = nil
-			}
-		}
-		return &api.PartsFound{Parts: found}, nil
-	}
-	if !missing || n.store.Leads() || q.Forwarded {
-		return &api.PartsFound{Parts: found}, nil
-	}
-	c, fault := n.leaderChunks(false) // this node may be behind the leader
-	if fault != nil {
-		return &api.PartsFound{Error: fault}, nil
-	}
-	return c.Get(ctx, &api.GetParts{Hashes: q.Hashes, Forwarded: true})
-}
-
 // toAPIError converts an error of CommitChunks for a reply.
 func toAPIError(err error) *api.Error {
 	var r *transfer.RefusedError
@@ -115,7 +85,11 @@ func parseHashes(b []byte) ([]chunk.Hash, *api.Error) {
 // leaderChunks returns a client for the chunks of the leader. It fails if another node has
 // already forwarded the request, so that no request travels in circles.
 func (n *Router) leaderChunks(forwarded bool) (api.PartsClient, *api.Error) {
-	addr := n.store.LeaderAPI()
+	return n.chunksOfLeaderAt(n.store.LeaderAPI(), forwarded)
+}
+
+// chunksOfLeaderAt is leaderChunks for a caller that has the result of LeaderAPI.
+func (n *Router) chunksOfLeaderAt(addr string, forwarded bool) (api.PartsClient, *api.Error) {
 	if forwarded || addr == "" || addr == n.store.APIAddr && !n.store.Leads() {
 		return nil, errs.API(api.Code_UNAVAILABLE, "node %s is not the leader and knows no leader", n.store.ID)
 	}

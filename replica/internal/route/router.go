@@ -64,7 +64,8 @@ type Router struct {
 
 	forwarder     *forwarder
 	leaderStreams leaderStreams
-	clients       atomic.Int64 // see Clients
+	clients       atomic.Int64  // see Clients
+	assignedLevel atomic.Uint64 // see OwnLevel
 }
 
 // New returns the router of a node.
@@ -180,8 +181,9 @@ func (n *Router) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
 // answer only stale reads and forward the rest to the leader.
 func (n *Router) Handle(calls []*Call) {
 	var reads []*Call
-	leads := n.store.Leads()
-	outdated := leads && n.store.Level() < scheduler.Transactions
+	leads, level := n.store.Leads(), n.store.Level()
+	n.beginDoubt(calls, leads, level)
+	outdated := leads && level < scheduler.Transactions
 	for _, c := range n.authorize(calls, leads) {
 		switch {
 		case c.Stale && isRead(c.Call):
@@ -251,6 +253,7 @@ func (n *Router) answerReads(calls []*Call) {
 		return
 	}
 	for _, c := range calls {
+		c.doubt.current = true
 		n.local.Calls.Read(c)
 	}
 }
@@ -274,6 +277,7 @@ func (n *Router) answerStale(c *Call) {
 // Forward forwards a call to the leader. If another node has already forwarded it to this one,
 // Forward refuses it, and the other node looks for the leader again.
 func (n *Router) Forward(c *Call) {
+	c.doubt.router = nil
 	if c.Forwarded {
 		c.Fail(api.Code_NOT_LEADER, "node %s is not the leader", n.store.ID)
 		return
@@ -327,6 +331,9 @@ func (n *Router) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 	q.By = who.OnBehalf(q.By != "", q.By)
 	if !n.store.Leads() {
 		return n.watchLeader(q, g)
+	}
+	if err := n.guard.ConfirmWatch(g.Context(), q.By, q.Id); err != nil {
+		return err
 	}
 	return n.local.Calls.Watch(q, g)
 }

@@ -204,3 +204,11 @@ func CheckWatch(s *scheduler.State, by, id string) error {
 	}
 	return DeniedError(result)
 }
+
+// ConfirmWatch is CheckWatch on the leader. It refuses only from a state that is current.
+func (n *Guard) ConfirmWatch(ctx context.Context, by, id string) error {
+	return n.store.Check(ctx, func() (err error) {
+		n.store.FSM.View(func(s *scheduler.State) { err = CheckWatch(s, by, id) })
+		return err
+	})
+}

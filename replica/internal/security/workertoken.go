@@ -21,9 +21,11 @@ func (n *Guard) WorkerToken(ctx context.Context) (string, error) {
 }
 
 // CheckWorker returns an error unless a token permits a worker with its name and capabilities.
-func (n *Guard) CheckWorker(token string, up *scheduler.WorkerUp) (denied error) {
-	n.store.FSM.View(func(s *scheduler.State) { denied = DeniedError(s.Permits(token, up)) })
-	return denied
+func (n *Guard) CheckWorker(ctx context.Context, token string, up *scheduler.WorkerUp) error {
+	return n.store.Check(ctx, func() (denied error) {
+		n.store.FSM.View(func(s *scheduler.State) { denied = DeniedError(s.Permits(token, up)) })
+		return denied
+	})
 }
 
 // ChunkWorker returns the worker whose tasks limit the chunks of a call, or "" if the caller's token does not
@@ -34,7 +36,15 @@ func (n *Guard) ChunkWorker(ctx context.Context) (name string, err error) {
 	if err != nil || token == "" {
 		return "", err
 	}
-	named := metadata.ValueFromIncomingContext(ctx, api.WorkerKey)
+	err = n.store.Check(ctx, func() (denied error) {
+		name, denied = n.busyWorker(token, metadata.ValueFromIncomingContext(ctx, api.WorkerKey))
+		return denied
+	})
+	return name, err
+}
+
+// busyWorker is ChunkWorker for the present state of this node. named has the workers that the call names.
+func (n *Guard) busyWorker(token string, named []string) (name string, err error) {
 	err = errUndecided // stays if the node is stopping
 	n.store.FSM.View(func(s *scheduler.State) {
 		t, r := s.ValidToken(token)

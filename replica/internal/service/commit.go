@@ -1,7 +1,6 @@
 package service
 
 import (
-	"context"
 	"errors"
 
 	"farm/api"
@@ -19,11 +18,10 @@ func (n *Service) commitSets(c *route.Call, q *api.Commit) {
 	}
 	task, err := n.planCommit(c.By, q)
 	if err != nil { // a refusal is final only if an earlier try of this call has not reached the log
-		ctx, cancel := context.WithTimeout(n.life.Ctx, route.HoldTime)
-		defer cancel()
-		if err = n.store.Raft.ReadBarrier(ctx); err == nil {
-			task, err = n.planCommit(c.By, q)
+		if !n.router.AwaitCurrent(c) {
+			return
 		}
+		task, err = n.planCommit(c.By, q)
 	}
 	repeated := false
 	n.store.FSM.View(func(s *scheduler.State) {

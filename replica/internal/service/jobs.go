@@ -47,6 +47,9 @@ func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
 // This node leads, or led a moment ago. If the leader changes, the next leader repeats the call
 // and continues with the remaining tasks.
 func (n *Service) retryJob(c *route.Call, q *api.RetryJob) {
+	if !n.router.AwaitCurrent(c) { // a state that is behind can have nothing to retry
+		return
+	}
 	// The state removes replaced tasks from its list of failed tasks, so each pass finds others.
 	for over := false; !over; {
 		var steps []*scheduler.Replace

@@ -40,7 +40,7 @@ func (n *Service) Read(c *route.Call) {
 	case *api.Call_ListJobs:
 		n.life.Go(func() { n.listJobs(c, op.ListJobs) })
 	case *api.Call_Status:
-		if c.Stale && op.Status.GetMembers() {
+		if op.Status.GetMembers() {
 			n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: n.memberStatus()}})
 			return
 		}

@@ -11,6 +11,7 @@ import (
 	"farm/api"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 	"farm/replica/internal/route"
 	"farm/scheduler"
 )
@@ -130,7 +131,8 @@ func (x *cancellation) withdraw(c *route.Call) bool {
 	if c.GetSubmit().GetId() != x.id || x.limited != nil && x.limited.ID != c.By {
 		return false
 	}
-	c.Fail(api.Code_CONFLICT, "task %s was cancelled while it waited for room", x.id)
+	// Fail could start the call again, which would submit the cancelled task.
+	c.Reply(&api.Reply{Seq: c.Seq, Error: errs.API(api.Code_CONFLICT, "task %s was cancelled while it waited for room", x.id)})
 	x.withdrew = true
 	return true
 }

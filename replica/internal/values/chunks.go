@@ -101,15 +101,14 @@ func (n *Values) needed(hashes []chunk.Hash) (needed []chunk.Hash, renewable []c
 }
 
 // FindChunks returns the first chunks, about as many as fit into a message. A missing chunk is nil.
-func (n *Values) FindChunks(hashes []chunk.Hash) (found [][]byte, missing bool) {
+func (n *Values) FindChunks(hashes []chunk.Hash) (found [][]byte) {
 	for size := 0; len(hashes) > 0 && size < transfer.MessageBytes; {
 		k := min(len(hashes), chunksPerRead)
 		n.ReadChunks(hashes[:k], func(_ chunk.Hash, b []byte) {
-			missing = missing || b == nil
 			size += len(b)
 			found = append(found, b)
 		})
 		hashes = hashes[k:]
 	}
-	return found, missing
+	return found
 }

@@ -1,0 +1,64 @@
+package route
+
+import (
+	"farm/api"
+	"farm/scheduler"
+)
+
+// The leader checks and plans a call from its state, without a barrier, because the log confirms the result. A
+// refusal never reaches the log, and another node may lead by now. So Call.FailWith holds back such a refusal,
+// and the router handles the call again after a barrier.
+
+// doubt describes how far the state behind the answer to a call can be trusted.
+type doubt struct {
+	router   *Router // the node that answers the call as its leader; nil while the call is forwarded, or is stale
+	current  bool    // the state has all changes that were committed before the call arrived
+	lowLevel bool    // the farm can have a higher feature level than the state
+	proposed bool    // the call has made a command for the log
+}
+
+// covers reports whether a refusal could be the result of a state that is behind.
+func (d doubt) covers(code api.Code) bool {
+	switch {
+	case d.router == nil, d.current:
+		return false
+	case code == api.Code_UNAVAILABLE, code == api.Code_NOT_LEADER, code == api.Code_TIMEOUT:
+		return false
+	case d.proposed: // the log has refused the command, unless package validate has, which reads the feature level
+		return d.lowLevel && code == api.Code_INVALID
+	}
+	return true
+}
+
+// beginDoubt prepares the calls that this node is about to handle.
+func (n *Router) beginDoubt(calls []*Call, leads bool, level uint64) {
+	for _, c := range calls {
+		c.doubt = doubt{current: c.doubt.current, lowLevel: level < scheduler.NewestLevel}
+		if leads && (!c.Stale || !isRead(c.Call)) {
+			c.doubt.router = n
+		}
+	}
+}
+
+// handleAgain handles a call again after a barrier. It does not block.
+func (n *Router) handleAgain(c *Call) {
+	if c.OnRestart != nil {
+		c.OnRestart()
+	}
+	n.life.Go(func() {
+		if n.AwaitCurrent(c) {
+			n.Handle([]*Call{c})
+		}
+	})
+}
+
+// AwaitCurrent waits until the state has all changes that were committed before. If this node cannot prove
+// that, AwaitCurrent forwards the call and returns false. A write needs it if it can succeed without a command.
+func (n *Router) AwaitCurrent(c *Call) bool {
+	if n.store.Barrier(n.life.Ctx) != nil {
+		n.Forward(c)
+		return false
+	}
+	c.doubt.current = true
+	return true
+}

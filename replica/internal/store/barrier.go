@@ -1,0 +1,35 @@
+package store
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// barrierTimeout is the longest wait for a read barrier. It is longer than an election.
+const barrierTimeout = 3 * time.Second
+
+// Barrier returns nil when the state contains all changes that were committed before the call. Only a
+// leader can prove that. The error has the code Unavailable, after which clients and workers try again.
+func (n *Store) Barrier(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, barrierTimeout)
+	defer cancel()
+	if err := n.Raft.ReadBarrier(ctx); err != nil {
+		return status.Errorf(codes.Unavailable, "node %s cannot confirm that its state is current: %v", n.ID, err)
+	}
+	return nil
+}
+
+// Check returns the verdict of a check that reads the state. The state can be behind, also while Leads is
+// true. So if the check fails, Check repeats it after a Barrier, or returns the error of that.
+func (n *Store) Check(ctx context.Context, check func() error) error {
+	if check() == nil {
+		return nil
+	}
+	if err := n.Barrier(ctx); err != nil {
+		return err
+	}
+	return check()
+}
