@@ -63,7 +63,7 @@ func (n *Namespace) encodeValue(ctx context.Context, v any) ([]byte, error) {
 	if err != nil {
 		return nil, nil //nolint:nilerr // JSON leaves out what cannot be encoded, or says why there is none
 	}
-	known, err := n.c.conn.AtLevel(ctx, encodingLevel)
+	known, err := n.c.conn.SeemsAtLevel(ctx, encodingLevel)
 	if !known {
 		return nil, err
 	}

@@ -71,6 +71,6 @@ func (m *mapper) suitsTrials(ctx context.Context) bool {
 	if m.chunk > 0 || m.spec.FoldCall != "" || len(m.spec.Grants) > 0 {
 		return false
 	}
-	ok, _ := m.c.conn.AtLevel(ctx, batches.Level) // other calls of the map report the errors
+	ok, _ := m.c.conn.SeemsAtLevel(ctx, batches.Level) // other calls of the map report the errors
 	return ok
 }

@@ -37,7 +37,7 @@ type reservation struct {
 // reserve waits until the client holds the namespaces, and keeps them for at most limit. It returns nil
 // if the farm has no reservations, or if the reservation has ended while it waited.
 func (c *Client) reserve(ctx context.Context, namespaces []string, limit time.Duration) (*reservation, error) {
-	if ok, err := c.conn.AtLevel(ctx, reservationLevel); !ok {
+	if ok, err := c.conn.SeemsAtLevel(ctx, reservationLevel); !ok {
 		return nil, err
 	}
 	r := &reservation{c: c, request: &api.Commit{Id: NewID(), Reserve: namespaces}, ended: make(chan struct{})}

@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -219,12 +220,27 @@ func (c *Client) selectLacking(ctx context.Context, parcels []*parcel, progress 
 		case n == 0:
 			progress.add(p.size)
 		case p.content == nil:
-			return nil, fmt.Errorf("%w: the farm no longer has %s of the schedule", ErrNotFound, p.what)
+			if err := c.checkKept(ctx, p); err != nil {
+				return nil, err
+			}
+			progress.add(p.size)
 		default:
 			lacking, bytes = append(lacking, p), bytes+n
 		}
 	}
 	return lacking, c.checkRoom(ctx, bytes)
+}
+
+// checkKept returns ErrNotFound if the farm lacks a parcel that the client cannot send. It reads the parcel,
+// because a deposed leader can answer an offer.
+func (c *Client) checkKept(ctx context.Context, p *parcel) error {
+	r := transfer.NewReader(ctx, c.getChunks, p.manifest)
+	defer r.Close()
+	_, err := io.Copy(io.Discard, r)
+	if errors.Is(err, chunk.ErrMismatch) {
+		return fmt.Errorf("%w: the farm no longer has %s of the schedule", ErrNotFound, p.what)
+	}
+	return err
 }
 
 // lackingBytes estimates how much of a value the farm lacks. The result is 0 only if it has all of it.

@@ -297,3 +297,35 @@ func TestManifestsOfUnchangedFilesAreKept(t *testing.T) {
 		t.Errorf("another file with the same size and time has the old manifest (%v)", err)
 	}
 }
+
+// deposedStore is a node that asks for all chunks in an offer, and reads them from a current state.
+type deposedStore struct {
+	api.UnimplementedPartsServer
+	kept []byte // the only chunk of the farm, or nil
+}
+
+func (deposedStore) Offer(_ context.Context, q *api.OfferParts) (*api.PartsNeeded, error) {
+	return &api.PartsNeeded{Hashes: q.Hashes}, nil
+}
+
+func (s deposedStore) Get(context.Context, *api.GetParts) (*api.PartsFound, error) {
+	return &api.PartsFound{Parts: [][]byte{s.kept}}, nil
+}
+
+func TestOfferDoesNotProveThatFilesAreLost(t *testing.T) {
+	const content = "files"
+	stored := &parcel{what: "the shared files", manifest: &api.Manifest{Size: uint64(len(content)), Hashes: chunk.Hashes([]chunk.Hash{chunk.HashOf([]byte(content))})}}
+	for kept, want := range map[string]error{content: nil, "": ErrNotFound} {
+		faketime.Test(t, func(t *testing.T) {
+			n := fake.New(fake.Default)
+			api.RegisterPartsServer(n.Server, deposedStore{kept: []byte(kept)})
+			n.StartAt(t, fake.AnyPort)
+			c := dialFake(t, Options{}, n)
+			progress := c.transfers.expect(0)
+			defer progress.close()
+			if _, err := c.selectLacking(testContext(t), []*parcel{stored}, progress); !errors.Is(err, want) {
+				t.Errorf("the farm keeps %q: got %v, want %v", kept, err, want)
+			}
+		})
+	}
+}

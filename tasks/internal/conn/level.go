@@ -9,17 +9,34 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// AtLevel reports whether the farm has the given feature level or a higher one.
+// AtLevel reports whether the farm has the given feature level or a higher one. The client's node can be
+// behind, so only the leader denies a level.
 func (c *Conn) AtLevel(ctx context.Context, level uint64) (bool, error) {
+	if ok, err := c.SeemsAtLevel(ctx, level); ok || err != nil {
+		return ok, err
+	}
+	// With Own, the leader of an earlier release does not compute the hashes of all states.
+	return c.askLevel(ctx, level, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{Members: true, Own: true}}})
+}
+
+// SeemsAtLevel is AtLevel for a caller that continues as with an older farm after a "no". It asks only the
+// client's node, so that the calls to such a farm stay cheap.
+func (c *Conn) SeemsAtLevel(ctx context.Context, level uint64) (bool, error) {
 	if c.level.Load() >= level {
 		return true, nil
 	}
-	r, err := c.Do(ctx, membersQuestion(), false)
+	return c.askLevel(ctx, level, membersQuestion())
+}
+
+// askLevel reports whether the answer to a question for the status has at least the given level.
+func (c *Conn) askLevel(ctx context.Context, level uint64, question *api.Call) (bool, error) {
+	r, err := c.Do(ctx, question, false)
 	if err != nil {
 		return false, err
 	}
-	c.level.Store(r.GetStatus().GetLevel())
-	return c.level.Load() >= level, nil
+	found := r.GetStatus().GetLevel()
+	c.level.Store(found)
+	return found >= level, nil
 }
 
 // statedKindsLevel is the feature level from which every node reads the kind of a task or job.

@@ -27,3 +27,18 @@ func TestOldFarmGetsNoStatedKind(t *testing.T) {
 		}
 	})
 }
+
+// The client's node has not applied the newest level, but the leader has.
+func TestOnlyTheLeaderDeniesALevel(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		c := open(t, fake.Start(t, func(_ *fake.Node, _ *fake.Stream, c *api.Call) *api.Reply {
+			if c.Stale {
+				return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Level: 2}}}
+			}
+			return &api.Reply{Result: &api.Reply_Status{Status: &api.Status{Level: 3}}}
+		}))
+		if err := c.CheckLevel(testContext(t), &api.Submit{Kind: "command"}); err != nil {
+			t.Error(err)
+		}
+	})
+}

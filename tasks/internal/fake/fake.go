@@ -124,7 +124,7 @@ func (n *Node) record(batch []*api.Call) {
 	defer n.mu.Unlock()
 	before := len(n.calls)
 	for _, c := range batch {
-		if c.GetStatus() == nil || !c.Stale {
+		if c.GetStatus() == nil || !c.Stale && !c.GetStatus().GetMembers() {
 			n.calls = append(n.calls, c)
 		}
 	}
@@ -136,7 +136,7 @@ func (n *Node) record(batch []*api.Call) {
 // Watch implements api.FarmServer.
 func (n *Node) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error { return n.OnWatch(q, g) }
 
-// Calls returns the calls that have arrived, without stale reads of the status, which a client makes by itself.
+// Calls returns the calls that have arrived, without the reads of the status that a client makes by itself.
 func (n *Node) Calls() []*api.Call {
 	n.mu.Lock()
 	defer n.mu.Unlock()
