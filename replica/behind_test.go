@@ -385,13 +385,11 @@ func TestLeaderWithoutMajorityRemovesNobody(t *testing.T) {
 func TestRefusedSetKeepsItsQueueMoving(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		cl := dial(t, startFakeNode(t, t.TempDir()).API())
-		timeout := time.NewTimer(route.HoldTime)
+		timeout := time.AfterFunc(route.HoldTime/2, func() { t.Error("the requests wait for the timeout of the queue") })
+		defer timeout.Stop()
 		if r := cl.set("s1", "a", "x", "no JSON"); r.Error.GetCode() != api.Code_INVALID {
 			t.Errorf("an invalid value: %v", r)
 		}
 		succeeded(t, "a valid request", cl.set("s2", "a", "x", "1").GetTask())
-		if !timeout.Stop() {
-			t.Error("the answers came after the timeout of the queue")
-		}
 	})
 }
