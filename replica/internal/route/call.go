@@ -19,7 +19,6 @@ type Call struct {
 	Reply      func(*api.Reply)
 	waitsUntil time.Time // end of the wait for a leader; zero before that wait
 	RoomWait   *RoomWait // of a submission that may wait for room; set by the leader
-	OnRestart  func()    // if not nil, it is called when a refusal is held back and the call starts again
 	doubt      doubt
 }
 
@@ -32,7 +31,7 @@ func (c *Call) Fail(code api.Code, format string, args ...any) {
 // FailWith is Fail for an error that exists.
 func (c *Call) FailWith(e *api.Error) {
 	if c.doubt.covers(e.GetCode()) {
-		c.doubt.router.handleAgain(c)
+		c.doubt.again(c)
 		return
 	}
 	c.Reply(&api.Reply{Seq: c.Seq, Error: e})

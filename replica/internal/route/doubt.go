@@ -11,16 +11,16 @@ import (
 
 // doubt describes how far the state behind the answer to a call can be trusted.
 type doubt struct {
-	router   *Router // the node that answers the call as its leader; nil while the call is forwarded, or is stale
-	current  bool    // the state has all changes that were committed before the call arrived
-	lowLevel bool    // the farm can have a higher feature level than the state
-	proposed bool    // the call has made a command for the log
+	again    func(*Call) // handleAgain of the leader that answers the call; nil while the call is forwarded, or is stale
+	current  bool        // the state has all changes that were committed before the call arrived
+	lowLevel bool        // the farm can have a higher feature level than the state
+	proposed bool        // the call has made a command for the log
 }
 
 // covers reports whether a refusal could be the result of a state that is behind.
 func (d doubt) covers(code api.Code) bool {
 	switch {
-	case d.router == nil, d.current:
+	case d.again == nil, d.current:
 		return false
 	case code == api.Code_UNAVAILABLE, code == api.Code_NOT_LEADER, code == api.Code_TIMEOUT:
 		return false
@@ -35,16 +35,25 @@ func (n *Router) beginDoubt(calls []*Call, leads bool, level uint64) {
 	for _, c := range calls {
 		c.doubt = doubt{current: c.doubt.current, lowLevel: level < scheduler.NewestLevel}
 		if leads && (!c.Stale || !isRead(c.Call)) {
-			c.doubt.router = n
+			c.doubt.again = n.again
 		}
+	}
+}
+
+// OnRestart makes the call run f if its refusal is held back, before it starts again.
+func (c *Call) OnRestart(f func()) {
+	again := c.doubt.again
+	if again == nil {
+		return
+	}
+	c.doubt.again = func(c *Call) {
+		f()
+		again(c)
 	}
 }
 
 // handleAgain handles a call again after a barrier. It does not block.
 func (n *Router) handleAgain(c *Call) {
-	if c.OnRestart != nil {
-		c.OnRestart()
-	}
 	n.life.Go(func() {
 		if n.AwaitCurrent(c) {
 			n.Handle([]*Call{c})

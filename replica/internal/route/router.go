@@ -66,12 +66,15 @@ type Router struct {
 	leaderStreams leaderStreams
 	clients       atomic.Int64  // see Clients
 	assignedLevel atomic.Uint64 // see OwnLevel
+	// again is handleAgain. A direct call would make Handle recursive, and move its argument to the heap.
+	again func(*Call)
 }
 
 // New returns the router of a node.
 func New(st *store.Store, g *security.Guard, others *peers.Pool, vals *values.Values, life *background.Group) *Router {
 	n := &Router{store: st, guard: g, peers: others, values: vals, life: life}
 	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
+	n.again = n.handleAgain
 	return n
 }
 
@@ -277,7 +280,7 @@ func (n *Router) answerStale(c *Call) {
 // Forward forwards a call to the leader. If another node has already forwarded it to this one,
 // Forward refuses it, and the other node looks for the leader again.
 func (n *Router) Forward(c *Call) {
-	c.doubt.router = nil
+	c.doubt.again = nil
 	if c.Forwarded {
 		c.Fail(api.Code_NOT_LEADER, "node %s is not the leader", n.store.ID)
 		return

@@ -92,7 +92,7 @@ func (n *Service) setTogether(ns string, list []*change) {
 		}
 		end := sync.OnceFunc(func() { ended <- struct{}{} })
 		x.again = func() { end(); x.start() }
-		x.c.OnRestart = end
+		x.c.OnRestart(end)
 		reply := x.c.Reply
 		x.c.Reply = func(r *api.Reply) { reply(r); end() }
 		x.submit(x.planWith(&now, x.q.Json))
