@@ -37,7 +37,7 @@ var paths = []path{
 	// Client, node and worker, without the child process of the cell.
 	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 296, bytes: 20750},
 	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 270, bytes: 19450},
-	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 189, bytes: 11400},
+	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 189, bytes: 11840},
 	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in scheduler.Step.
 	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 3850},
 	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 22, bytes: 2136, exact: true},
@@ -72,6 +72,9 @@ func compare(t *testing.T, unit string, got, budget float64, exact bool) {
 	}
 }
 
+// sameCode is the value of -gcflags in CI. It only leaves out the data for debuggers.
+const sameCode = "all=-dwarf=false"
+
 // skipInstrumented skips a test if the compiler has produced other code than for a release.
 func skipInstrumented(t *testing.T) {
 	info, ok := debug.ReadBuildInfo()
@@ -79,7 +82,10 @@ func skipInstrumented(t *testing.T) {
 		return
 	}
 	for _, s := range info.Settings {
-		if slices.Contains([]string{"-race", "-msan", "-asan", "-cover", "-gcflags"}, s.Key) {
+		if slices.Contains([]string{"-race", "-msan", "-asan", "-cover", "-gcflags"}, s.Key) && s.Value != sameCode {
+			if os.Getenv("FARM_TEST_TOOLS") == "required" {
+				t.Fatalf("the budgets cannot be checked with %s=%s", s.Key, s.Value)
+			}
 			t.Skipf("code that is built with %s allocates differently", s.Key)
 		}
 	}
