@@ -4,6 +4,7 @@ version: "2"
 
 run:
   timeout: 20m
+  allow-parallel-runners: true # another checkout may be linted at the same time
 
 linters:
   default: none

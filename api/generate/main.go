@@ -20,6 +20,9 @@ import (
 
 const source = "farm.proto"
 
+// plugins are tools in go.mod.
+var plugins = []string{"google.golang.org/protobuf/cmd/protoc-gen-go", "google.golang.org/grpc/cmd/protoc-gen-go-grpc"}
+
 func main() {
 	log.SetFlags(0)
 	c := protocompile.Compiler{Resolver: &protocompile.SourceResolver{}, SourceInfoMode: protocompile.SourceInfoStandard}
@@ -31,7 +34,7 @@ func main() {
 		FileToGenerate: []string{source},
 		ProtoFile:      []*descriptorpb.FileDescriptorProto{protoutil.ProtoFromFileDescriptor(files[0])},
 	}
-	for _, plugin := range []string{"protoc-gen-go", "protoc-gen-go-grpc"} {
+	for _, plugin := range plugins {
 		if err := run(plugin, req); err != nil {
 			log.Fatalf("%s: %v", plugin, err)
 		}
@@ -45,7 +48,7 @@ func run(plugin string, req *pluginpb.CodeGeneratorRequest) error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command("go", "tool", plugin)
+	cmd := exec.Command("go", "run", plugin) // "go tool" would ignore GOFLAGS, and compile the standard library again
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(in), os.Stderr
 	out, err := cmd.Output()
 	if err != nil {

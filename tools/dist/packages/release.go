@@ -20,7 +20,6 @@ type release struct {
 	version       string // without "v"
 	maintainer    string
 	time          time.Time // time of all files
-	nfpm          string    // path of the program
 }
 
 // complete checks the settings and fills in the missing ones.
@@ -37,10 +36,7 @@ func (r *release) complete() (err error) {
 			return err
 		}
 	}
-	if r.version, err = parseVersion(r.version); err != nil {
-		return err
-	}
-	r.nfpm, err = output(filepath.Join(r.checkout, "tools", "dist"), nil, "go", "tool", "-n", "nfpm")
+	r.version, err = parseVersion(r.version)
 	return err
 }
 
@@ -117,9 +113,14 @@ func (r *release) writePackages(p platform, files fileTree) error {
 	if err := files.write(dir, r.time); err != nil {
 		return err
 	}
+	// Unlike "go tool", this command follows GOFLAGS, and so shares the cache with other builds.
+	nfpm := filepath.Join(dir, "nfpm")
+	if _, err := output(filepath.Join(r.checkout, "tools", "dist"), nil, "go", "build", "-buildvcs=false", "-o", nfpm, "tool"); err != nil {
+		return err
+	}
 	env := []string{"ARCH=" + p.arch, "VERSION=" + packageVersion(r.version), "MAINTAINER=" + r.maintainer, fmt.Sprint("SOURCE_DATE_EPOCH=", r.time.Unix())}
 	for _, extension := range []string{".deb", ".rpm"} {
-		if _, err := output(dir, env, r.nfpm, "package", "--config", "packaging/nfpm.yaml", "--target", r.path(p, extension)); err != nil {
+		if _, err := output(dir, env, nfpm, "package", "--config", "packaging/nfpm.yaml", "--target", r.path(p, extension)); err != nil {
 			return err
 		}
 	}
