@@ -4768,7 +4768,7 @@ func (x *ListJobs) GetLimit() uint32 {
 type GetStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Own           bool                   `protobuf:"varint,60,opt,name=own,proto3" json:"own,omitempty"`          // with Call.stale: return only what the called node knows itself, which needs no majority
-	Members       bool                   `protobuf:"varint,422,opt,name=members,proto3" json:"members,omitempty"` // with Call.stale: return only cluster, leader, term, level, nodes and ask_after; older nodes return more
+	Members       bool                   `protobuf:"varint,422,opt,name=members,proto3" json:"members,omitempty"` // return only cluster, leader, term, level, nodes and ask_after; older nodes return more
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -29,7 +29,7 @@ import (
 const headBytes = 16 << 10
 
 // maxMisses is the number of answers without a chunk after which a value counts as replaced. One is
-// not enough, because a new leader can still be applying the log.
+// not enough, because a new leader of an earlier release can answer before it has applied the log.
 const maxMisses = 6
 
 // addShared adds the small items of a transaction to its request.

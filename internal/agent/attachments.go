@@ -13,7 +13,7 @@ import (
 )
 
 // missingTimeout limits the time for which a download asks for chunks that the farm says it lacks. A new
-// leader can say so until it has applied its log.
+// leader of an earlier release can say so until it has applied its log.
 const missingTimeout = 30 * time.Second
 
 // Download opens a value of the farm, such as an attachment. While the farm is unreachable, Read waits for
