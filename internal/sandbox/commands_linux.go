@@ -290,6 +290,9 @@ func (t *Tree) HiddenBytes() int64 {
 	return t.last.HiddenBytes
 }
 
+// Done returns a channel that is closed when Wait would return at once.
+func (t *Tree) Done() <-chan struct{} { return t.done }
+
 // Wait waits until the first process has ended, stops the others like Stop, and returns when none is left.
 // The error is a *StartError, ErrSupervisor, or another fault of the worker.
 func (t *Tree) Wait() (Exit, error) {

@@ -12,6 +12,8 @@
 // The supervisor starts one command after the other, measures it, and ends all its processes. It also does so
 // when the worker dies. The guard does the same when the supervisor dies.
 //
-// The launcher, the guard and the supervisor take over while this package is initialised. They therefore work in
+// A [Witness] shows whether somebody has signalled all processes of the worker.
+//
+// The launcher, the guard, the supervisor and the witness take over while this package is initialised. They therefore work in
 // every binary that links it, and skip most of its start.
 package sandbox

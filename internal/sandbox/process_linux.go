@@ -49,6 +49,7 @@ type Process struct {
 	mu       sync.Mutex
 	ended    bool  // its ID may belong to another process
 	peak     int64 // as last seen
+	caught   Signals
 	exceeded error
 	exit     Exit // valid after done
 }
@@ -119,6 +120,7 @@ func (p *Process) live(started chan<- error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer close(p.done)
+	p.caught |= Signals(p.reader.Status().Caught)
 	p.reader.Close()
 	p.ended, p.exit = true, Exit{Code: -1}
 	_ = p.cmd.Wait()
@@ -221,6 +223,7 @@ func (p *Process) Usage() Usage {
 	}
 	status := p.reader.Status()
 	p.peak = max(p.peak, status.Peak)
+	p.caught |= Signals(status.Caught)
 	u := Usage{CPU: p.reader.CPU(), Memory: status.Held, Peak: p.peak}
 	if p.limits.Memory > 0 && u.Memory > p.limits.Memory {
 		p.exceeded = ErrMemory
@@ -238,6 +241,23 @@ func (p *Process) HiddenBytes() int64 {
 	deleted.addOpen(p.Pid(), p.folders)
 	deleted.addMapped(p.Pid(), p.folders, p.fileBytes)
 	return deleted.total()
+}
+
+// Caught returns the StopRequests for which the process has a handler, or had one at a measurement or at its end.
+func (p *Process) Caught() Signals {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.caught |= Signals(p.reader.Status().Caught)
+	return p.caught & StopRequests
+}
+
+// ForgetCaught makes Caught skip the handlers that a living process has removed, such as those with which Go starts.
+func (p *Process) ForgetCaught() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.ended {
+		p.caught = 0
+	}
 }
 
 // Signal sends a signal, unless the process has ended.

@@ -21,6 +21,7 @@ const (
 	launcherRole   = "task-launcher"
 	guardRole      = "task-guard"
 	supervisorRole = "task-supervisor"
+	witnessRole    = "task-witness"
 )
 
 const (
@@ -49,6 +50,8 @@ func init() {
 		run = guard
 	case supervisorRole:
 		run = supervise
+	case witnessRole:
+		run = witness
 	default:
 		return
 	}

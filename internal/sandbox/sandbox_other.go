@@ -5,6 +5,8 @@ package sandbox
 import (
 	"errors"
 	"os"
+	"syscall"
+	"time"
 
 	"farm/internal/sandbox/procfs"
 )
@@ -34,6 +36,12 @@ func (*Process) Usage() Usage { return Usage{} }
 
 // HiddenBytes does nothing on this system.
 func (*Process) HiddenBytes() int64 { return 0 }
+
+// Caught does nothing on this system.
+func (*Process) Caught() Signals { return 0 }
+
+// ForgetCaught does nothing on this system.
+func (*Process) ForgetCaught() {}
 
 // Signal does nothing on this system.
 func (*Process) Signal(os.Signal) {}
@@ -74,7 +82,34 @@ func (*Tree) Usage() Usage { return Usage{} }
 // HiddenBytes does nothing on this system.
 func (*Tree) HiddenBytes() int64 { return 0 }
 
+// Done does nothing on this system.
+func (*Tree) Done() <-chan struct{} { return nil }
+
 // Wait fails on this system.
 func (*Tree) Wait() (Exit, error) { return Exit{}, errSystem }
+
+// Witness is unused on this system.
+type Witness struct{}
+
+// StartWitness fails on this system.
+func StartWitness() (*Witness, error) { return nil, errSystem }
+
+// Pid does nothing on this system.
+func (*Witness) Pid() int { return 0 }
+
+// Signalled does nothing on this system.
+func (*Witness) Signalled() bool { return false }
+
+// Done does nothing on this system.
+func (*Witness) Done() <-chan struct{} { return nil }
+
+// Signal does nothing on this system.
+func (*Witness) Signal() syscall.Signal { return 0 }
+
+// Continued does nothing on this system.
+func (*Witness) Continued() time.Time { return time.Time{} }
+
+// Close does nothing on this system.
+func (*Witness) Close() {}
 
 func executable(string) bool { return true }

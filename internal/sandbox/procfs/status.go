@@ -2,16 +2,20 @@ package procfs
 
 import (
 	"bytes"
+	"strconv"
 	"syscall"
 )
 
-// Status has the memory of a process in bytes, and its threads.
+// Status has the memory of a process in bytes, its threads and its signals.
 type Status struct {
 	Resident int64 // in RAM, with the pages of its executable and of other files
 	Peak     int64 // the highest Resident since its start, or since Reader.ResetPeak
 	Held     int64 // in RAM or swap, without files that the kernel can read again
 	Mapped   int64 // the part of its address space that counts towards RLIMIT_DATA, and its stack
 	Threads  int64
+	// These have bit n-1 for signal n.
+	Pending uint64 // sent to the process, and not handled yet. A signal that has killed it remains
+	Caught  uint64 // have a handler
 }
 
 // StatusOf returns the status of a process.
@@ -31,6 +35,10 @@ func parseStatus(text []byte) (s Status) {
 			s.Mapped += size(value)
 		case "Threads":
 			s.Threads = number(value)
+		case "ShdPnd":
+			s.Pending = mask(value)
+		case "SigCgt":
+			s.Caught = mask(value)
 		}
 	}
 	return s
@@ -54,6 +62,12 @@ var colon = []byte{':'}
 
 // size returns the bytes for a value such as "12 kB".
 func size(value []byte) int64 { return number(value) << 10 }
+
+// mask returns the bits of a hexadecimal value.
+func mask(value []byte) uint64 {
+	bits, _ := strconv.ParseUint(string(bytes.TrimSpace(value)), 16, 64)
+	return bits
+}
 
 // number returns the number at the beginning of a value.
 func number(value []byte) (n int64) {
