@@ -64,6 +64,7 @@ type Agent struct {
 	outbox       *leaderstream.Outbox
 	loops        sync.WaitGroup // goroutines for which Run waits
 	drainSignal  chan struct{}  // contains a token if the state changed while the agent drains
+	stopping     chan struct{}  // closed when the agent begins to drain
 	// uploadSignals has a channel for each lane. It contains a token if uploads wait there.
 	uploadSignals [attempts.Lanes]chan struct{}
 
@@ -75,6 +76,7 @@ type Agent struct {
 	uses      map[kinds.Name]kindUse
 	running   int  // slots with an attempt
 	withheld  int  // slots that executors occupy without an attempt
+	held      int  // running attempts whose code has ended, see Hold
 	resized   bool // the leader has been told another number of slots
 	isolation string
 	connected bool
@@ -89,7 +91,7 @@ type Agent struct {
 // New returns an agent without executors. It does nothing before Run.
 func New(cfg Config) *Agent {
 	g := &Agent{cfg: cfg, executors: map[kinds.Name]Executor{}, uses: map[kinds.Name]kindUse{}, outbox: leaderstream.NewOutbox(),
-		drainSignal: make(chan struct{}, 1)}
+		drainSignal: make(chan struct{}, 1), stopping: make(chan struct{})}
 	for lane := range g.uploadSignals {
 		g.uploadSignals[lane] = make(chan struct{}, 1)
 	}

@@ -8,7 +8,7 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// leaderTimeout limits the time that an agent with attempts waits for a leader and for uploads, after the time
+// leaderTimeout limits the time that an agent with attempts waits for held attempts, a leader and uploads, after the time
 // for draining is over. It covers an election.
 const leaderTimeout = 2 * time.Second
 
@@ -24,10 +24,20 @@ func (g *Agent) drain(timeout time.Duration) {
 		g.interrupt(DrainOver)
 	}
 	g.waitWithinLifetime(over, func() bool { return g.tracker.CountUploads() == 0 || !g.connected })
-	g.waitUntil(min(timeout, leaderTimeout), g.canHandOver)
+	last := time.Now().Add(leaderTimeout)
+	g.waitUntil(leaderTimeout, func() bool { return g.held == 0 })
+	g.waitUntil(min(timeout, time.Until(last)), g.canHandOver)
 	g.returnUnfinished()
 	g.waitUntil(settleTimeout, func() bool { return g.tracker.Count(attempts.Reported) == 0 || !g.connected })
 }
+
+// Stopping returns a channel that is closed when the agent begins to drain. The leader hears of that before any
+// later return.
+func (g *Agent) Stopping() <-chan struct{} { return g.stopping }
+
+// Hold counts n more running attempts whose code has ended, and whose reports follow within about a second. The end of
+// a drain waits for them. A negative n is the opposite. The caller must hold the lock, and after a negative n call Dispatch.
+func (g *Agent) Hold(n int) { g.held += n }
 
 // canHandOver reports whether a leader can hear all that the agent has to say. Without that, the attempts of the
 // agent count as lost. The caller must hold the lock.
@@ -56,6 +66,7 @@ func (g *Agent) beginDrain() {
 	defer g.mu.Unlock()
 	g.tracker.Draining = true
 	g.sendDraining()
+	close(g.stopping)
 	g.ReturnWaiting()
 }
 

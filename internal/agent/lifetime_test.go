@@ -76,6 +76,25 @@ func TestDrainReturnsRunningAttempts(t *testing.T) {
 	})
 }
 
+func TestDrainWaitsForHeldAttempts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) { c.Slots = 3 })
+		s := r.run(r.manual("x"))
+		s.say(assign("held", "x"), assign("stuck", "x"), assign("running", "x"))
+		r.expect("start held as x", "start stuck as x", "start running as x")
+		r.do(func() { r.Hold(2) })
+		r.cancel()
+		<-r.Stopping()
+		time.Sleep(leaderTimeout / 2)
+		r.do(func() {
+			r.Hold(-1)
+			r.Finish(r.started["held"], success("held"))
+		})
+		s.awaitReports("held")
+		s.awaitReturns("stuck", "running")
+	})
+}
+
 // TestDrainReturnsUnsentReport checks that an upload that takes too long costs no loss.
 func TestDrainReturnsUnsentReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
