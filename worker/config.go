@@ -50,8 +50,9 @@ type Limits struct {
 	// wait in their children.
 	UnsettledBytes int64
 
-	waiterOutputBytes int   // like OutputBytes, for clients that wait for the task
-	memoryCeiling     int64 // see memoryCeiling; 0 if the worker offers no memory
+	waiterOutputBytes int           // like OutputBytes, for clients that wait for the task
+	memoryCeiling     int64         // see memoryCeiling; 0 if the worker offers no memory
+	slowSender        time.Duration // see runner.Shared
 }
 
 // childTitle is an argument that marks children in a list of processes. The program ignores

@@ -112,6 +112,27 @@ func TestKilledChild(t *testing.T) {
 	}
 }
 
+// TestChildKilledWithItsWorker checks both orders, and that the attempt behind it in the namespace does not start.
+func TestChildKilledWithItsWorker(t *testing.T) {
+	for _, workerFirst := range []bool{false, true} {
+		l := start(t, func(c *Setup) { c.Limits.DrainTimeout, c.Limits.slowSender = time.Hour, time.Hour })
+		l.send(l.inNamespace("s", 1, "a", "hold", loadOf(0, 0)), l.inNamespace("s", 1, "b", "value 1", nil))
+		l.awaitHeld("a")
+		pid := int(l.soFar().progress[0].Done)
+		if workerFirst {
+			l.drain()
+		}
+		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+			t.Fatal(err)
+		}
+		l.awaitStats("the child to be reaped", func(Stats) bool { return statOf(pid) == "" })
+		l.end()
+		if got := l.soFar(); len(got.completes) > 0 || len(got.returns) != 2 || l.w.Stats().Failed > 0 {
+			t.Errorf("worker first: %t; reports %v, returns %v", workerFirst, got.completes, got.returns)
+		}
+	}
+}
+
 func statOf(pid int) string {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {

@@ -108,6 +108,7 @@ type leader struct {
 	handle   func(m *api.FromWorker) []*api.Instruction // returns the answer to a whole message; can be nil
 	order    uint64
 	stopped  bool
+	cancel   func() // ends the context of Run
 	end      func()
 }
 
@@ -136,6 +137,7 @@ func start(t testing.TB, change func(*Setup)) *leader {
 			t.Errorf("Run: %v", err)
 		}
 	}()
+	l.cancel = cancel
 	l.end = func() {
 		cancel()
 		select {
@@ -149,6 +151,13 @@ func start(t testing.TB, change func(*Setup)) *leader {
 		l.end()
 	})
 	return l
+}
+
+// drain asks the worker to stop, and waits until it has announced that.
+func (l *leader) drain() {
+	l.t.Helper()
+	l.cancel()
+	l.await("the drain", func() bool { return l.draining })
 }
 
 // disconnect breaks the current stream. If unreachable is set, the worker cannot connect

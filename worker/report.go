@@ -2,6 +2,7 @@ package worker
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,7 +31,12 @@ const cellSubject = "the cell"
 // available again.
 func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	a := cr.attempt
-	report := e.buildReport(a, res)
+	var report attempts.Report
+	if err := e.checkSignals(a, res); err != nil {
+		report = a.ReportError(e.runContext, err, nil)
+	} else {
+		report = e.buildReport(a, res)
+	}
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
 	a.Unwatch(cr.cpuBefore + time.Duration(a.Usage.Cpu))
@@ -45,12 +51,20 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	e.startSpares()
 }
 
+// checkSignals returns runner.ErrSignalled if somebody has killed the child of an attempt, and the worker stops.
+func (e *cellExecutor) checkSignals(a *runner.Attempt, res result) error {
+	if res.death == nil || !res.death.Killed() || res.unsent || res.exceeded || res.interruption != subprocess.NotInterrupted {
+		return nil
+	}
+	return a.CheckSignals(context.Background(), runner.NoWitness{}, runner.KilledByAnother, 0)
+}
+
 // report passes the report of an attempt on, and records the namespace that the child then
 // holds.
 func (e *cellExecutor) report(c *child, a *runner.Attempt, r attempts.Report, res result) {
-	succeeded := r.Ending == api.Ending_SUCCESS
+	succeeded := r.Complete != nil && r.Ending == api.Ending_SUCCESS
 	switch {
-	case a.State == attempts.Removed, r.Ending == api.Ending_BLOCKED, r.Ending == api.Ending_INCOMPLETE:
+	case a.State == attempts.Removed, r.Complete == nil, r.Ending == api.Ending_BLOCKED, r.Ending == api.Ending_INCOMPLETE:
 	case succeeded:
 		e.stats.Succeeded++
 	default:

@@ -51,7 +51,8 @@ func New(cfg Setup) (*Worker, error) {
 	}
 	w := &Worker{agent: agent.New(c)}
 	stored := outcome.Limits{OutputBytes: l.OutputBytes, Chunks: cfg.Parts != nil, LargeResults: cfg.LargeResults}
-	w.cells = newCellExecutor(runner.Shared{Agent: w.agent, Log: log, Stored: stored, Budget: outcome.NewBudget(l.UnsettledBytes)}, cfg)
+	shared := runner.Shared{Agent: w.agent, Log: log, Stored: stored, Budget: outcome.NewBudget(l.UnsettledBytes), SlowSender: l.slowSender}
+	w.cells = newCellExecutor(shared, cfg)
 	w.agent.Add(w.cells)
 	if err := w.addAllowed(cfg, allowed, log); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)

@@ -145,6 +145,8 @@ var limitTables = []struct {
 		{"its variables", "internal/work/argv.MaxEnv", "bytes"},
 		{"its standard output", "internal/work/argv.MaxOutput", "bytes"},
 		{"time between SIGTERM and SIGKILL", "worker/internal/command.Grace", "time"},
+		{"time for which a worker waits for its own signal after the end of a command", "worker/internal/runner.SignalWait", "time"},
+		{"ratio of the time of a successful command to that wait", "worker/internal/runner.SuccessWaitDivisor", "number"},
 	}},
 	{"Namespaces", []limit{
 		{"namespaces", "scheduler.MaxNamespaces", "number"},

@@ -32,7 +32,7 @@ const (
 type execution struct {
 	*Executor
 	attempt runner.Attempt
-	// ctx ends when the command must stop. Its cause is a runner.TaskError or an error of the folder.
+	// ctx ends when the command must stop. Its cause is a runner.TaskError, runner.ErrSignalled or an error of the folder.
 	ctx  context.Context
 	stop context.CancelCauseFunc
 
@@ -134,10 +134,15 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	if err := context.Cause(x.ctx); err != nil {
 		return err
 	}
+	witness, err := x.Witness()
+	if err != nil {
+		return err
+	}
 	tree, output, err := x.start(folder)
 	if err != nil {
 		return err
 	}
+	began := time.Now()
 	defer output.Close()
 	x.Agent.Lock()
 	x.tree = tree
@@ -147,20 +152,13 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	}
 	x.Agent.Unlock()
 	defer context.AfterFunc(x.ctx, tree.Stop)()
-	var timer *time.Timer
-	if timeout := x.attempt.Timeout(0); timeout > 0 {
-		timer = time.AfterFunc(timeout, func() { x.stop(fail(outcome.TimedOut(timeout))) })
-	}
 	stopWatch := folder.Watch(tree.HiddenBytes, func(err error) {
 		x.stop(err)
 		tree.Kill() // it would go on filling the disk
 	})
 
-	exit, err := tree.Wait()
+	exit, err := x.wait(tree, witness)
 
-	if timer != nil {
-		timer.Stop()
-	}
 	stopWatch()
 	x.Agent.Lock()
 	x.tree = nil
@@ -171,7 +169,50 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	if err = cmp.Or(context.Cause(x.ctx), err); err != nil {
 		return x.explain(err, folder)
 	}
-	return x.checkExit(exit)
+	if exit.Exceeded == nil || witness.Signalled() {
+		err = x.attempt.CheckSignals(x.ctx, witness, endingOf(exit), time.Since(began))
+	}
+	return cmp.Or(err, x.checkExit(exit))
+}
+
+// wait waits for the end of a command. It stops the command after its timeout, or when it can have no result any more.
+func (x *execution) wait(tree *sandbox.Tree, witness *sandbox.Witness) (sandbox.Exit, error) {
+	var late <-chan time.Time
+	timeout := x.attempt.Timeout(0)
+	if timeout > 0 {
+		late = time.After(timeout)
+	}
+	var spared <-chan time.Time
+	for signalled := witness.Done(); ; {
+		select {
+		case <-tree.Done():
+			return tree.Wait()
+		case <-signalled:
+			signalled, spared = nil, time.After(runner.SignalWait)
+		case <-spared:
+			if !x.Stops() { // otherwise the command has the rest of the drain to clean up
+				x.stop(runner.ErrSignalled)
+			}
+		case <-late:
+			if witness.Signalled() {
+				x.stop(runner.ErrSignalled)
+			} else {
+				x.stop(fail(outcome.TimedOut(timeout)))
+			}
+		}
+	}
+}
+
+// endingOf classifies the end of a command.
+func endingOf(exit sandbox.Exit) runner.Ending {
+	const killedChild = 128 // a shell adds the number of the signal
+	switch {
+	case exit.Code == 0:
+		return runner.Succeeded
+	case sandbox.EndingSignals.Has(exit.Signal), sandbox.EndingSignals.Has(syscall.Signal(exit.Code - killedChild)):
+		return runner.Killed
+	}
+	return runner.Failed
 }
 
 // start starts the command, and collects its output.

@@ -147,6 +147,7 @@ func (c *exchange) awaitReady() error {
 			Message: fmt.Sprintf("a later release of farm has built the program (protocol %d; this worker has %d): upgrade the workers", version, protocol.Version)}}
 	}
 	c.ready = true
+	c.child.ForgetCaught()
 	c.meter.Ready()
 	return nil
 }
@@ -253,5 +254,6 @@ func (c *exchange) ending(err error) (*outcome.Failure, error) {
 	case c.requests > 1 && (broken || c.death.Status.ExitStatus() == subprocess.ExitProtocol):
 		return nil, errStale
 	}
+	c.killed = c.death.Killed() && c.child.Wait().Exceeded == nil && c.exceeded.Load() == nil
 	return c.cause(c.process), nil
 }

@@ -165,7 +165,11 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 		if err := x.prepare(); err != nil {
 			return nil, err
 		}
-		if f, err = x.useProcess(); f == nil && err == nil && !x.process.tidy {
+		began := time.Now()
+		if f, err = x.useProcess(); err == nil {
+			err = x.checkSignals(f, time.Since(began))
+		}
+		if f == nil && err == nil && !x.process.tidy {
 			x.findLostFile()
 		}
 		switch {
@@ -176,6 +180,27 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 		}
 		x.dropProcess()
 	}
+}
+
+// checkSignals is like runner.Attempt.CheckSignals, after an exchange that has ended with f. A signal cannot disturb a program
+// that ignores it, as all do unless they ask for it.
+func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
+	p := x.process
+	if p.killed {
+		return x.attempt.CheckSignals(x.ctx, p.witness, runner.KilledByAnother, ran)
+	}
+	caught := p.child.Caught()
+	switch first := p.witness.Signal(); {
+	case caught == 0, x.ctx.Err() != nil:
+		return nil
+	case first != 0 && !caught.Has(first): // the dead witness shows no further signal, but SIGTERM and SIGINT stop the worker
+		return x.attempt.CheckSignals(x.ctx, runner.NoWitness{}, runner.KilledByAnother, ran)
+	case f == nil && len(x.results.Failed) == 0:
+		return x.attempt.CheckSignals(x.ctx, p.witness, runner.Succeeded, ran)
+	case f != nil && f.Kind == outcome.Timeout && !p.witness.Signalled():
+		return nil
+	}
+	return x.attempt.CheckSignals(x.ctx, p.witness, runner.Failed, ran)
 }
 
 // findLostFile sets the LostFile of the attempt if the last call has created a file. It ends the watch of the folder.
@@ -199,7 +224,7 @@ func (x *execution) prepare() (err error) {
 	}
 	switch p := x.process; {
 	case p == nil:
-	case !p.alive():
+	case !p.usable():
 		x.dropProcess()
 	case p.tidy && !forOneCall:
 		x.request.Folder = protocol.FolderUnchanged

@@ -106,6 +106,11 @@ type machine struct {
 }
 
 func startMachine(t *testing.T, drainTimeout time.Duration) *machine {
+	return startMachineWith(t, drainTimeout, 0)
+}
+
+// startMachineWith also sets runner.Shared.SlowSender.
+func startMachineWith(t *testing.T, drainTimeout, slowSender time.Duration) *machine {
 	m := &machine{user: use(t, sample), dialled: make(chan *leader), checks: make(chan error, 1)}
 	var err error
 	m.sample, err = sampleChunks()
@@ -114,7 +119,7 @@ func startMachine(t *testing.T, drainTimeout time.Duration) *machine {
 	g := agent.New(agent.Config{ID: "w", Slots: 1, Log: log, Dial: m.dial, Chunks: m.sample, ReturnAfter: time.Hour, DrainTimeout: drainTimeout, Patience: time.Hour})
 	dir, err := workdir.Open(workdir.Config{Path: t.TempDir(), Download: g.Download})
 	m.must(err)
-	common := runner.Shared{Agent: g, Log: log, Stored: outcome.Limits{OutputBytes: 1 << 10}, Budget: outcome.NewBudget(1 << 30)}
+	common := runner.Shared{Agent: g, Log: log, Stored: outcome.Limits{OutputBytes: 1 << 10}, Budget: outcome.NewBudget(1 << 30), SlowSender: slowSender}
 	m.executor = program.New(common, program.Config{Slots: 1, Dir: dir,
 		Limits: program.Limits{MemoryBytes: 1 << 30, StackBytes: 1 << 20, RecycleBytes: 1 << 30, Timeout: time.Hour, StartTimeout: time.Hour}, CheckSource: m.checkSource})
 	g.Add(m.executor)
@@ -185,8 +190,11 @@ func (m *machine) assign(task string, w *api.Work) {
 }
 
 // hold starts a call that waits for SIGUSR1, and returns its process.
-func (m *machine) hold(task string) (pid int) {
-	m.assign(task, &api.Work{Call: "Hold"})
+func (m *machine) hold(task string) (pid int) { return m.holdIn(task, &api.Work{Call: "Hold"}) }
+
+// holdIn is like hold, for any work that reports its process.
+func (m *machine) holdIn(task string, w *api.Work) (pid int) {
+	m.assign(task, w)
 	return int(m.await(func(in *api.FromWorker) bool { return len(in.Progress) > 0 && in.Progress[0].Task == task }).Progress[0].Done)
 }
 

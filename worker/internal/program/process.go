@@ -29,13 +29,15 @@ type process struct {
 	executable *workdir.Cached
 	folder     *workdir.Folder
 
-	child  *sandbox.Process
-	link   *subprocess.Link
-	output *subprocess.Output
-	meter  *subprocess.Meter
+	witness *sandbox.Witness // older than child
+	child   *sandbox.Process
+	link    *subprocess.Link
+	output  *subprocess.Output
+	meter   *subprocess.Meter
 
 	ready       bool              // it has sent its first frame
 	death       *subprocess.Death // nil while it lives
+	killed      bool              // a signal that the worker has not sent has ended it
 	killsBefore uint64            // result of confine.MemoryKills at its start
 	cpu         time.Duration     // its processor time up to which attempts have reported it
 	tidy        bool              // it claims that its folder needs no preparation for a task without input files
@@ -52,7 +54,10 @@ type process struct {
 }
 
 // start starts the child of a process that has its executable and its folder.
-func (x *execution) start(p *process) error {
+func (x *execution) start(p *process) (err error) {
+	if p.witness, err = x.Witness(); err != nil {
+		return err
+	}
 	pipes, err := subprocess.NewPipes(x.Stored.KeptOutput())
 	if err != nil {
 		return err
@@ -130,10 +135,12 @@ func (p *process) Sample() (cpu time.Duration, memory int64) {
 	return used.CPU, used.Memory
 }
 
-// alive reports whether the child has not ended yet.
-func (p *process) alive() bool {
+// usable reports whether the child has neither ended nor had a signal from outside, which it could remember.
+func (p *process) usable() bool {
 	select {
 	case <-p.child.Done():
+		return false
+	case <-p.witness.Done():
 		return false
 	default:
 		return true

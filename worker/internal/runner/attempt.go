@@ -30,6 +30,7 @@ type Attempt struct {
 	process    Process // nil unless the attempt is watched
 	output     *subprocess.Output
 	countedCPU time.Duration // processor time of the process up to which the use of the worker has it
+	held       bool          // it counts for Agent.Hold
 }
 
 // Process is a process, or a tree of processes, that runs an attempt.
@@ -43,6 +44,7 @@ type Process interface {
 // used for other attempts. The caller must hold the lock.
 func (r *Attempt) Watch(p Process, output *subprocess.Output, cpuBefore time.Duration) {
 	r.process, r.output, r.countedCPU = p, output, cpuBefore
+	r.unhold() // its code goes on in another process
 }
 
 // Unwatch ends Watch. cpu is the final result of Process.Sample. The caller must hold the lock.
@@ -107,4 +109,5 @@ func (r *Attempt) leave() {
 	if r.Grant.Memory > 0 {
 		b.withMemory--
 	}
+	r.unhold()
 }

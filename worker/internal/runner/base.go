@@ -7,6 +7,7 @@ import (
 
 	"farm/internal/agent"
 	"farm/internal/agent/attempts"
+	"farm/internal/sandbox"
 	"farm/internal/work/kinds"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
@@ -15,12 +16,14 @@ import (
 // useInterval is the time over which a worker averages its use of processors.
 const useInterval = time.Second
 
-// Shared is what all executors of a worker have in common. All fields are required.
+// Shared is what all executors of a worker have in common. All fields but SlowSender are required.
 type Shared struct {
 	Agent  *agent.Agent
 	Log    *slog.Logger
 	Stored outcome.Limits  // what the farm stores of an outcome
 	Budget *outcome.Budget // memory for large results
+	// SlowSender is the least wait of Attempt.CheckSignals. It lets tests send signals at any pace.
+	SlowSender time.Duration
 }
 
 // Base keeps the running attempts of one executor, and measures them.
@@ -28,6 +31,9 @@ type Base struct {
 	Shared
 	kind       kinds.Name
 	goroutines sync.WaitGroup
+
+	witnessMu sync.Mutex
+	witness   *sandbox.Witness // nil before the first use
 
 	// The agent's lock guards the fields below.
 	running    []*Attempt
@@ -100,4 +106,7 @@ func (b *Base) Close(endIdle func()) {
 	}
 	b.Agent.Unlock()
 	b.goroutines.Wait()
+	if b.witness != nil {
+		b.witness.Close()
+	}
 }

@@ -71,12 +71,17 @@ func Blame(err error) *outcome.Failure {
 
 // ReportError returns the report of an attempt that an error has ended. It replaces any earlier result of Seal. f is
 // the failure for that error, or nil if the worker is at fault. The report is then empty, and ReportError first waits for
-// faultDelay or the end of ctx.
+// faultDelay or the end of ctx. After ErrSignalled it waits for the worker to stop instead, so that the task does not come back.
 func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure) attempts.Report {
 	r.base.Budget.Release(r.Reserved)
 	r.Reserved = 0
 	if f != nil {
 		return r.Seal(r.NewReport(), f)
+	}
+	if errors.Is(err, ErrSignalled) {
+		r.base.Log.Warn("a signal from outside has disturbed a "+string(r.base.kind)+", so the task goes back to the farm", "task", r.Task)
+		r.base.awaitStop(ctx)
+		return attempts.Report{}
 	}
 	r.base.Log.Error("cannot run a "+string(r.base.kind)+", so the task goes back to the farm", "task", r.Task, "error", err)
 	select {

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"farm/internal/sandbox"
 	"farm/internal/text"
 	"farm/worker/internal/outcome"
 )
@@ -22,6 +23,11 @@ type Death struct {
 
 	CPU  time.Duration // processor time of the child's whole life
 	Peak int64         // the kernel's last peak of its resident memory in bytes; 0 if it is unknown
+}
+
+// Killed reports whether the child has died of one of the sandbox.EndingSignals, although it has kept to the protocol.
+func (d *Death) Killed() bool {
+	return d.StatusError == nil && !d.BrokeProtocol && d.Status.Signaled() && sandbox.EndingSignals.Has(d.Status.Signal())
 }
 
 // ExitProtocol is the exit status of a child that cannot read the worker's frames. Other code hardly uses it.

@@ -45,6 +45,8 @@ func main() {
 		farm.Submit(farm.Task{ID: os.Args[2], Call: "Leave", Inputs: []string{farm.Input("")}})
 		code, _ := strconv.Atoi(os.Args[3])
 		os.Exit(code)
+	case "catch":
+		Catch()
 	case "close":
 		os.NewFile(4, "").Close()
 		time.Sleep(time.Hour)
@@ -116,9 +118,15 @@ func Wait() {
 }
 
 // Hold reports the ID of its process as its progress, and returns after a SIGUSR1.
-func Hold() int {
+func Hold() int { return holdUntil(syscall.SIGUSR1) }
+
+// Catch is like Hold, but also returns after a SIGTERM.
+func Catch() int { return holdUntil(syscall.SIGUSR1, syscall.SIGTERM) }
+
+func holdUntil(signals ...os.Signal) int {
 	released := make(chan os.Signal, 1)
-	signal.Notify(released, syscall.SIGUSR1)
+	signal.Notify(released, signals...)
+	defer signal.Stop(released)
 	for {
 		farm.Progress(os.Getpid(), math.MaxInt32)
 		select {
