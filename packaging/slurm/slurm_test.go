@@ -39,7 +39,7 @@ TaskPlugin=task/none
 SelectType=select/cons_tres
 SelectTypeParameters=CR_CPU_Memory
 SlurmdParameters=config_overrides
-NodeName=localhost CPUs=8 RealMemory=32000
+NodeName=localhost CPUs=12 RealMemory=32000
 PartitionName=all Nodes=ALL Default=YES
 `
 
@@ -59,6 +59,12 @@ var total int
 func Add(n int) int { total += n; return total }`
 
 const inputs = 28
+
+// solver handles SIGTERM as many do: it stops early, prints what it has, and succeeds. It finishes only on the worker "last".
+const solver = `trap 'echo partial; exit 0' TERM
+touch "$0/$1"
+while [ $FARM_WORKER != last ]; do sleep 1; done
+echo whole`
 
 // cluster is a Slurm with one machine.
 type cluster struct {
@@ -199,6 +205,7 @@ func testAllocations(c cluster) {
 		results <- list
 	}()
 	array, short, unaware := sbatch("--array=1-2"), sbatch("--time=1"), sbatch("--time=1", "--lifetime", "0")
+	solvers := startSolvers(c, farm, script, nodes.Addrs())
 	c.await("each allocation has saved a checkpoint", func() bool {
 		running, err := farm.List(ctx, tasks.Filter{Job: "squares", State: tasks.Running})
 		c.must(err)
@@ -218,8 +225,12 @@ func testAllocations(c cluster) {
 	cancelled := c.run("squeue", "--noheader", "--jobs", array+"_1", "--format", "%A")
 	c.run("scancel", array+"_1")
 	c.awaitEnd(cancelled, "CANCELLED", "it was asked to stop")
+	c.run("scancel", solvers.cancelled)
+	c.awaitEnd(solvers.cancelled, "CANCELLED", "it was asked to stop")
 	c.awaitEnd(short, "COMPLETED", "the end of its lifetime")
 	c.awaitEnd(unaware, "TIMEOUT", "it was asked to stop")
+	c.awaitEnd(solvers.limited, "TIMEOUT", "it was asked to stop")
+	solvers.finish()
 	c.awaitEnd(array, "COMPLETED", "it has had no task") // the last job of an array has its ID
 
 	got, sum := <-results, 0
@@ -235,6 +246,56 @@ func testAllocations(c cluster) {
 		c.Errorf("the sum is %s, want %d", folded.Value, sum)
 	}
 	checkAttempts(c, farm, "localhost-"+cancelled)
+}
+
+// solvers are two tasks without retries that run solver, each in an allocation of its own.
+type solvers struct {
+	cluster
+	farm               *tasks.Client
+	worker             []string // the script with its arguments
+	cancelled, limited string   // the allocations; the tasks and their labels have the names of these fields
+}
+
+// startSolvers returns when both commands run.
+func startSolvers(c cluster, farm *tasks.Client, script string, addrs []string) *solvers {
+	token, _, err := farm.CreateToken(c.Context(), tasks.TokenOptions{Role: tasks.RoleWorker, Queues: []string{"solvers"}})
+	c.must(err)
+	c.must(os.WriteFile(c.dir+"/solvers.token", []byte(token), 0o600))
+	marks := c.dir + "/marks"
+	c.must(os.Mkdir(marks, 0o700))
+	s := &solvers{cluster: c, farm: farm, worker: []string{script, "--join", strings.Join(addrs, ","), "--token-file", "solvers.token",
+		"--allow", "commands", "--work-dir", c.dir + "/work", "--idle-exit", "15s"}}
+	s.cancelled, s.limited = s.sbatch("--time=10", "--label", "cancelled=yes"), s.sbatch("--time=1", "--label", "limited=yes", "--lifetime", "0")
+	for _, name := range []string{"cancelled", "limited"} {
+		_, err := farm.Submit(c.Context(), tasks.Task{ID: name, Queue: "solvers", Labels: map[string]string{name: "yes"}, Command: []string{"sh", "-c", solver, marks, name}})
+		c.must(err)
+		c.await("solver "+name+" runs", func() bool { _, err := os.Stat(marks + "/" + name); return err == nil })
+	}
+	return s
+}
+
+func (s *solvers) sbatch(limit string, args ...string) string {
+	return s.run("sbatch", slices.Concat([]string{"--parsable", "--cpus-per-task=2", limit}, s.worker, args)...)
+}
+
+// finish starts the last worker, and checks that both tasks have their whole result after one returned attempt.
+func (s *solvers) finish() {
+	last := s.sbatch("--time=10", "--name", "last", "--label", "cancelled=yes", "--label", "limited=yes")
+	for name, job := range map[string]string{"cancelled": s.cancelled, "limited": s.limited} {
+		i, err := s.farm.Wait(s.Context(), name)
+		s.must(err)
+		list, err := s.farm.Attempts(s.Context(), tasks.AttemptFilter{Task: name})
+		s.must(err)
+		returned := slices.ContainsFunc(list.Attempts, func(a tasks.AttemptSpan) bool { return a.Worker == "localhost-"+job && a.Outcome == "returned" })
+		if !strings.Contains(string(i.Value), "whole") || i.Attempt != 2 || !returned {
+			s.Errorf("solver %s has the result %s after %+v", name, i.Value, list.Attempts)
+		}
+		// Without this line, the end of the drain has returned a command that Slurm has not signalled.
+		if log, _ := os.ReadFile(s.dir + "/farm-worker-" + job + ".log"); !strings.Contains(string(log), "a signal from outside has disturbed a command") {
+			s.Errorf("no signal has disturbed solver %s", name)
+		}
+	}
+	s.run("scancel", last)
 }
 
 // checkAttempts checks that no attempt has failed or was lost, and that a worker has returned some.
