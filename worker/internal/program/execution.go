@@ -192,7 +192,7 @@ func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
 	caught := p.child.Caught()
 	switch first := p.witness.Signal(); {
 	case caught == 0, x.ctx.Err() != nil:
-		return nil
+		return nil //nolint:nilerr // a stop keeps its outcome
 	case first != 0 && !caught.Has(first): // the dead witness shows no further signal, but SIGTERM and SIGINT stop the worker
 		return x.attempt.CheckSignals(x.ctx, runner.NoWitness{}, runner.KilledByAnother, ran)
 	case f == nil && len(x.results.Failed) == 0:
