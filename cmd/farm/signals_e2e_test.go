@@ -11,15 +11,15 @@ import (
 	"testing"
 
 	"farm/internal/net/ports/portstest"
-	"farm/internal/sandbox/procfs"
 )
 
 // family returns a process and its descendants, parents first.
 func family(pid int) []int {
 	all := []int{pid}
-	lists, _ := filepath.Glob(procfs.Path(pid, "task/*/children"))
+	lists, _ := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/task/*/children")
 	for _, list := range lists {
-		for word := range strings.FieldsSeq(string(procfs.Read(list))) {
+		children, _ := os.ReadFile(list) // the thread may have ended
+		for word := range strings.FieldsSeq(string(children)) {
 			child, _ := strconv.Atoi(word)
 			all = append(all, family(child)...)
 		}
