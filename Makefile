@@ -146,7 +146,7 @@ precompile: # compile the packages that test-race, test-next-go, test-unsafe and
 lint: ## check farm's own rules, and run golangci-lint with vet and gofmt; the first run builds the linter
 	$(GO) run ./internal/dev/lint
 	$(GO) vet ./api
-	lint="$(LINT)" && "$$lint" run && cd tools/dist && "$$lint" run
+	lint="$(LINT)" && for module in . tools/dist examples/sweep; do (cd $$module && "$$lint" run) || exit; done
 
 # The generated type data must be that of Go 1.26, whichever version is installed.
 .PHONY: generate

@@ -78,7 +78,7 @@ echo "== regression"
 (mkdir regression.farm && cd regression.farm && sh "$here/regression/run.sh")
 echo "== sweep"
 # This example is a separate module and contains its own farm.
-(cd "$here/sweep" && go vet . && go build -o "$dir/sweep" .)
+(cd "$here/sweep" && go build -o "$dir/sweep" .)
 ./sweep -dir sweep.farm -out sweep.svg
 ./sweep -dir sweep.farm -out sweep.svg | head -n 1
 grep -c '<path' sweep.svg
