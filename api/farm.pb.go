@@ -164,6 +164,10 @@ const (
 	Ending_SNOOZED            Ending = 30 // postponed: this attempt does not count
 	Ending_BLOCKED            Ending = 31 // the condition of farm.Wait was false
 	Ending_INCOMPLETE         Ending = 32 // the attempt lacked a namespace that its access names, or a version that is gone
+	// The next two need Assign.may_blame_worker. They use no retry, and their cause names the worker.
+	// The worker cannot start or store this task, and a further try would not change that. The outcome has the error.
+	Ending_UNFIT     Ending = 33
+	Ending_DISTURBED Ending = 34 // a signal or a passing shortage on the worker has ended the attempt
 )
 
 // Enum value maps for Ending.
@@ -177,6 +181,8 @@ var (
 		30: "SNOOZED",
 		31: "BLOCKED",
 		32: "INCOMPLETE",
+		33: "UNFIT",
+		34: "DISTURBED",
 	}
 	Ending_value = map[string]int32{
 		"ENDING_UNSPECIFIED": 0,
@@ -187,6 +193,8 @@ var (
 		"SNOOZED":            30,
 		"BLOCKED":            31,
 		"INCOMPLETE":         32,
+		"UNFIT":              33,
+		"DISTURBED":          34,
 	}
 )
 
@@ -8756,8 +8764,9 @@ type WorkerInfo struct {
 	Booked    *Resources `protobuf:"bytes,461,opt,name=booked,proto3" json:"booked,omitempty"`    // the part of offers that the worker's attempts have asked for
 	Ends      int64      `protobuf:"varint,462,opt,name=ends,proto3" json:"ends,omitempty"`       // end of the worker's lifetime; 0: no limit
 	// What the worker's running attempts use at present, as far as the leader knows.
-	UsedMillicpus uint32 `protobuf:"varint,470,opt,name=used_millicpus,json=usedMillicpus,proto3" json:"used_millicpus,omitempty"`
-	UsedMemory    int64  `protobuf:"varint,471,opt,name=used_memory,json=usedMemory,proto3" json:"used_memory,omitempty"`
+	UsedMillicpus uint32      `protobuf:"varint,470,opt,name=used_millicpus,json=usedMillicpus,proto3" json:"used_millicpus,omitempty"`
+	UsedMemory    int64       `protobuf:"varint,471,opt,name=used_memory,json=usedMemory,proto3" json:"used_memory,omitempty"`
+	SetAside      []*SetAside `protobuf:"bytes,600,rep,name=set_aside,json=setAside,proto3" json:"set_aside,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8897,6 +8906,82 @@ func (x *WorkerInfo) GetUsedMemory() int64 {
 	return 0
 }
 
+func (x *WorkerInfo) GetSetAside() []*SetAside {
+	if x != nil {
+		return x.SetAside
+	}
+	return nil
+}
+
+// Work that a worker does not get at present, because tasks that failed there have succeeded elsewhere.
+type SetAside struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Work          string                 `protobuf:"bytes,1,opt,name=work,proto3" json:"work,omitempty"`     // such as "job sweep" or "handler resize"
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"` // cause of the last failure on the worker
+	Task          string                 `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`     // task of that failure
+	Until         int64                  `protobuf:"varint,4,opt,name=until,proto3" json:"until,omitempty"`  // time at which the farm tries the worker again
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAside) Reset() {
+	*x = SetAside{}
+	mi := &file_farm_proto_msgTypes[89]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAside) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAside) ProtoMessage() {}
+
+func (x *SetAside) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[89]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
+func (*SetAside) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{89}
+}
+
+func (x *SetAside) GetWork() string {
+	if x != nil {
+		return x.Work
+	}
+	return ""
+}
+
+func (x *SetAside) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *SetAside) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *SetAside) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
 type WatchRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -8908,7 +8993,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8920,7 +9005,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8933,7 +9018,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -8972,7 +9057,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8984,7 +9069,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8997,7 +9082,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -9084,7 +9169,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9096,7 +9181,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9109,7 +9194,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Output) GetTask() string {
@@ -9160,7 +9245,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9172,7 +9257,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9185,7 +9270,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Progress) GetTask() string {
@@ -9246,7 +9331,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9258,7 +9343,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9271,7 +9356,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -9385,7 +9470,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9397,7 +9482,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9410,7 +9495,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -9482,7 +9567,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9494,7 +9579,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9507,7 +9592,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -9549,7 +9634,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9561,7 +9646,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9574,7 +9659,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -9600,7 +9685,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9612,7 +9697,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9625,7 +9710,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -9661,7 +9746,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9673,7 +9758,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9686,7 +9771,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Hello) GetWorker() string {
@@ -9792,7 +9877,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9804,7 +9889,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9817,7 +9902,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -9852,7 +9937,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9864,7 +9949,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9877,7 +9962,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -9902,7 +9987,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9914,7 +9999,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9927,7 +10012,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 type Location struct {
@@ -9943,7 +10028,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9955,7 +10040,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9968,7 +10053,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Location) GetCluster() string {
@@ -10020,7 +10105,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10032,7 +10117,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10045,7 +10130,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -10098,7 +10183,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10110,7 +10195,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10123,7 +10208,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Complete) GetTask() string {
@@ -10267,7 +10352,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10279,7 +10364,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10292,7 +10377,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -10349,7 +10434,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10361,7 +10446,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10374,7 +10459,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Item) GetKey() string {
@@ -10416,7 +10501,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10428,7 +10513,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10441,7 +10526,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -10472,7 +10557,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10484,7 +10569,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10497,7 +10582,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -10532,7 +10617,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10544,7 +10629,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10557,7 +10642,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Executable) GetArch() string {
@@ -10584,7 +10669,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10596,7 +10681,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10609,7 +10694,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -10636,7 +10721,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10648,7 +10733,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10661,7 +10746,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -10689,7 +10774,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10701,7 +10786,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10714,7 +10799,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -10747,7 +10832,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10759,7 +10844,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10772,7 +10857,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -10792,7 +10877,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10804,7 +10889,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10817,7 +10902,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -10844,7 +10929,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10856,7 +10941,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10869,7 +10954,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -10896,7 +10981,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10908,7 +10993,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10921,7 +11006,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -10952,7 +11037,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10964,7 +11049,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10977,7 +11062,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -11153,7 +11238,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11165,7 +11250,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11178,7 +11263,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -11196,42 +11281,43 @@ func (x *Welcome) GetBeat() int64 {
 }
 
 type Assign struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Task          string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
-	Attempt       uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Namespace     string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Work          []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
-	Timeout       int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	Job           string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
-	Spec          *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
-	Fold          bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
-	Results       [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
-	Load          *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
-	Shared        *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
-	Order         uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
-	Encoded       [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
-	ResultType    string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
-	LargeResult   *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`        // instead of results, encoded and result_type: as in Complete
-	Last          bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                         // if this attempt fails, the task has failed for good
-	Left          int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                         // time from the assignment to the task's deadline; 0: no deadline
-	After         []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                       // results of the tasks that a cell depends on
-	Trace         string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                       // W3C traceparent of the attempt's span; empty without tracing
-	Kind          string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                         // as in Submit
-	MayCheckpoint bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"` // the farm has feature level 3, so every leader answers a CheckpointRequest
-	HasCheckpoint bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"` // the task has a checkpoint
-	Resources     *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                               // what the task has asked for; nil if nothing
-	Duration      int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                // as in Submit
-	Attached      *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                 // as in Submit
-	By            string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                             // for programs and commands: token whose rights the task has; empty in an open farm
-	Grants        []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                     // those of the task's needs that begin with "grant:"
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Task           string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Attempt        uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Namespace      string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Epoch          uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Work           []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
+	Timeout        int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Job            string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
+	Spec           *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
+	Fold           bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
+	Results        [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
+	Load           *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
+	Shared         *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
+	Order          uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
+	Encoded        [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
+	ResultType     string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
+	LargeResult    *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`             // instead of results, encoded and result_type: as in Complete
+	Last           bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                              // if this attempt fails, the task has failed for good
+	Left           int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                              // time from the assignment to the task's deadline; 0: no deadline
+	After          []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                            // results of the tasks that a cell depends on
+	Trace          string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                            // W3C traceparent of the attempt's span; empty without tracing
+	Kind           string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                              // as in Submit
+	MayCheckpoint  bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`      // the farm has feature level 3, so every leader answers a CheckpointRequest
+	HasCheckpoint  bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`      // the task has a checkpoint
+	Resources      *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                    // what the task has asked for; nil if nothing
+	Duration       int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                     // as in Submit
+	Attached       *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                      // as in Submit
+	By             string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                  // for programs and commands: token whose rights the task has; empty in an open farm
+	Grants         []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                          // those of the task's needs that begin with "grant:"
+	MayBlameWorker bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"` // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11243,7 +11329,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11256,7 +11342,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Assign) GetTask() string {
@@ -11455,6 +11541,13 @@ func (x *Assign) GetGrants() []string {
 	return nil
 }
 
+func (x *Assign) GetMayBlameWorker() bool {
+	if x != nil {
+		return x.MayBlameWorker
+	}
+	return false
+}
+
 // Dependency contains the result of a task that another task depends on.
 type Dependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -11469,7 +11562,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11481,7 +11574,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11494,7 +11587,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Dependency) GetTask() string {
@@ -11546,7 +11639,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11558,7 +11651,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11571,7 +11664,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -11611,7 +11704,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11623,7 +11716,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11636,7 +11729,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Shared) GetOwn() string {
@@ -11685,7 +11778,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11697,7 +11790,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11710,7 +11803,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -11739,7 +11832,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11751,7 +11844,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11764,7 +11857,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -11800,7 +11893,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11812,7 +11905,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11825,7 +11918,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -11861,7 +11954,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11873,7 +11966,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11886,7 +11979,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -11926,7 +12019,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11938,7 +12031,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11951,7 +12044,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Commit) GetId() string {
@@ -11992,7 +12085,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12004,7 +12097,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12017,7 +12110,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -12061,7 +12154,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12073,7 +12166,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12086,7 +12179,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -12128,7 +12221,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12140,7 +12233,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12153,7 +12246,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -12181,7 +12274,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12193,7 +12286,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12206,7 +12299,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -12239,7 +12332,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12251,7 +12344,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12264,7 +12357,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -12323,7 +12416,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12335,7 +12428,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12348,7 +12441,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -12402,7 +12495,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12414,7 +12507,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12427,7 +12520,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 type RemoveRequest struct {
@@ -12439,7 +12532,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12451,7 +12544,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12464,7 +12557,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -12485,7 +12578,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12497,7 +12590,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12510,7 +12603,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -12542,7 +12635,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12554,7 +12647,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12567,7 +12660,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 type TrustReply struct {
@@ -12579,7 +12672,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12591,7 +12684,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12604,7 +12697,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -12628,7 +12721,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12640,7 +12733,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12653,7 +12746,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Security) GetMode() string {
@@ -12706,7 +12799,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12718,7 +12811,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12731,7 +12824,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Token) GetId() string {
@@ -12837,7 +12930,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12849,7 +12942,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12862,7 +12955,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -12896,7 +12989,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12908,7 +13001,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12921,7 +13014,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -12940,7 +13033,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12952,7 +13045,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12965,7 +13058,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -12984,7 +13077,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12996,7 +13089,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13009,7 +13102,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -13029,7 +13122,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13041,7 +13134,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13054,7 +13147,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -13073,7 +13166,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13085,7 +13178,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13098,7 +13191,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -13122,7 +13215,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13134,7 +13227,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13147,7 +13240,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -13202,7 +13295,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13214,7 +13307,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13227,7 +13320,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -13246,7 +13339,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13258,7 +13351,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13271,7 +13364,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -13284,7 +13377,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13296,7 +13389,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13309,7 +13402,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -13331,7 +13424,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13343,7 +13436,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13356,7 +13449,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Enroll) GetNode() string {
@@ -13389,7 +13482,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13401,7 +13494,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13414,7 +13507,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -13427,7 +13520,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13439,7 +13532,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13452,7 +13545,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -14228,7 +14321,7 @@ const file_farm_proto_rawDesc = "" +
 	"nearLimits\".\n" +
 	"\x04Mark\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
-	"\x03sum\x18\x02 \x01(\fR\x03sum\"\xa1\x03\n" +
+	"\x03sum\x18\x02 \x01(\fR\x03sum\"\xd2\x03\n" +
 	"\n" +
 	"WorkerInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -14247,7 +14340,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x04ends\x18\xce\x03 \x01(\x03R\x04ends\x12&\n" +
 	"\x0eused_millicpus\x18\xd6\x03 \x01(\rR\rusedMillicpus\x12 \n" +
 	"\vused_memory\x18\xd7\x03 \x01(\x03R\n" +
-	"usedMemory\"S\n" +
+	"usedMemory\x12/\n" +
+	"\tset_aside\x18\xd8\x04 \x03(\v2\x11.farm.v1.SetAsideR\bsetAside\"`\n" +
+	"\bSetAside\x12\x12\n" +
+	"\x04work\x18\x01 \x01(\tR\x04work\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04task\x18\x03 \x01(\tR\x04task\x12\x14\n" +
+	"\x05until\x18\x04 \x01(\x03R\x05until\"S\n" +
 	"\fWatchRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\rlarge_results\x18\x02 \x01(\bR\flargeResults\x12\x0e\n" +
@@ -14425,7 +14524,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xd2\x06\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xfd\x06\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -14456,7 +14555,8 @@ const file_farm_proto_rawDesc = "" +
 	"\bduration\x18\xcd\x03 \x01(\x03R\bduration\x121\n" +
 	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12\x0f\n" +
 	"\x02by\x18\xf5\x03 \x01(\tR\x02by\x12\x17\n" +
-	"\x06grants\x18\xf6\x03 \x03(\tR\x06grants\"\xa8\x01\n" +
+	"\x06grants\x18\xf6\x03 \x03(\tR\x06grants\x12)\n" +
+	"\x10may_blame_worker\x18\xd8\x04 \x01(\bR\x0emayBlameWorker\"\xa8\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -14619,7 +14719,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eMISSING_CHUNKS\x10\x01\x12\x10\n" +
 	"\fUPLOADS_FULL\x10\x02\x12\x10\n" +
-	"\fUNKNOWN_CALL\x10\x03*\x80\x01\n" +
+	"\fUNKNOWN_CALL\x10\x03*\x9a\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aSUCCESS\x10\x01\x12\v\n" +
@@ -14629,7 +14729,9 @@ const file_farm_proto_rawDesc = "" +
 	"\aSNOOZED\x10\x1e\x12\v\n" +
 	"\aBLOCKED\x10\x1f\x12\x0e\n" +
 	"\n" +
-	"INCOMPLETE\x10 2\xc3\x01\n" +
+	"INCOMPLETE\x10 \x12\t\n" +
+	"\x05UNFIT\x10!\x12\r\n" +
+	"\tDISTURBED\x10\"2\xc3\x01\n" +
 	"\x04Farm\x12*\n" +
 	"\x02Do\x12\x0e.farm.v1.Calls\x1a\x10.farm.v1.Replies(\x010\x01\x12$\n" +
 	"\x03One\x12\r.farm.v1.Call\x1a\x0e.farm.v1.Reply\x120\n" +
@@ -14664,7 +14766,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 161)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 162)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -14758,78 +14860,79 @@ var file_farm_proto_goTypes = []any{
 	(*NodeInfo)(nil),          // 89: farm.v1.NodeInfo
 	(*Mark)(nil),              // 90: farm.v1.Mark
 	(*WorkerInfo)(nil),        // 91: farm.v1.WorkerInfo
-	(*WatchRequest)(nil),      // 92: farm.v1.WatchRequest
-	(*Event)(nil),             // 93: farm.v1.Event
-	(*Output)(nil),            // 94: farm.v1.Output
-	(*Progress)(nil),          // 95: farm.v1.Progress
-	(*FromWorker)(nil),        // 96: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 97: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 98: farm.v1.CheckpointReply
-	(*Use)(nil),               // 99: farm.v1.Use
-	(*Slots)(nil),             // 100: farm.v1.Slots
-	(*Hello)(nil),             // 101: farm.v1.Hello
-	(*Resources)(nil),         // 102: farm.v1.Resources
-	(*Usage)(nil),             // 103: farm.v1.Usage
-	(*LocateRequest)(nil),     // 104: farm.v1.LocateRequest
-	(*Location)(nil),          // 105: farm.v1.Location
-	(*AttemptRef)(nil),        // 106: farm.v1.AttemptRef
-	(*Complete)(nil),          // 107: farm.v1.Complete
-	(*Condition)(nil),         // 108: farm.v1.Condition
-	(*Item)(nil),              // 109: farm.v1.Item
-	(*Manifest)(nil),          // 110: farm.v1.Manifest
-	(*Attachments)(nil),       // 111: farm.v1.Attachments
-	(*Executable)(nil),        // 112: farm.v1.Executable
-	(*OfferParts)(nil),        // 113: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 114: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 115: farm.v1.PutParts
-	(*PartsKept)(nil),         // 116: farm.v1.PartsKept
-	(*GetParts)(nil),          // 117: farm.v1.GetParts
-	(*PartsFound)(nil),        // 118: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 119: farm.v1.ToWorker
-	(*Instruction)(nil),       // 120: farm.v1.Instruction
-	(*Welcome)(nil),           // 121: farm.v1.Welcome
-	(*Assign)(nil),            // 122: farm.v1.Assign
-	(*Dependency)(nil),        // 123: farm.v1.Dependency
-	(*Load)(nil),              // 124: farm.v1.Load
-	(*Shared)(nil),            // 125: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 126: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 127: farm.v1.Stamp
-	(*Access)(nil),            // 128: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 129: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 130: farm.v1.Commit
-	(*ReadVariables)(nil),     // 131: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 132: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 133: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 134: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 135: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 136: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 137: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 138: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 139: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 140: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 141: farm.v1.TrustReply
-	(*Security)(nil),          // 142: farm.v1.Security
-	(*Token)(nil),             // 143: farm.v1.Token
-	(*CreateToken)(nil),       // 144: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 145: farm.v1.ListTokens
-	(*TokenList)(nil),         // 146: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 147: farm.v1.RemoveToken
-	(*ReadAudit)(nil),         // 148: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 149: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 150: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 151: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 152: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 153: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 154: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 155: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 156: farm.v1.BackupData
-	nil,                       // 157: farm.v1.Work.ArgsEntry
-	nil,                       // 158: farm.v1.Work.FilesEntry
-	nil,                       // 159: farm.v1.Submit.ResourcesEntry
-	nil,                       // 160: farm.v1.JobSpec.FilesEntry
-	nil,                       // 161: farm.v1.Overview.TasksEntry
-	nil,                       // 162: farm.v1.TaskWork.FilesEntry
-	nil,                       // 163: farm.v1.Resources.CountedEntry
+	(*SetAside)(nil),          // 92: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 93: farm.v1.WatchRequest
+	(*Event)(nil),             // 94: farm.v1.Event
+	(*Output)(nil),            // 95: farm.v1.Output
+	(*Progress)(nil),          // 96: farm.v1.Progress
+	(*FromWorker)(nil),        // 97: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 98: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 99: farm.v1.CheckpointReply
+	(*Use)(nil),               // 100: farm.v1.Use
+	(*Slots)(nil),             // 101: farm.v1.Slots
+	(*Hello)(nil),             // 102: farm.v1.Hello
+	(*Resources)(nil),         // 103: farm.v1.Resources
+	(*Usage)(nil),             // 104: farm.v1.Usage
+	(*LocateRequest)(nil),     // 105: farm.v1.LocateRequest
+	(*Location)(nil),          // 106: farm.v1.Location
+	(*AttemptRef)(nil),        // 107: farm.v1.AttemptRef
+	(*Complete)(nil),          // 108: farm.v1.Complete
+	(*Condition)(nil),         // 109: farm.v1.Condition
+	(*Item)(nil),              // 110: farm.v1.Item
+	(*Manifest)(nil),          // 111: farm.v1.Manifest
+	(*Attachments)(nil),       // 112: farm.v1.Attachments
+	(*Executable)(nil),        // 113: farm.v1.Executable
+	(*OfferParts)(nil),        // 114: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 115: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 116: farm.v1.PutParts
+	(*PartsKept)(nil),         // 117: farm.v1.PartsKept
+	(*GetParts)(nil),          // 118: farm.v1.GetParts
+	(*PartsFound)(nil),        // 119: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 120: farm.v1.ToWorker
+	(*Instruction)(nil),       // 121: farm.v1.Instruction
+	(*Welcome)(nil),           // 122: farm.v1.Welcome
+	(*Assign)(nil),            // 123: farm.v1.Assign
+	(*Dependency)(nil),        // 124: farm.v1.Dependency
+	(*Load)(nil),              // 125: farm.v1.Load
+	(*Shared)(nil),            // 126: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 127: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 128: farm.v1.Stamp
+	(*Access)(nil),            // 129: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 130: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 131: farm.v1.Commit
+	(*ReadVariables)(nil),     // 132: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 133: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 134: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 135: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 136: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 137: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 138: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 139: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 140: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 141: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 142: farm.v1.TrustReply
+	(*Security)(nil),          // 143: farm.v1.Security
+	(*Token)(nil),             // 144: farm.v1.Token
+	(*CreateToken)(nil),       // 145: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 146: farm.v1.ListTokens
+	(*TokenList)(nil),         // 147: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 148: farm.v1.RemoveToken
+	(*ReadAudit)(nil),         // 149: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 150: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 151: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 152: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 153: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 154: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 155: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 156: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 157: farm.v1.BackupData
+	nil,                       // 158: farm.v1.Work.ArgsEntry
+	nil,                       // 159: farm.v1.Work.FilesEntry
+	nil,                       // 160: farm.v1.Submit.ResourcesEntry
+	nil,                       // 161: farm.v1.JobSpec.FilesEntry
+	nil,                       // 162: farm.v1.Overview.TasksEntry
+	nil,                       // 163: farm.v1.TaskWork.FilesEntry
+	nil,                       // 164: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -14855,8 +14958,8 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	40,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	41,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	131, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	130, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	132, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	131, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	42,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	44,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	45,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
@@ -14875,14 +14978,14 @@ var file_farm_proto_depIdxs = []int32{
 	20,  // 40: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
 	51,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	12,  // 42: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	144, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	145, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	147, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	148, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	151, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	152, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	153, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	154, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	145, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	146, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	148, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	149, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	152, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	153, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	154, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	155, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	88,  // 51: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	7,   // 52: farm.v1.Reply.error:type_name -> farm.v1.Error
 	52,  // 53: farm.v1.Reply.task:type_name -> farm.v1.Task
@@ -14892,7 +14995,7 @@ var file_farm_proto_depIdxs = []int32{
 	70,  // 57: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
 	72,  // 58: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
 	76,  // 59: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	132, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	133, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	77,  // 61: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	78,  // 62: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	79,  // 63: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -14905,18 +15008,18 @@ var file_farm_proto_depIdxs = []int32{
 	16,  // 70: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	91,  // 71: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	13,  // 72: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	142, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
-	146, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	149, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	143, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
+	147, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	150, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 76: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 77: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	157, // 78: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	158, // 78: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	33,  // 79: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	158, // 80: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	159, // 80: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	8,   // 81: farm.v1.Submit.work:type_name -> farm.v1.Work
 	21,  // 82: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	159, // 83: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	111, // 84: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	160, // 83: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	112, // 84: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	14,  // 85: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	7,   // 86: farm.v1.Refusal.error:type_name -> farm.v1.Error
 	9,   // 87: farm.v1.Schedule.task:type_name -> farm.v1.Submit
@@ -14928,168 +15031,169 @@ var file_farm_proto_depIdxs = []int32{
 	24,  // 93: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	24,  // 94: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	27,  // 95: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	110, // 96: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	109, // 97: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	111, // 96: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	110, // 97: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	43,  // 98: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	160, // 99: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	111, // 100: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	161, // 99: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	112, // 100: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
 	54,  // 101: farm.v1.Task.error:type_name -> farm.v1.TaskError
 	56,  // 102: farm.v1.Task.failed:type_name -> farm.v1.InputError
 	56,  // 103: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	110, // 104: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	110, // 105: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	95,  // 106: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	111, // 104: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	111, // 105: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	96,  // 106: farm.v1.Task.progress:type_name -> farm.v1.Progress
 	53,  // 107: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	9,   // 108: farm.v1.Task.options:type_name -> farm.v1.Submit
-	110, // 109: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	111, // 109: farm.v1.Task.files:type_name -> farm.v1.Manifest
 	54,  // 110: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	103, // 111: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	104, // 111: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
 	54,  // 112: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
 	56,  // 113: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
 	56,  // 114: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	110, // 115: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	111, // 115: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
 	54,  // 116: farm.v1.InputError.error:type_name -> farm.v1.TaskError
 	58,  // 117: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
 	54,  // 118: farm.v1.Failure.error:type_name -> farm.v1.TaskError
 	52,  // 119: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
 	31,  // 120: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	161, // 121: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	162, // 121: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	63,  // 122: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	64,  // 123: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	65,  // 124: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
 	64,  // 125: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
 	68,  // 126: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	103, // 127: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	104, // 127: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
 	8,   // 128: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	162, // 129: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	111, // 130: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	163, // 129: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	112, // 130: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
 	73,  // 131: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	74,  // 132: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	110, // 133: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	111, // 133: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
 	78,  // 134: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
 	81,  // 135: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
 	82,  // 136: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	109, // 137: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	110, // 137: farm.v1.Namespace.stored:type_name -> farm.v1.Item
 	80,  // 138: farm.v1.History.versions:type_name -> farm.v1.Version
 	43,  // 139: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
 	83,  // 140: farm.v1.JobList.jobs:type_name -> farm.v1.Job
 	89,  // 141: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	91,  // 142: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	26,  // 143: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	142, // 144: farm.v1.Status.security:type_name -> farm.v1.Security
+	143, // 144: farm.v1.Status.security:type_name -> farm.v1.Security
 	86,  // 145: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	90,  // 146: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	134, // 147: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	135, // 147: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
 	87,  // 148: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	102, // 149: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	102, // 150: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	94,  // 151: farm.v1.Event.output:type_name -> farm.v1.Output
-	95,  // 152: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	52,  // 153: farm.v1.Event.task:type_name -> farm.v1.Task
-	101, // 154: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	107, // 155: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	106, // 156: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	106, // 157: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	94,  // 158: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	95,  // 159: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	100, // 160: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	97,  // 161: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	99,  // 162: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	7,   // 163: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	106, // 164: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	106, // 165: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	102, // 166: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	163, // 167: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 168: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	109, // 169: farm.v1.Complete.put:type_name -> farm.v1.Item
-	55,  // 170: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 171: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	128, // 172: farm.v1.Complete.access:type_name -> farm.v1.Access
-	108, // 173: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	110, // 174: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	103, // 175: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	110, // 176: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	110, // 177: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	112, // 178: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	110, // 179: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	110, // 180: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	110, // 181: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 182: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 183: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 184: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	120, // 185: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	121, // 186: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	122, // 187: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	106, // 188: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	106, // 189: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	106, // 190: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	106, // 191: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	98,  // 192: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	121, // 193: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 194: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	124, // 195: farm.v1.Assign.load:type_name -> farm.v1.Load
-	125, // 196: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	110, // 197: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	123, // 198: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	102, // 199: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	111, // 200: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	110, // 201: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	109, // 202: farm.v1.Load.items:type_name -> farm.v1.Item
-	126, // 203: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	106, // 204: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	127, // 205: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	109, // 206: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	127, // 207: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	129, // 208: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 209: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	109, // 210: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	128, // 211: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 212: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	127, // 213: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	127, // 214: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	133, // 215: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	76,  // 216: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 217: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	134, // 218: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	134, // 219: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 220: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	143, // 221: farm.v1.Security.token:type_name -> farm.v1.Token
-	143, // 222: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	143, // 223: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	150, // 224: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 225: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 226: farm.v1.Farm.One:input_type -> farm.v1.Call
-	92,  // 227: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	155, // 228: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	96,  // 229: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	104, // 230: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	113, // 231: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	115, // 232: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	117, // 233: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	135, // 234: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	136, // 235: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	138, // 236: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	137, // 237: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	140, // 238: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 239: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 240: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	93,  // 241: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	156, // 242: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	119, // 243: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	105, // 244: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	114, // 245: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	116, // 246: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	118, // 247: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	89,  // 248: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	139, // 249: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	139, // 250: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	139, // 251: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	141, // 252: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	239, // [239:253] is the sub-list for method output_type
-	225, // [225:239] is the sub-list for method input_type
-	225, // [225:225] is the sub-list for extension type_name
-	225, // [225:225] is the sub-list for extension extendee
-	0,   // [0:225] is the sub-list for field type_name
+	103, // 149: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	103, // 150: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	92,  // 151: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	95,  // 152: farm.v1.Event.output:type_name -> farm.v1.Output
+	96,  // 153: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	52,  // 154: farm.v1.Event.task:type_name -> farm.v1.Task
+	102, // 155: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	108, // 156: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	107, // 157: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	107, // 158: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	95,  // 159: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	96,  // 160: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	101, // 161: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	98,  // 162: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	100, // 163: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	7,   // 164: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	107, // 165: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	107, // 166: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	103, // 167: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	164, // 168: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 169: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	110, // 170: farm.v1.Complete.put:type_name -> farm.v1.Item
+	55,  // 171: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 172: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	129, // 173: farm.v1.Complete.access:type_name -> farm.v1.Access
+	109, // 174: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	111, // 175: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	104, // 176: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	111, // 177: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	111, // 178: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	113, // 179: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	111, // 180: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	111, // 181: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	111, // 182: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 183: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 184: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 185: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	121, // 186: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	122, // 187: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	123, // 188: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	107, // 189: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	107, // 190: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	107, // 191: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	107, // 192: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	99,  // 193: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	122, // 194: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 195: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	125, // 196: farm.v1.Assign.load:type_name -> farm.v1.Load
+	126, // 197: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	111, // 198: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	124, // 199: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	103, // 200: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	112, // 201: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	111, // 202: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	110, // 203: farm.v1.Load.items:type_name -> farm.v1.Item
+	127, // 204: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	107, // 205: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	128, // 206: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	110, // 207: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	128, // 208: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	130, // 209: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 210: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	110, // 211: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	129, // 212: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 213: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	128, // 214: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	128, // 215: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	134, // 216: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	76,  // 217: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 218: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	135, // 219: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	135, // 220: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 221: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	144, // 222: farm.v1.Security.token:type_name -> farm.v1.Token
+	144, // 223: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	144, // 224: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	151, // 225: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 226: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 227: farm.v1.Farm.One:input_type -> farm.v1.Call
+	93,  // 228: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	156, // 229: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	97,  // 230: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	105, // 231: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	114, // 232: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	116, // 233: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	118, // 234: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	136, // 235: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	137, // 236: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	139, // 237: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	138, // 238: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	141, // 239: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 240: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 241: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	94,  // 242: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	157, // 243: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	120, // 244: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	106, // 245: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	115, // 246: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	117, // 247: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	119, // 248: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	89,  // 249: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	140, // 250: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	140, // 251: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	140, // 252: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	142, // 253: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	240, // [240:254] is the sub-list for method output_type
+	226, // [226:240] is the sub-list for method input_type
+	226, // [226:226] is the sub-list for extension type_name
+	226, // [226:226] is the sub-list for extension extendee
+	0,   // [0:226] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -15176,13 +15280,13 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[90].OneofWrappers = []any{
+	file_farm_proto_msgTypes[91].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[117].OneofWrappers = []any{
+	file_farm_proto_msgTypes[118].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -15194,14 +15298,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[132].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[133].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   161,
+			NumMessages:   162,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -111,6 +111,10 @@ const (
 	// Incomplete means that the code could not start. Access.Reads names a namespace that the
 	// task must import too, or one whose large values have been replaced.
 	Incomplete Status = 32
+	// Unfit means that the worker cannot start or store the task, and Disturbed that a passing trouble of the
+	// worker has ended the attempt. Both need the level SickWorkers, see task_fault.go.
+	Unfit     Status = 33
+	Disturbed Status = 34
 )
 
 func (s Status) known(level uint64) bool {

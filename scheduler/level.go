@@ -8,8 +8,7 @@ import "farm/internal/wire"
 // the new one.
 //
 // Levels 1 to 3 are released, and therefore closed: never add, change or remove one of their rules,
-// commands or records. New ones start at level 4. The first of them raises NewestLevel, and that
-// level stays open until a release has it.
+// commands or records. New ones start at level 4, which stays open until a release has it.
 //
 // To change a rule of Step, give it a constant with the open level, and add the new rule beside the
 // old one:
@@ -22,9 +21,8 @@ import "farm/internal/wire"
 const (
 	// FirstLevel is the level of a new state. It has all rules of release bd744d1.
 	FirstLevel = 1
-	// NewestLevel is the highest level that this build supports. Release 0959399 has it, so
-	// it is closed.
-	NewestLevel = 3
+	// NewestLevel is the highest level that this build supports. No release has it yet.
+	NewestLevel = 4
 
 	// OrderedFolds is the level from which jobs can be ordered. From this level on, results
 	// that are not folded yet do not expire.
@@ -113,6 +111,10 @@ const (
 	RecordedUsage = 3
 	// manyWorkers is the level from which a farm can have MaxWorkers instead of firstMaxWorkers.
 	manyWorkers = 3
+
+	// SickWorkers is the level from which an attempt can end with a fault of its worker, and from which tasks
+	// avoid the workers on which they fail, see worker_health.go.
+	SickWorkers = 4
 )
 
 // RaiseLevel raises the feature level.

@@ -487,6 +487,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a := &api.Assign{Task: t.ID, Attempt: t.Attempt, Namespace: t.Home(), Epoch: t.Epoch, Work: t.Body, Timeout: t.Timeout, Job: t.Job, Order: t.Order}
 	a.Last = t.Failures >= t.Retries
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
+	a.MayBlameWorker = s.Level >= scheduler.SickWorkers
 	if t.Options != nil {
 		a.Kind = t.Options.Work
 		if a.Kind != "" {
