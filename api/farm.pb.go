@@ -8920,6 +8920,7 @@ type SetAside struct {
 	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"` // cause of the last failure on the worker
 	Task          string                 `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`     // task of that failure
 	Until         int64                  `protobuf:"varint,4,opt,name=until,proto3" json:"until,omitempty"`  // time at which the farm tries the worker again
+	By            string                 `protobuf:"bytes,5,opt,name=by,proto3" json:"by,omitempty"`         // token of the work; empty in an open farm
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8980,6 +8981,13 @@ func (x *SetAside) GetUntil() int64 {
 		return x.Until
 	}
 	return 0
+}
+
+func (x *SetAside) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
 }
 
 type WatchRequest struct {
@@ -14341,12 +14349,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x0eused_millicpus\x18\xd6\x03 \x01(\rR\rusedMillicpus\x12 \n" +
 	"\vused_memory\x18\xd7\x03 \x01(\x03R\n" +
 	"usedMemory\x12/\n" +
-	"\tset_aside\x18\xd8\x04 \x03(\v2\x11.farm.v1.SetAsideR\bsetAside\"`\n" +
+	"\tset_aside\x18\xd8\x04 \x03(\v2\x11.farm.v1.SetAsideR\bsetAside\"p\n" +
 	"\bSetAside\x12\x12\n" +
 	"\x04work\x18\x01 \x01(\tR\x04work\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04task\x18\x03 \x01(\tR\x04task\x12\x14\n" +
-	"\x05until\x18\x04 \x01(\x03R\x05until\"S\n" +
+	"\x05until\x18\x04 \x01(\x03R\x05until\x12\x0e\n" +
+	"\x02by\x18\x05 \x01(\tR\x02by\"S\n" +
 	"\fWatchRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\rlarge_results\x18\x02 \x01(\bR\flargeResults\x12\x0e\n" +

@@ -118,7 +118,7 @@ const (
 )
 
 func (s Status) known(level uint64) bool {
-	return s >= Success && s <= Stopped || s == Snoozed || level >= Transactions && (s == Blocked || s == Incomplete)
+	return s >= Success && s <= Stopped || s == Snoozed || level >= Transactions && (s == Blocked || s == Incomplete) || level >= SickWorkers && s.faulted()
 }
 
 // Complete reports the end of an attempt. Step accepts it only from the current attempt: task,

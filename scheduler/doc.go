@@ -35,6 +35,7 @@
 //	checkpointList   the progress that attempts have saved for later ones
 //	unfinishedTasks  the tasks that a retry of their job must handle
 //	workerList       the workers with their tasks
+//	workerHealth     the failures of each work on each worker
 //	queueList        the settings and limits of queues
 //	scheduleList     the schedules and their next times
 //	finishedList     finished tasks and jobs, in pages
@@ -97,6 +98,8 @@
 //	a/<hash>                  the number of references to one of these values
 //	b/<hash>                  such a value without references that is kept as a spare
 //	w/<worker>                a worker
+//	H/<worker>                the failures on a worker since its last success, for each work
+//	H                         the works for which workers have been set aside
 //	Q/<queue>                 a queue that is paused or has limits
 //	K/<queue>/<key>           a key of a queue: its rate and its last attempt
 //	U                         the number of unique keys that tasks hold

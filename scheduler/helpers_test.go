@@ -359,6 +359,10 @@ func (g *traffic) complete() Command {
 	case 5:
 		c.Status, c.Wait = Snoozed, int64(g.rnd.IntN(int(2*second)))
 		c.Delta = Delta{}
+	case 6:
+		if g.s.Level >= SickWorkers {
+			c.Status, c.Cause = []Status{Unfit, Unfit, Disturbed}[g.rnd.IntN(3)], "sick"
+		}
 	}
 	for range g.rnd.IntN(8) - 4 {
 		child := g.child(t, len(c.Submits)+1)

@@ -354,6 +354,7 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement, requir
 	if requires != nil {
 		n.options().Requires = requires
 	}
+	n.inheritSetback(t, s.Level)
 	s.setInputs(n, 1) // each input is tried again in a task of its own
 	s.addTask(n)
 }

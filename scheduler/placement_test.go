@@ -31,7 +31,7 @@ func checkWorkers(s *State) error {
 		}
 		hasRoom := !w.Drain && !w.Silent() && !w.place.Exclusive && load < int(w.Slots)*(1+w.ahead())
 		for _, c := range waiting(s) {
-			if s.full == "" && hasRoom && fitting(w, c) && s.canStart(c) {
+			if s.full == "" && hasRoom && fitting(w, c) && !avoids(s, w, c) && s.canStart(c) {
 				return fmt.Errorf("worker %s has room and what %s needs, which waits", w.ID, c.ID)
 			}
 		}
@@ -73,7 +73,7 @@ func checkNeeds(s *State) error {
 		if t.Kind == Run && t.placing.Served() != hasLivingWorker(s, t) {
 			return fmt.Errorf("task %s counts as served: %v", t.ID, t.placing.Served())
 		}
-		if t.Kind == Run && t.Options != nil {
+		if t.Kind == Run && t.Options != nil && len(s.health.avoided(t)) == 0 {
 			sets[fmt.Sprint(t.Options.Needs)] = true
 			if !s.placement.HasNeeds(t.Options.Needs) {
 				return fmt.Errorf("the needs %q are not known", t.Options.Needs)

@@ -107,6 +107,7 @@ type State struct {
 	parked   parkedTasks
 
 	workers     workerList
+	health      workerHealth
 	queues      queueList
 	schedules   scheduleList
 	uniqueKeys  uniqueKeys
@@ -139,6 +140,7 @@ func Load(rec Records) (*State, error) {
 		parked:       parkedTasks{rec: rec, byQueue: map[string]uint64{}},
 		unfinished:   unfinishedTasks{rec},
 		workers:      workerList{rec: rec, placement: p},
+		health:       workerHealth{rec: rec, placement: p, byWorker: map[*Worker][]*doubt{}},
 		queues:       queueList{p},
 		placement:    p,
 		tasks:        map[string]*TaskRecord{},
@@ -168,6 +170,9 @@ func Load(rec Records) (*State, error) {
 	if err = s.loadFull(); err != nil {
 		return nil, fmt.Errorf("record %q: %w", fullKey, err)
 	}
+	if err = s.health.loadWorks(); err != nil {
+		return nil, fmt.Errorf("record %q: %w", asideWorksKey, err)
+	}
 	if s.cluster != "" && rec.Get(pagesMark) == nil {
 		return nil, errors.New("an unreleased build of farm founded this farm, and no release can read its data")
 	}
@@ -182,6 +187,7 @@ func Load(rec Records) (*State, error) {
 	each("w/", s.workers.load)
 	s.access.tokens.equip(s.workers.list)
 	s.workers.loaded()
+	each(doubtsPrefix, func(b []byte) error { return s.health.loadDoubts(b, &s.workers) })
 	each("n/", s.namespaces.load)
 	each(droppedKey, s.namespaces.loadDropped)
 	each("j/", s.loadJob)

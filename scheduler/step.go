@@ -83,6 +83,7 @@ func (s *State) Advance(now int64) {
 		s.access.tokens.findNextExpiry(s.Clock)
 		s.dismissWorkers()
 	}
+	s.health.review(s.workers.list, s.Clock)
 	s.failOverdue()
 	s.expireKept()
 	s.expireFiles()
@@ -135,6 +136,9 @@ func (s *State) NextDeadline() (at int64) {
 		next(s.kept.byExpiry.Min().until)
 	}
 	if due := s.placement.NextDeadline(); due != 0 {
+		next(due)
+	}
+	if due := s.health.nextReview(); due != 0 {
 		next(due)
 	}
 	if s.access.tokens.nextExpiry != 0 {

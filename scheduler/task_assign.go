@@ -34,7 +34,7 @@ func (s *State) joinPlacement(t *TaskRecord) {
 	if t.Kind != Run {
 		return
 	}
-	d := placement.Demand{Needs: s.access.tokens.needsOf(t)}
+	d := placement.Demand{Needs: s.access.tokens.needsOf(t), Avoid: s.health.avoided(t)}
 	if o := t.Options; o != nil {
 		d.Queue, d.Key, d.Request = o.Queue, o.Key, o.Requires.request()
 	}
@@ -47,6 +47,7 @@ func (s *State) addCandidate(t *TaskRecord) { s.placement.Enqueue(&t.placing, t.
 
 // assignReady carries out tasks that need no worker. Then it assigns the others.
 func (s *State) assignReady() {
+	followHealth(s)
 	for again := true; again; {
 		for s.followUp() {
 		}
@@ -55,7 +56,7 @@ func (s *State) assignReady() {
 }
 
 // assignCandidates assigns candidates to workers, the best ones first, until no worker has room for
-// the rest. It reports whether it has barred a task, which may have left its lines to tasks without a worker.
+// the rest. It reports whether it has barred or held a task, which may have left its lines to tasks without a worker.
 func (s *State) assignCandidates() (barred bool) {
 	for s.full == "" {
 		next := s.placement.Next(s.Level >= FairKeys)
@@ -64,8 +65,12 @@ func (s *State) assignCandidates() (barred bool) {
 		}
 		t := next.Owner.(*TaskRecord)
 		n := s.namespaces.get(t.Home())
-		switch w := s.placement.Take(next, placement.Preference{Holder: s.workers.holder(n), Alone: t.suspect(s.Level)}); {
+		prefer := placement.Preference{Holder: s.workers.holder(n), Alone: t.suspect(s.Level), Unwanted: t.setbacks().workers()}
+		switch w := s.placement.Take(next, prefer); {
 		case w == nil:
+		case s.health.hold(t, w):
+			putBack(s, t)
+			barred = true
 		case !s.mayReceiveInputs(w.Owner.(*Worker), t):
 			s.bar(t, w.Owner.(*Worker).By)
 			barred = true
@@ -76,6 +81,17 @@ func (s *State) assignCandidates() (barred bool) {
 		}
 	}
 	return barred
+}
+
+// putBack makes a task a candidate again that Take has returned, and that now excludes further workers.
+func putBack(s *State, t *TaskRecord) {
+	s.touch(t)
+	if len(t.places) > 0 && t.strands(s.Level) {
+		s.dequeue(t)
+		s.takePlaces(t)
+		return
+	}
+	s.addCandidate(t)
 }
 
 // followUp takes one step that needs no worker, and returns false if there is none.

@@ -46,7 +46,12 @@ func (s *State) complete(c *Complete) Result {
 	if r.Code != OK {
 		c = &Complete{Status: Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration}
 	}
-	s.workers.measure(s.workers.get(t.Worker), c.Duration)
+	if !c.Status.faulted() {
+		s.workers.measure(s.workers.get(t.Worker), c.Duration)
+	}
+	if !rerun || r.Code != OK {
+		c = followReport(s, t, c)
+	}
 	e := Effect{Kind: ReportAccepted, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()}
 	if n != nil {
 		if c.Status == Success && !rerun {
@@ -87,6 +92,9 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 	case Snoozed:
 		t.inputsDone = 0 // only the last attempt counts
 		s.snooze(t, c.Wait)
+	case Unfit, Disturbed:
+		t.inputsDone = 0
+		returnFaulted(s, t, c)
 	default:
 		t.Failures++
 		t.addCause(c.Cause)

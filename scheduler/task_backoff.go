@@ -25,11 +25,11 @@ func (t *TaskRecord) backoff() int64 {
 
 // hashAttempt returns a hash of a task ID and an attempt.
 func hashAttempt(id string, attempt uint32) uint64 {
-	h := uint64(14695981039346656037) // FNV-1a
+	h := uint64(hashBasis)
 	for i := range len(id) {
-		h = (h ^ uint64(id[i])) * 1099511628211
+		h = (h ^ uint64(id[i])) * hashPrime
 	}
-	h = (h ^ uint64(attempt)) * 1099511628211
+	h = (h ^ uint64(attempt)) * hashPrime
 	h = (h ^ h>>32) * 0x9e3779b97f4a7c15
 	return h ^ h>>29
 }

@@ -17,7 +17,7 @@ const (
 // an attempt earlier if it has no slot for it.
 const cutShortAfter = second / 2
 
-// cutShort counts the attempts of a task that stopping workers have returned. Both numbers end at circlingAtAll.
+// cutShort counts the attempts of a task that stopping workers have returned, or that ended as Disturbed. Both numbers end at circlingAtAll.
 type cutShort struct {
 	all    uint8
 	inVain uint8 // those since the last one that saved a checkpoint
@@ -35,16 +35,21 @@ func (s *State) countReturn(w *Worker, t *TaskRecord) {
 	if s.Level < Resources || !w.Drain || ran < cutShortAfter || s.follows(t) {
 		return
 	}
-	c := &t.options().cutShort
-	c.all, c.inVain = min(c.all+1, circlingAtAll), min(c.inVain+1, circlingAtAll)
-	for _, x := range s.checkpoints.byTask[t.ID] {
-		if x.attempt == t.Attempt {
-			c.inVain = 0
-		}
-	}
+	s.checkpoints.countCutShort(t)
 	if seconds := (ran + second/2) / second; t.Circling() {
 		t.addCause(fmt.Sprintf("returned: workers keep stopping before the task ends, this time after %d s", seconds))
 	} else {
 		t.addCause(fmt.Sprintf("returned: its worker stopped when it had run for %d s", seconds))
+	}
+}
+
+// countCutShort counts the current attempt of a task as one that its worker has cut short.
+func (l *checkpointList) countCutShort(t *TaskRecord) {
+	c := &t.options().cutShort
+	c.all, c.inVain = min(c.all+1, circlingAtAll), min(c.inVain+1, circlingAtAll)
+	for _, x := range l.byTask[t.ID] {
+		if x.attempt == t.Attempt {
+			c.inVain = 0
+		}
 	}
 }

@@ -62,8 +62,9 @@ import (
 //
 // An attempt that does not finish its task counts against it in only two cases. A failure uses one of the
 // task's Retries, and the loss of a worker that had begun the attempt can use one of MaxLosses. An attempt
-// that is returned, revoked, snoozed or divided costs nothing, and neither does a rerun, which makes its
-// task Queued without requeue because the task changes its lines (transaction_rerun.go).
+// that is returned, revoked, snoozed, divided or ended by a fault of its worker (task_fault.go) costs nothing. Neither
+// does a rerun, which makes its task Queued without requeue because the task changes its lines
+// (transaction_rerun.go).
 //
 // # Invariants
 //
@@ -225,6 +226,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	if t.Home() != "" {
 		t.Epoch = s.namespaces.get(t.Namespace).Epoch
 	}
+	s.health.release(t)
 	s.placement.Book(s.workers.attach(t, w, shared, s.Level))
 	s.uniqueKeys.release(t, true)
 	s.touch(t)
@@ -281,6 +283,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.dequeue(t)
 	s.deadlines.remove(t)
 	s.placement.Leave(&t.placing)
+	t.dropSetbacks()
 	s.uniqueKeys.release(t, false)
 	if t.Kind == PatchChunks {
 		s.blobs.chunks.unpinBody(t.Body)

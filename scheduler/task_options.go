@@ -42,6 +42,7 @@ type TaskOptions struct {
 
 	released bool            // the task no longer holds Attached
 	files    *chunk.Manifest // see OutputFiles
+	setbacks *setbacks       // nil unless attempts of the live task have failed
 }
 
 // Tags of options. A tag is never used again for another option.
@@ -58,7 +59,8 @@ const (
 	optAttached = 100
 	optReleased = 101
 	optFiles    = 102
-	optNewest   = optFiles
+	optSetbacks = 110
+	optNewest   = optSetbacks
 )
 
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
@@ -125,6 +127,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.files != nil {
 		w.put(optFiles, o.files.AppendTo(nil))
 	}
+	if o.setbacks != nil {
+		w.put(optSetbacks, o.setbacks.append(w.room[:0]))
+	}
 }
 
 // set decodes the option with a tag.
@@ -154,6 +159,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.released = true
 	case optFiles:
 		o.files = new(chunk.ReadManifest(r))
+	case optSetbacks:
+		o.setbacks = readSetbacks(r)
 	default:
 		if !o.Timing.set(tag, r) {
 			return &VersionError{What: "task option", Got: byte(min(tag, 255)), Want: optNewest}
@@ -171,7 +178,7 @@ func (o *TaskOptions) None() bool {
 		return false
 	}
 	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none() &&
-		o.Attached == nil && !o.released && o.files == nil
+		o.Attached == nil && !o.released && o.files == nil && o.setbacks == nil
 }
 
 func (o *TaskOptions) append(b []byte) []byte {

@@ -42,6 +42,7 @@ func (s *State) retry(c *Retry) Result {
 	s.removeRetained(t)
 	s.reopenJobOf(t)
 	t.keepOutcome(t.Outcome, s.Level)
+	t.inheritSetback(t, s.Level)
 	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished, t.NotBefore = 0, 0, false, nil, 0, 0
 	t.LargeResult = nil
 	if t.Options != nil {

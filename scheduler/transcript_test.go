@@ -42,6 +42,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	line NS ...                         show the lines of namespaces
 //	complete ID [attempt=N] [worker=W] [inc=N] [epoch=N] [base=N] [took=MILLISECONDS]
 //	       [put=K:V] [parts=K:PART+PART] [del=K] [fail=CAUSE] [wrong=CAUSE] [stopped] [snooze=SECONDS] [out=BYTES]
+//	       [unfit=CAUSE] [disturbed=CAUSE]  a fault of the worker
 //	       [result=PART+PART]               a large result
 //	       [files=PART]                     output files
 //	       [submits=ID@JOB:NS,ID] [kind=N]  submitted tasks; an ID that begins with '/' is
@@ -56,6 +57,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	replace JOB task=ID by=ID,... [round=N] [more]
 //	tick
 //	show NAME ...                       show tasks, namespaces, workers or jobs
+//	health WORKER ...                   show the works for which workers are set aside
 //	history NAMESPACE                   show the kept versions
 //	parts                               show the chunks, and those without references
 //	files                               show the bytes of files, and the spares
@@ -183,6 +185,13 @@ func (p *player) do() (out []string) {
 	case "show":
 		for _, name := range p.f.words[1:] {
 			out = append(out, p.show(name))
+		}
+		return out
+	case "health":
+		for _, id := range p.f.words[1:] {
+			for _, a := range SetAsideFor(p.s, p.s.Worker(id)) {
+				out = append(out, fmt.Sprintf("%s is set aside for %s until %d: task %s, %s", id, a.Work, a.Until/second, a.Task, a.Cause))
+			}
 		}
 		return out
 	case "history":
@@ -405,6 +414,10 @@ func (p *player) complete(id string) Command {
 		c.Status, c.Cause = Failure, f.text("fail", "")
 	case f.text("wrong", "") != "":
 		c.Status, c.Cause = Permanent, f.text("wrong", "")
+	case f.text("unfit", "") != "":
+		c.Status, c.Cause = Unfit, f.text("unfit", "")
+	case f.text("disturbed", "") != "":
+		c.Status, c.Cause = Disturbed, f.text("disturbed", "")
 	case f.has("stopped"):
 		c.Status = Stopped
 	case f.text("snooze", "") != "":

@@ -74,7 +74,7 @@ func (w *Worker) equip(has []string) {
 }
 
 func (w *Worker) capacity() placement.Capacity {
-	return placement.Capacity{Slots: w.Slots, Ahead: w.ahead(), Drain: w.Drain || w.Silent()}
+	return placement.Capacity{Slots: w.Slots, Ahead: w.ahead(), Drain: w.Drain || w.Silent(), Away: w.Silent() && !w.Drain}
 }
 
 // stepWorker applies a command about a worker.
@@ -139,6 +139,7 @@ func (s *State) workerLost(c *WorkerLost) Result {
 
 // loseWorker takes all tasks from a lost worker.
 func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause string) {
+	s.health.forget(w)
 	tasks := w.assigned()
 	s.blame(w, w.begun(tasks, began, guess), func(*TaskRecord) bool { return false }, cause)
 	for _, n := range s.namespaces.heldBy(w) {

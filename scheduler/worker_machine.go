@@ -220,14 +220,8 @@ func (s *State) mayReceiveInputs(w *Worker, t *TaskRecord) bool {
 func (s *State) bar(t *TaskRecord, token string) {
 	x := t.sharing()
 	x.barred = append(slices.DeleteFunc(x.barred, func(id string) bool { return s.access.tokens.byID[id] == nil }), token)
-	s.touch(t)
 	s.updateBars(t)
-	if len(t.places) > 0 && t.strands(s.Level) {
-		s.dequeue(t)
-		s.takePlaces(t)
-		return
-	}
-	s.addCandidate(t)
+	putBack(s, t)
 }
 
 // machineAccessAllowed checks that a worker machine reports only on namespaces that it has received. It may

@@ -248,7 +248,7 @@ func checkMachinesAreUsed(s *State, barred *int) error {
 		*barred += len(t.barred())
 		for _, w := range s.workers.list {
 			permitted := w.By == "" || within(&s.Token(w.By).Grant, t) && !slices.Contains(t.barred(), w.By)
-			if permitted && fitting(w, t) && s.canStart(t) && !w.Drain && !w.Silent() && w.Slots > 0 && w.Assigned() == 0 {
+			if permitted && fitting(w, t) && !avoids(s, w, t) && s.canStart(t) && !w.Drain && !w.Silent() && w.Slots > 0 && w.Assigned() == 0 {
 				return fmt.Errorf("task %s waits although worker %s is idle", t.ID, w.ID)
 			}
 		}

@@ -577,6 +577,17 @@ type WorkerStatus struct {
 	Allows []string // kinds of work that its operator has allowed: "command", "program"
 	Arch   string   // architecture of the programs that it runs, as in GOARCH; empty if it allows none
 	Grants []string // as in Task
+
+	SetAside []SetAside // work that it does not get at present
+}
+
+// SetAside is work that a worker gets only if no other worker could run it, because tasks that failed on the
+// worker have succeeded elsewhere.
+type SetAside struct {
+	Work   string    // such as "job sweep", "handler resize" or "commands"
+	Reason string    // cause of the last failure on the worker
+	Task   string    // task of that failure
+	Until  time.Time // time at which the farm tries the worker again
 }
 
 // TaskCounts counts tasks by state: unfinished tasks at present, and all tasks that ever ended.
@@ -633,5 +644,12 @@ func newWorker(w *api.WorkerInfo) WorkerStatus {
 	return WorkerStatus{ID: w.Id, Node: w.Node, Slots: int(w.Slots), Busy: int(w.Busy), State: w.State, Assigned: int(w.Assigned), Isolation: w.Isolation, By: w.By,
 		Labels: labels, Handlers: handlers, Offers: newWorkerResources(w.Offers), Booked: newWorkerResources(w.Booked),
 		UsedCPUs: float64(w.UsedMillicpus) / 1000, UsedMemory: w.UsedMemory, Ends: unixTime(w.Ends), Awaited: int(w.Awaited),
-		Allows: allowedIn(w.Has), Arch: archIn(w.Has), Grants: grantsIn(w.Has)}
+		Allows: allowedIn(w.Has), Arch: archIn(w.Has), Grants: grantsIn(w.Has), SetAside: newSetAside(w.SetAside)}
+}
+
+func newSetAside(list []*api.SetAside) (out []SetAside) {
+	for _, a := range list {
+		out = append(out, SetAside{Work: a.Work, Reason: a.Reason, Task: a.Task, Until: unixTime(a.Until)})
+	}
+	return out
 }

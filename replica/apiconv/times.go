@@ -49,6 +49,9 @@ func ShiftTimes(r *api.Reply, shift int64) {
 	case *api.Reply_Status:
 		for _, w := range x.Status.Workers {
 			move(&w.Ends)
+			for _, a := range w.SetAside {
+				move(&a.Until)
+			}
 		}
 	case *api.Reply_Worker:
 		move(&x.Worker.Ends)

@@ -49,7 +49,7 @@ func newTaskCounters(r *prometheus.Registry) *taskCounters {
 		finished: counter("farm_tasks_finished_total", "Tasks that have ended: succeeded, failed or cancelled.", "queue", "state"),
 		failures: counter("farm_failures_total", "Failed tasks, and attempts that were retried, by the kind of their error.", "queue", "cause"),
 		retries:  counter("farm_retries_total", "Attempts that failed with retries left.", "queue"),
-		reruns:   counter("farm_reruns_total", "Attempts without effect or error: blocked, outdated or incomplete.", "queue", "cause"),
+		reruns:   counter("farm_reruns_total", "Attempts without effect or error: blocked, outdated, incomplete, or returned by a faulty worker.", "queue", "cause"),
 		lost:     counter("farm_attempts_lost_total", "Attempts that had begun when their worker was lost.").WithLabelValues(),
 		wait:     histogram("farm_task_wait_seconds", "Time for which a task was waiting until a worker got it."),
 		run:      histogram("farm_task_run_seconds", "Time of an attempt, as its worker has measured it."),
@@ -81,7 +81,7 @@ func (c *taskCounters) count(now int64, events []taskEvent) {
 			c.failures.WithLabelValues(q.label, e.cause).Inc()
 		case e.result == lost:
 			c.lost.Inc()
-		case e.result == blocked, e.result == outdated, e.result == incomplete:
+		case e.result == blocked, e.result == outdated, e.result == incomplete, e.result == workerFault:
 			q.reruns[e.result].Inc()
 		}
 	}
@@ -113,7 +113,7 @@ func (c *taskCounters) newQueue(label string) *queueCounters {
 		c.failures.WithLabelValues(label, cause)
 	}
 	q.reruns = map[string]prometheus.Counter{}
-	for _, cause := range []string{blocked, outdated, incomplete} {
+	for _, cause := range []string{blocked, outdated, incomplete, workerFault} {
 		q.reruns[cause] = c.reruns.WithLabelValues(label, cause)
 	}
 	return q

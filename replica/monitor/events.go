@@ -33,9 +33,10 @@ const (
 	lost      = "lost"
 
 	// These attempts have no effect and no error, and their task runs again.
-	blocked    = "blocked"    // its condition was false
-	outdated   = "outdated"   // a namespace that it had read has changed
-	incomplete = "incomplete" // it lacked a namespace
+	blocked     = "blocked"    // its condition was false
+	outdated    = "outdated"   // a namespace that it had read has changed
+	incomplete  = "incomplete" // it lacked a namespace
+	workerFault = "worker"     // its worker could not run it
 )
 
 // taskEvent is a step in the life of a task that needs a worker.
@@ -155,6 +156,8 @@ func (e *taskEvent) describeReport(c *scheduler.Complete, now int64) {
 		e.result = t.State.String()
 	case c.Status == scheduler.Failure:
 		e.result, e.cause = retried, causeOf(t)
+	case c.Status == scheduler.Unfit, c.Status == scheduler.Disturbed:
+		e.result = workerFault
 	case c.Status == scheduler.Blocked:
 		e.result = blocked
 	case c.Status == scheduler.Success: // but the task is not final
@@ -177,7 +180,12 @@ func causeOf(t *scheduler.TaskRecord) string {
 	if t.Losses > scheduler.MaxLosses {
 		return lost
 	}
-	kind := wording.KindOf(wording.LastCause(t.Causes))
+	return causeKind(wording.LastCause(t.Causes))
+}
+
+// causeKind returns the value of the label cause for the cause of an attempt.
+func causeKind(cause string) string {
+	kind := wording.KindOf(cause)
 	if i := slices.Index(causes, strings.Replace(kind, " ", "-", 1)); i >= 0 {
 		return causes[i]
 	}

@@ -12,12 +12,14 @@ type ViewFunc func(func(*scheduler.State))
 // Farm adds the figures of the whole farm. now is the log time.
 func (s Scrape) Farm(view ViewFunc, now int64) {
 	type capacity struct{ workers, busy, free, draining int }
+	type asideWorker struct{ id, cause string }
 	var (
 		queues          []scheduler.QueueInfo
 		limits          []scheduler.LimitUsage
 		cells, handlers capacity
 		full            bool
 		newest          uint64
+		aside           = map[asideWorker]int{}
 		backupAge       = math.Inf(1)
 	)
 	view(func(state *scheduler.State) {
@@ -26,6 +28,9 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 			backupAge = seconds(now + state.Shift - taken)
 		}
 		for _, w := range state.Workers() {
+			for _, a := range scheduler.SetAsideFor(state, w) {
+				aside[asideWorker{w.ID, causeKind(a.Cause)}]++
+			}
 			c := &cells
 			if w.ServesHandlers() {
 				c = &handlers
@@ -47,6 +52,9 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 		for state, n := range map[string]int{"busy": c.busy, "free": c.free, "draining": c.draining} {
 			s.Gauge("farm_slots", "Slots of workers: busy, free or draining.", float64(n), "kind", kind, "state", state)
 		}
+	}
+	for a, n := range aside {
+		s.Gauge("farm_worker_set_aside", "Jobs, handlers and kinds of work for which a worker is set aside.", float64(n), "worker", a.id, "cause", a.cause)
 	}
 	ages := longestWaits(view, queues, newest, now)
 	for _, q := range queues {

@@ -312,3 +312,13 @@ func BenchmarkScrape100kTasks(b *testing.B) {
 		o.expect()
 	}
 }
+
+func TestWorkerThatIsSetAside(t *testing.T) {
+	o := newObserved(t)
+	o.apply(0, &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}, &scheduler.WorkerUp{Worker: "x", Incarnation: 1, Slots: 1}, submit("a", "q", atOnce))
+	o.apply(0, report("a", 1, scheduler.Unfit, "exit: cannot start"))
+	elsewhere := report("a", 2, scheduler.Success, "")
+	elsewhere.Worker = "x"
+	o.apply(0, elsewhere)
+	o.expect(`worker_set_aside{cause="exit",worker="w"} 1`, `reruns_total{cause="worker",queue="q"} 1`, `retries_total{queue="q"} 0`)
+}

@@ -7,6 +7,8 @@ package trouble
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"farm/api"
@@ -19,6 +21,7 @@ type Kind string
 const (
 	Node     Kind = "node"     // a node is silent or behind, or has a wrong clock
 	Silent   Kind = "silent"   // the farm waits for long attempts of a silent worker
+	Aside    Kind = "aside"    // a worker is set aside, because tasks that fail there succeed elsewhere
 	Disk     Kind = "disk"     // a disk is full or nearly full
 	Limit    Kind = "limit"    // a limit is near
 	Stuck    Kind = "stuck"    // tasks cannot start
@@ -32,7 +35,7 @@ const (
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{Node, Silent, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Retrying, Failed}
+var Kinds = []Kind{Node, Silent, Aside, Disk, Limit, Stuck, Paused, Waiting, Schedule, Token, Job, Retrying, Failed}
 
 // The points at which a state becomes a problem.
 const (
@@ -75,6 +78,7 @@ func Find(facts Facts) []*api.Problem {
 	f.schedules()
 	f.workers()
 	f.silentWorkers()
+	f.asideWorkers()
 	f.jobs()
 	f.failures()
 	return f.found
@@ -171,4 +175,31 @@ func (f *finder) silentWorkers() {
 		who, whom = fmt.Sprintf("%d workers, such as %s, are", workers, first), "them"
 	}
 	f.add(Silent, "workers", `restore the connection, or stop waiting with "farm worker drain `+first+`"`, "%s silent, and %s for %s", who, tasksThat(attempts, "waits", "wait"), whom)
+}
+
+// asideWorkers adds one problem for each work for which workers are set aside.
+func (f *finder) asideWorkers() {
+	var works []*api.SetAside
+	workers := map[string][]string{}
+	for _, w := range f.Status.GetWorkers() {
+		for _, a := range w.SetAside {
+			if workers[a.Work] == nil {
+				works = append(works, a)
+			}
+			if !slices.Contains(workers[a.Work], w.Id) {
+				workers[a.Work] = append(workers[a.Work], w.Id)
+			}
+		}
+	}
+	for _, a := range works {
+		ids := workers[a.Work]
+		who := "worker " + ids[0] + " is"
+		if len(ids) > 1 {
+			who = fmt.Sprintf("%d workers, such as %s, are", len(ids), ids[0])
+		}
+		p := f.add(Aside, a.Work, `repair the machine, or end its worker with "farm worker stop `+ids[0]+`"`,
+			"%s set aside for %s, because tasks that failed there have succeeded elsewhere", who, a.Work)
+		p.Task = a.Task
+		p.Error, _, _ = strings.Cut(a.Reason, "\n")
+	}
 }

@@ -50,8 +50,14 @@ func TestFind(t *testing.T) {
 		"job: the retry of job sum was interrupted":                    func(f *Facts) { f.IdleJobs[0].For, f.IdleJobs[0].Retrying = MaxJobIdle, true },
 		"silent: worker w1 is silent, and 1 task waits for it":         func(f *Facts) { f.Status.Workers[1].Awaited = 1 },
 		"silent: 2 workers, such as n1, are silent, and 5 tasks wait":  func(f *Facts) { f.Status.Workers[0].Awaited, f.Status.Workers[2].Awaited = 2, 3 },
-		"retrying: 3 tasks try again":                                  func(f *Facts) { f.Overview.RetryingTasks = 3 },
-		"failed: 1 task has failed":                                    func(f *Facts) { f.Overview.Tasks = map[string]uint64{"failed": 1} },
+		"aside: worker w1 is set aside for job a, because":             func(f *Facts) { f.Status.Workers[1].SetAside = []*api.SetAside{{Work: "job a"}} },
+		"aside: 3 workers, such as n1, are set aside for cells": func(f *Facts) {
+			for _, w := range f.Status.Workers {
+				w.SetAside = []*api.SetAside{{Work: "cells", By: "ann"}, {Work: "cells", By: "bob"}}
+			}
+		},
+		"retrying: 3 tasks try again": func(f *Facts) { f.Overview.RetryingTasks = 3 },
+		"failed: 1 task has failed":   func(f *Facts) { f.Overview.Tasks = map[string]uint64{"failed": 1} },
 	} {
 		f := healthy()
 		change(&f)

@@ -63,6 +63,7 @@ func (n *Service) limitStatus(c *route.Call, v *api.Status) error {
 		v.FileRoom = scheduler.MaxFileBytes
 	}
 	v.Workers = slices.DeleteFunc(v.Workers, func(w *api.WorkerInfo) bool {
+		w.SetAside = slices.DeleteFunc(w.SetAside, func(a *api.SetAside) bool { return !t.SeesJob(a.By) })
 		if !kinds.Hosted(w.Has) && len(w.Has) > 0 { // it can run the cells of any token
 			w.By = ""
 			return false

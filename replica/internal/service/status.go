@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"net"
+	"strings"
 	"time"
 
 	"farm/api"
@@ -68,11 +69,22 @@ func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 		v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = c.Queued, c.Running, c.Succeeded, c.Failed, c.Cancelled
 		v.Queues = apiconv.Queues(s, "")
 		for _, w := range s.Workers() {
-			v.Workers = append(v.Workers, dispatch.WorkerView(w, attached[w.ID]))
+			info := dispatch.WorkerView(w, attached[w.ID])
+			info.SetAside = setAside(s, w)
+			v.Workers = append(v.Workers, info)
 		}
 	})
 	limitLabels(v.Workers)
 	return v
+}
+
+// setAside describes the works for which a worker is set aside.
+func setAside(s *scheduler.State, w *scheduler.Worker) (list []*api.SetAside) {
+	for _, a := range scheduler.SetAsideFor(s, w) {
+		reason := strings.ToValidUTF8(a.Cause, "") // the state cuts a cause at any byte
+		list = append(list, &api.SetAside{Work: a.Work, Reason: reason, Task: a.Task, Until: a.Until, By: a.By})
+	}
+	return list
 }
 
 // diskRoom returns the bytes that each node with a known disk can still store before it refuses new work.

@@ -34,12 +34,15 @@ func (c *NeedsChange) Set(t *Task, needs []string) {
 		return
 	}
 	if from != c.from || !slices.Equal(c.to.subqueue.needs.needs, needs) {
-		c.from, c.to = from, p.openBucket(from.subqueue.queue, p.openNeedsSet(needs), from.subqueue.request, from.key)
+		sub := from.subqueue
+		set := p.openNeedsSet(needs, newAvoidance(sub.needs.rules(), sub.request))
+		c.from, c.to = from, p.openBucket(sub.queue, set, sub.request, from.key)
 	}
 	p.move(t, c.to)
 }
 
-// SetRequest replaces the request of a task that has joined and is not booked.
+// SetRequest replaces the request of a task that has joined and is not booked. The amounts must stay the same
+// if it avoids workers.
 func (p *Placement) SetRequest(t *Task, r Request) {
 	sub := t.bucket.subqueue
 	p.move(t, p.openBucket(sub.queue, sub.needs, p.openRequest(&r), t.bucket.key))

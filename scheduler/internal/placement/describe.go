@@ -68,6 +68,7 @@ func (d Describer) WaitsFor(t *Task) string {
 	default:
 		text = d.missingFor(sub)
 	}
+	text += sub.needs.describeAvoided(p.workers)
 	d.texts[at] = text
 	return text
 }

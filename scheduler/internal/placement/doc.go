@@ -11,7 +11,8 @@
 //	Leave     the task has ended
 //
 // worker.go decides whether a task fits on a worker, and booking.go counts what attempts use. group.go
-// keeps the workers in groups by the needs that they satisfy, and member.go finds the best one of a group.
+// keeps the workers in groups by the needs that they satisfy, and member.go finds the best one of a group. avoid.go keeps
+// tasks from the workers on which they fail.
 //
 // # The tree of heaps
 //

@@ -10,6 +10,7 @@ import (
 // needsSet is a set of needs that live tasks have, or a spare one.
 type needsSet struct {
 	needs     []string
+	avoids    *avoidance  // nil unless its tasks avoid workers
 	key       string      // see needsKey
 	subqueues []*subqueue // one for each queue and request with such tasks; none in a spare set
 	group     *workerGroup
@@ -37,8 +38,9 @@ type workerGroup struct {
 
 func needsKey(needs []string) string { return strings.Join(needs, "\x00") }
 
-func (p *Placement) openNeedsSet(needs []string) *needsSet {
-	key := needsKey(needs)
+// openNeedsSet returns a set, and creates it if necessary. avoids can be nil.
+func (p *Placement) openNeedsSet(needs []string, avoids *avoidance) *needsSet {
+	key := needsKey(needs) + avoids.key()
 	set := p.needsSets[key]
 	if set != nil {
 		return set
@@ -47,8 +49,11 @@ func (p *Placement) openNeedsSet(needs []string) *needsSet {
 		set = p.spareSets[i]
 		p.spareSets = slices.Delete(p.spareSets, i, i+1)
 	} else {
-		set = &needsSet{needs: needs, key: key}
-		p.moveSet(set, p.groupFor(needs))
+		set = &needsSet{needs: needs, avoids: avoids, key: key}
+		p.moveSet(set, p.groupFor(set))
+	}
+	if avoids != nil {
+		p.avoiding = append(p.avoiding, set)
 	}
 	p.needsSets[key] = set
 	p.needsList = append(p.needsList, set)
@@ -56,7 +61,7 @@ func (p *Placement) openNeedsSet(needs []string) *needsSet {
 	return set
 }
 
-// removeEmptyNeedsSet turns a set without tasks into a spare one.
+// removeEmptyNeedsSet turns a set without tasks into a spare one, or removes it if it avoids workers.
 func (p *Placement) removeEmptyNeedsSet(set *needsSet) {
 	if len(set.subqueues) > 0 {
 		return
@@ -66,6 +71,11 @@ func (p *Placement) removeEmptyNeedsSet(set *needsSet) {
 	if g := set.group; !slices.ContainsFunc(g.sets, func(s *needsSet) bool { return len(s.subqueues) > 0 }) {
 		g.full = false // like a new group, so that spare sets influence no decision
 	}
+	if set.avoids != nil {
+		p.avoiding = without(p.avoiding, set)
+		p.leaveGroup(set)
+		return
+	}
 	p.spareSets = append(p.spareSets, set)
 	if len(p.spareSets) > maxSpareSets {
 		p.leaveGroup(p.spareSets[0])
@@ -73,11 +83,14 @@ func (p *Placement) removeEmptyNeedsSet(set *needsSet) {
 	}
 }
 
-// groupFor finds or creates the worker group for a set of needs.
-func (p *Placement) groupFor(needs []string) *workerGroup {
+// groupFor finds or creates the worker group for a set of needs. It first decides which workers the set avoids.
+func (p *Placement) groupFor(set *needsSet) *workerGroup {
+	if a := set.avoids; a != nil {
+		a.heeded, a.stale = p.heeded(a.rules, set.needs, a.request.Amounts), false
+	}
 	var fit []*Worker
 	for _, w := range p.workers {
-		if w.fits(needs) {
+		if set.admits(w) {
 			fit = append(fit, w)
 		}
 	}
@@ -132,7 +145,7 @@ func (p *Placement) leaveGroup(set *needsSet) {
 // a group, these get a new group.
 func (p *Placement) joinGroups(w *Worker) {
 	for _, g := range p.groups { // without the groups that the loop appends
-		fit := slices.DeleteFunc(slices.Clone(g.sets), func(set *needsSet) bool { return !w.fits(set.needs) })
+		fit := slices.DeleteFunc(slices.Clone(g.sets), func(set *needsSet) bool { return !set.admits(w) })
 		if len(fit) == 0 {
 			continue
 		}
@@ -185,7 +198,8 @@ func (p *Placement) updateGroups(w *Worker) {
 // UpdateServed updates the result of Task.Served after workers have changed. It reports whether
 // that has changed for a set of needs or a request.
 func (p *Placement) UpdateServed() (changed bool) {
-	changed = p.updateServers()
+	changed = p.updateAvoidance()
+	changed = p.updateServers() || changed
 	for _, set := range p.needsList {
 		was := set.served
 		set.served = set.group.takers > 0

@@ -34,6 +34,7 @@ type Placement struct {
 	needsSets     map[string]*needsSet // by needsKey
 	needsList     []*needsSet          // the same in the order of creation
 	spareSets     []*needsSet          // sets without tasks, the oldest first; see maxSpareSets
+	avoiding      []*needsSet          // those of needsList whose tasks avoid workers
 
 	dirtyQueues []*Queue
 	dirtyKeys   []*key
@@ -43,7 +44,7 @@ type Placement struct {
 func New(store Store) *Placement {
 	p := &Placement{store: store, buckets: map[bucketKey]*bucket{}, subqueues: map[subqueueKey]*subqueue{}, needsSets: map[string]*needsSet{},
 		requests: map[RequestKey]*request{}}
-	p.defaultBucket = p.openBucket(p.openQueue(DefaultQueue), p.openNeedsSet(nil), nil, nil)
+	p.defaultBucket = p.openBucket(p.openQueue(DefaultQueue), p.openNeedsSet(nil, nil), nil, nil)
 	return p
 }
 
@@ -106,6 +107,8 @@ func (p *Placement) Next(fair bool) *Task {
 type Preference struct {
 	Holder *Worker // worker that has the data of the task, or nil
 	Alone  bool    // the task must run alone
+	// Unwanted has the IDs of workers that get the task only if no other one has room.
+	Unwanted []string
 }
 
 // Take chooses the worker for the result of Next, and dequeues the task. It returns nil if no worker
@@ -125,6 +128,7 @@ func (p *Placement) Take(t *Task, prefer Preference) (w *Worker) {
 			return nil
 		}
 	}
+	w = p.insteadOf(w, t, prefer.Unwanted)
 	p.Dequeue(t)
 	return w
 }
@@ -152,8 +156,9 @@ func (g *workerGroup) chooseWorker(prefer Preference) *Worker {
 // Keys returns the number of keys of all queues.
 func (p *Placement) Keys() int { return p.keys }
 
-// NeedsSets returns the number of different sets of needs of live tasks. The empty set always counts.
-func (p *Placement) NeedsSets() int { return len(p.needsSets) }
+// NeedsSets returns the number of different sets of needs of the live tasks that avoid no worker. The empty
+// set always counts.
+func (p *Placement) NeedsSets() int { return len(p.needsSets) - len(p.avoiding) }
 
 // HasNeeds reports whether NeedsSets counts a set of needs.
 func (p *Placement) HasNeeds(needs []string) bool { return p.needsSets[needsKey(needs)] != nil }

@@ -19,6 +19,7 @@ type Demand struct {
 	Queue   string   // empty means DefaultQueue
 	Key     string   // empty: the limits of keys do not apply
 	Request Request
+	Avoid   []Avoid // see avoid.go
 }
 
 // Join counts a live task in its queue and key, and creates these if necessary.
@@ -35,7 +36,7 @@ func (p *Placement) Join(t *Task, d Demand) {
 
 func (p *Placement) bucketFor(d Demand) *bucket {
 	r := p.openRequest(&d.Request)
-	if len(d.Needs) == 0 && d.Queue == "" && d.Key == "" && r == nil {
+	if len(d.Needs) == 0 && d.Queue == "" && d.Key == "" && r == nil && len(d.Avoid) == 0 {
 		return p.defaultBucket
 	}
 	q := p.defaultBucket.subqueue.queue
@@ -46,7 +47,7 @@ func (p *Placement) bucketFor(d Demand) *bucket {
 	if d.Key != "" {
 		k = p.openKey(q, d.Key)
 	}
-	return p.openBucket(q, p.openNeedsSet(d.Needs), r, k)
+	return p.openBucket(q, p.openNeedsSet(d.Needs, newAvoidance(d.Avoid, r)), r, k)
 }
 
 // Leave is the opposite of Join. The task must be neither a candidate nor booked. Leave does nothing

@@ -26,6 +26,7 @@ type Worker struct {
 	reserved    *request      // see reserve.go
 	load        int           // booked slots, including those in advance
 	members     []*member     // one for each group to which it belongs
+	marks       []Mark        // see avoid.go
 	hasHandlers bool          // offers handlers, so it runs no cells
 }
 
@@ -34,6 +35,7 @@ type Capacity struct {
 	Slots uint32 // attempts that it runs at the same time
 	Ahead int    // attempts that it gets in advance for each slot
 	Drain bool   // it gets no new tasks
+	Away  bool   // it has Drain only because it is silent, and is expected back
 }
 
 // Load returns the number of booked slots. It exceeds Capacity.Slots if the worker has work in advance.
@@ -113,9 +115,9 @@ func (p *Placement) RemoveWorker(w *Worker) {
 
 // SetCapacity changes the capacity of a worker, before or after AddWorkers. Its bookings remain.
 func (p *Placement) SetCapacity(w *Worker, c Capacity) {
-	took := w.takes()
+	took, wasAway := w.takes(), w.capacity.Away
 	w.capacity = c
-	if w.takes() != took {
+	if w.takes() != took || c.Away != wasAway {
 		p.noteOffer(w)
 	}
 	p.updateWorker(w)

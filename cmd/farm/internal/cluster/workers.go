@@ -32,7 +32,7 @@ func (a *actions) workerListCommand() *cli.Command {
 		Description: "The list has the workers of nodes, worker machines, and programs that serve handlers. A worker leaves it when it ends or is lost. " +
 			"CPUS, MEMORY and RESOURCES show for how much its attempts have asked, and how much it offers. USED is what they use at present. " +
 			"AWAITED counts the attempts of a silent worker for which the farm still waits. ALLOWS has the kinds of work besides cells, and the grants. " +
-			"A narrow terminal leaves out some columns.",
+			"Messages below the table name the work for which a worker is set aside, and the reason. A narrow terminal leaves out some columns.",
 		Action: a.farm.Action(0, 0, func(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
 			s, err := conn.Status(ctx)
 			if err != nil {
@@ -50,9 +50,21 @@ func (a *actions) workerListCommand() *cli.Command {
 			}
 			if !c.Bool("json") {
 				table.Print()
+				a.printSetAside(s.Workers)
 			}
 			return nil
 		}),
+	}
+}
+
+// printSetAside prints a line for each work for which a worker is set aside.
+func (a *actions) printSetAside(workers []tasks.WorkerStatus) {
+	for _, w := range workers {
+		for _, x := range w.SetAside {
+			reason, _, _ := strings.Cut(x.Reason, "\n")
+			left := max(time.Until(x.Until), 0).Round(time.Second)
+			a.io.Message("%s is set aside for %s, and is tried again in %v: %s", w.ID, x.Work, left, reason)
+		}
 	}
 }
 

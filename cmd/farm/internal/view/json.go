@@ -280,6 +280,15 @@ type WorkerJSON struct {
 	UsedMemory int64          `json:"used_memory,omitempty" about:"bytes of memory that its attempts use at present"`
 	Ends       string         `json:"ends,omitempty" about:"end of its lifetime; none if it has no limit"`
 	Awaited    int            `json:"awaited,omitempty" about:"number of attempts for which the farm waits, although the worker is silent"`
+	SetAside   []SetAsideJSON `json:"set_aside,omitempty" about:"work that it does not get at present, because tasks that failed there have succeeded elsewhere"`
+}
+
+// SetAsideJSON is work for which a worker is set aside.
+type SetAsideJSON struct {
+	Work   string `json:"work" about:"the job, handler or kind of work"`
+	Reason string `json:"reason" about:"cause of the last failure on the worker"`
+	Task   string `json:"task" about:"task of that failure"`
+	Until  string `json:"until" about:"time at which the farm tries the worker again"`
 }
 
 // CountsJSON has the numbers of tasks in each state.
@@ -324,6 +333,9 @@ func Worker(w tasks.WorkerStatus) WorkerJSON {
 		Allows: w.Allows, Arch: w.Arch, Grants: w.Grants}
 	if w.Offers.CPUs > 0 || w.Offers.Memory > 0 || len(w.Offers.Counted) > 0 {
 		out.Offers, out.Booked = new(ResourcesJSON(w.Offers)), new(ResourcesJSON(w.Booked))
+	}
+	for _, a := range w.SetAside {
+		out.SetAside = append(out.SetAside, SetAsideJSON{Work: a.Work, Reason: a.Reason, Task: a.Task, Until: Time(a.Until)})
 	}
 	return out
 }

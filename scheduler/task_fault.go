@@ -1,0 +1,187 @@
+package scheduler
+
+import (
+	"slices"
+	"strings"
+
+	"farm/scheduler/internal/placement"
+)
+
+// A fault of a worker is not the task's. An attempt that ends as Unfit or Disturbed uses no retry, and the task runs
+// elsewhere. Only when every suitable worker is unfit does the last report count as a failure.
+//
+// After a failure or a fault, a task prefers the other workers. If only workers with marks (see worker_health.go) have
+// room, the task is held: it waits for a better worker while there is one. Tasks are not held earlier, because each
+// combination of avoided workers costs the placement a group.
+
+const (
+	// maxUnfit is the number of unfit workers at which an attempt fails although further workers are suitable.
+	maxUnfit = 100
+	// maxAvoidingSets limits placement.AvoidingSets. Beyond half of it, a held task avoids only the marks of its work,
+	// as all tasks of that work can do in one set.
+	maxAvoidingSets = 128
+	// refaultPause is the wait of a task after a worker has been unfit for it a second time.
+	refaultPause = second
+)
+
+// faulted reports whether a status blames the worker.
+func (s Status) faulted() bool { return s == Unfit || s == Disturbed }
+
+// followReport updates the health of the workers for the accepted report of a running task, before the attempt ends. It
+// returns the report that counts.
+func followReport(s *State, t *TaskRecord, c *Complete) *Complete {
+	if s.Level < SickWorkers {
+		return c
+	}
+	switch {
+	case c.Status == Success && len(s.health.byWorker) > 0:
+		followSuccess(s, t)
+	case c.Status == Failure && t.Failures >= t.Retries:
+		followLastFailure(s, t, c.Cause)
+	case c.Status == Failure, c.Status == Disturbed:
+		s.health.failed(s.workers.get(t.Worker), t, c.Cause, false, s.Clock)
+		t.addSetback(failedOn{worker: t.Worker, at: s.Clock})
+	case c.Status == Unfit:
+		return followUnfit(s, t, c)
+	}
+	return c
+}
+
+func followSuccess(s *State, t *TaskRecord) {
+	work, list := t.work(), t.setbacks().list
+	s.health.succeeded(s.workers.list, s.workers.get(t.Worker), work, s.Clock)
+	differs := !slices.ContainsFunc(list, func(f failedOn) bool { return f.worker == t.Worker })
+	for _, f := range list {
+		s.health.confirm(s.workers.get(f.worker), work, f, differs, s.Clock)
+	}
+}
+
+// followLastFailure takes the task for a bad one. Its failure counts only against a worker that has just been set aside.
+func followLastFailure(s *State, t *TaskRecord, cause string) {
+	work, w := t.work(), s.workers.get(t.Worker)
+	for _, f := range t.setbacks().list {
+		s.health.acquit(s.workers.get(f.worker), work, f)
+	}
+	if d := s.health.get(w, work); d != nil && d.pause > 0 {
+		s.health.failed(w, t, cause, false, s.Clock)
+	}
+}
+
+// followUnfit returns a failure instead of the report if no worker is left for the task.
+func followUnfit(s *State, t *TaskRecord, c *Complete) *Complete {
+	again := t.setbacks().wasUnfit(t.Worker)
+	s.health.failed(s.workers.get(t.Worker), t, c.Cause, true, s.Clock)
+	t.addSetback(failedOn{worker: t.Worker, at: s.Clock, unfit: true})
+	if !t.Cancelling && !hasFitWorker(s, t) {
+		t.setbacks().beginRound()
+		return &Complete{Status: Failure, Cause: c.Cause, Outcome: c.Outcome, Duration: c.Duration}
+	}
+	if again {
+		t.NotBefore = s.Clock + refaultPause
+	}
+	return c
+}
+
+// hasFitWorker reports whether a task should try a further worker after unfit ones. In a large farm it tries only some
+// of those that were unfit for other tasks of its work, so that a wrong name of a program fails each task soon.
+func hasFitWorker(s *State, t *TaskRecord) bool {
+	x, work := t.setbacks(), t.work()
+	return x.unfit < maxUnfit && s.placement.HasWorker(&t.placing, func(w *placement.Worker) bool {
+		d := s.health.get(w.Owner.(*Worker), work)
+		return !x.wasUnfit(w.ID) && (x.unfit < maxSetbacks || d == nil || !d.unfit)
+	})
+}
+
+// returnFaulted queues a running task again after a fault of its worker.
+func returnFaulted(s *State, t *TaskRecord, c *Complete) {
+	if t.Cancelling {
+		s.revokeFollowers(t)
+		s.finish(t, Cancelled, nil)
+		return
+	}
+	cause := c.Cause // that of Unfit names the worker
+	if c.Status == Disturbed {
+		cause += " on worker " + t.Worker
+		s.checkpoints.countCutShort(t)
+	}
+	t.addCause("returned: " + cause)
+	t.ready = s.Clock
+	s.requeueWithSuccessors(t)
+}
+
+// avoided returns the rules with which a live task avoids workers.
+func (h *workerHealth) avoided(t *TaskRecord) []placement.Avoid {
+	return h.rules(t, t.setbacks().hold)
+}
+
+// rules returns the rules of a task for a hold, the most important first.
+func (h *workerHealth) rules(t *TaskRecord, hold hold) (rules []placement.Avoid) {
+	if hold == notHeld && len(h.asideWorks) == 0 {
+		return nil
+	}
+	work := t.work()
+	own := func(unfit bool, grade uint64) {
+		first := len(rules)
+		for _, f := range t.setbacks().list {
+			if hold == heldByTask && f.unfit == unfit {
+				rules = append(rules, placement.Avoid{Worker: f.worker, Mark: work.mark(grade)})
+			}
+		}
+		// Tasks that have failed on the same workers in any order share a set.
+		slices.SortFunc(rules[first:], func(a, b placement.Avoid) int { return strings.Compare(a.Worker, b.Worker) })
+	}
+	own(true, unfitMark)
+	if h.hasAside(work) {
+		rules = append(rules, placement.Avoid{Mark: work.mark(asideMark)})
+	}
+	if hold != notHeld {
+		rules = append(rules, placement.Avoid{Mark: work.mark(suspectMark)}, placement.Avoid{Mark: work.mark(pendingMark)})
+	}
+	own(false, failedMark)
+	return rules
+}
+
+// hold makes a task that is no candidate wait for a better worker than w. It reports whether there is one.
+func (h *workerHealth) hold(t *TaskRecord, w *placement.Worker) bool {
+	x := t.setbacks()
+	if len(x.list) == 0 || x.hold != notHeld || h.placement.AvoidingSets() >= maxAvoidingSets {
+		return false
+	}
+	hold := heldByTask
+	if h.placement.AvoidingSets() >= maxAvoidingSets/2 {
+		hold = heldByWork
+	}
+	rules := h.rules(t, hold)
+	if !h.placement.WouldAvoid(&t.placing, rules, w) {
+		return false
+	}
+	x.hold = hold
+	h.placement.SetAvoided(&t.placing, rules)
+	return true
+}
+
+// release ends the hold of a task that starts.
+func (h *workerHealth) release(t *TaskRecord) {
+	if x := t.setbacks(); x.hold != notHeld {
+		x.hold = notHeld
+		h.placement.SetAvoided(&t.placing, h.avoided(t))
+	}
+}
+
+// followHealth applies the changes of the workers' health to the tasks.
+func followHealth(s *State) {
+	h := &s.health
+	if !h.marksChanged && !h.worksChanged {
+		return
+	}
+	changed := s.placement.UpdateServed()
+	if h.worksChanged {
+		for _, t := range s.live.where(func(t *TaskRecord) bool { return t.placing.Joined() }) {
+			s.placement.SetAvoided(&t.placing, h.avoided(t))
+		}
+	}
+	if changed || h.worksChanged {
+		s.reviewPlaces()
+	}
+	h.marksChanged, h.worksChanged = false, false
+}

@@ -1,0 +1,269 @@
+package scheduler
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"farm/internal/dev/seeds"
+	"farm/scheduler/internal/placement"
+)
+
+// avoids reports whether a task keeps away from a worker, as placement/avoid.go describes it.
+func avoids(s *State, w *Worker, t *TaskRecord) bool {
+	left := slices.DeleteFunc(slices.Clone(s.workers.list), func(o *Worker) bool {
+		lacks := slices.ContainsFunc(s.access.tokens.needsOf(t), func(need string) bool { return !slices.Contains(o.place.Has, need) })
+		return lacks || !fitting(o, t) || o.Drain || o.Slots == 0 && !o.Silent() || !o.Offer.Covers(t.requires().request().Amounts)
+	})
+	for _, rule := range s.health.avoided(t) {
+		excluded := func(o *Worker) bool {
+			var marks []placement.Mark
+			for _, d := range s.health.byWorker[o] {
+				marks = d.appendMarks(marks)
+			}
+			return slices.Contains(marks, rule.Mark) && (rule.Worker == "" || rule.Worker == o.ID)
+		}
+		if rest := slices.DeleteFunc(slices.Clone(left), excluded); len(rest) > 0 {
+			if excluded(w) {
+				return true
+			}
+			left = rest
+		}
+	}
+	return false
+}
+
+// sickFarm runs one job. An attempt takes a second, unless its worker is sick.
+type sickFarm struct {
+	*State
+	t        *testing.T
+	sickness map[string]Status // by worker
+	bad      map[string]bool   // tasks that fail everywhere
+	attempts int
+	wasAside map[string]bool
+}
+
+func newSickFarm(t *testing.T, level uint64) *sickFarm {
+	f := &sickFarm{State: mustLoad(plainRecords{}), t: t, sickness: map[string]Status{}, bad: map[string]bool{}, wasAside: map[string]bool{}}
+	f.Advance(second)
+	f.Step(&RaiseLevel{Level: level})
+	f.Step(&OpenJob{ID: "job"})
+	return f
+}
+
+// addWorker adds a worker. sickness is the status of all its attempts, or 0.
+func (f *sickFarm) addWorker(id string, slots uint32, sickness Status) {
+	f.Step(&WorkerUp{Worker: id, Incarnation: 1, Slots: slots})
+	f.sickness[id] = sickness
+}
+
+// endLookahead gives the workers no tasks in advance, as after long attempts.
+func (f *sickFarm) endLookahead() {
+	for _, w := range f.Workers() {
+		w.Average = second
+		f.workers.changed(w)
+	}
+}
+
+func (f *sickFarm) submit(tasks int, retries uint32) {
+	for i := range tasks {
+		f.Step(&Submit{ID: fmt.Sprint("t", i), Job: "job", Kind: Run, Retries: retries})
+	}
+}
+
+// run ends attempts until no task is left, and returns the number of failed tasks.
+func (f *sickFarm) run() uint64 {
+	for round := 0; len(f.tasks) > 0; round++ {
+		if round == 100_000 {
+			f.t.Fatalf("%d tasks never end", len(f.tasks))
+		}
+		f.Advance(f.Clock + second/10)
+		for _, w := range f.Workers() {
+			f.finishOn(w)
+			if len(SetAsideFor(f.State, w)) > 0 {
+				f.wasAside[w.ID] = true
+			}
+		}
+		f.Effects()
+	}
+	return f.Failed
+}
+
+// finishOn ends the attempts of a worker that are due: all of a sick one, and otherwise one for each slot and second.
+func (f *sickFarm) finishOn(w *Worker) {
+	status, tasks := f.sickness[w.ID], w.assigned()
+	if status == 0 {
+		if f.Clock%second != 0 {
+			return
+		}
+		status, tasks = Success, tasks[:min(len(tasks), int(w.Slots))]
+	}
+	for _, t := range tasks {
+		c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: w.ID, Incarnation: w.Incarnation, Status: status, Cause: "exit: on worker " + w.ID, Duration: second}
+		if f.bad[t.ID] && status == Success {
+			c.Status = Failure
+		}
+		f.attempts++
+		f.Step(c)
+	}
+}
+
+// While one healthy worker remains, only the bad inputs fail, and only sick workers are set aside.
+func TestSickWorkersSpoilNoJob(t *testing.T) {
+	aside := 0
+	for seed := range seeds.Range(60, 600) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		f := newSickFarm(t, NewestLevel)
+		workers, retries := 2+r.IntN(12), uint32(0)
+		healthy := r.IntN(workers)
+		for i := range workers {
+			sickness := []Status{0, Unfit, Disturbed, Failure}[r.IntN(4)]
+			if i == healthy {
+				sickness = 0
+			}
+			if sickness == Failure {
+				retries++ // a task can try each such worker before the farm knows it
+			}
+			f.addWorker(fmt.Sprint("w", i), 1+r.Uint32N(4), sickness)
+		}
+		tasks := 1 + r.IntN(300)
+		for range r.IntN(3) * tasks / 10 {
+			f.bad[fmt.Sprint("t", r.IntN(tasks))] = true
+		}
+		f.submit(tasks, retries)
+		if failed := f.run(); failed != uint64(len(f.bad)) {
+			t.Errorf("seed %d: %d tasks have failed, but %d are bad; workers %v", seed, failed, len(f.bad), f.sickness)
+		}
+		for id := range f.wasAside {
+			aside++
+			if f.sickness[id] == 0 {
+				t.Errorf("seed %d: the healthy worker %s was set aside", seed, id)
+			}
+		}
+	}
+	if aside == 0 {
+		t.Error("no worker was set aside")
+	}
+}
+
+// The rules of a release stay as they are.
+func TestSickWorkerTakesRetriesBelowItsLevel(t *testing.T) {
+	for level, want := range map[uint64]uint64{SickWorkers - 1: 28, SickWorkers: 0} {
+		f := newSickFarm(t, level)
+		f.addWorker("good", 2, 0)
+		f.addWorker("sick", 2, Failure)
+		f.endLookahead()
+		f.submit(30, 3)
+		for range 100 {
+			f.finishOn(f.Worker("sick"))
+		}
+		if failed := f.run(); failed != want {
+			t.Errorf("level %d: %d tasks have failed, want %d", level, failed, want)
+		}
+	}
+}
+
+// With many workers, a few retries are enough, and the placement stays small.
+func TestHalfOfManyWorkersFail(t *testing.T) {
+	f := newSickFarm(t, NewestLevel)
+	for i := range 400 {
+		f.addWorker(fmt.Sprint("w", i), 1, []Status{0, Failure}[i%2])
+	}
+	f.endLookahead()
+	f.submit(3000, 3)
+	for range 10 {
+		for _, w := range f.Workers() {
+			if f.sickness[w.ID] != 0 {
+				f.finishOn(w)
+			}
+		}
+		if n := f.placement.AvoidingSets(); n > maxAvoidingSets {
+			t.Fatalf("%d sets avoid workers", n)
+		}
+	}
+	if failed := f.run(); failed != 0 {
+		t.Errorf("%d tasks have failed", failed)
+	}
+}
+
+// A task that no worker can start fails soon, with the cause of a worker.
+func TestNoWorkerIsFit(t *testing.T) {
+	for _, c := range []struct{ workers, tasks, attempts int }{{1, 1, 1}, {3, 10, 30}, {300, 1, maxUnfit}, {50, 1000, 1000 * (maxSetbacks + 1)}} {
+		f := newSickFarm(t, NewestLevel)
+		for i := range c.workers {
+			f.addWorker(fmt.Sprint("w", i), 1, Unfit)
+		}
+		f.submit(c.tasks, 0)
+		began := f.Clock
+		if failed := f.run(); failed != uint64(c.tasks) || f.attempts > c.attempts || f.Clock-began > firstPause || len(f.wasAside) > 0 {
+			t.Errorf("%+v: %d failed after %d attempts and %d ns; set aside: %v", c, failed, f.attempts, f.Clock-began, f.wasAside)
+		}
+		x := f.Task("t0")
+		if cause := x.Causes[len(x.Causes)-1]; !strings.HasSuffix(cause, ": exit: on worker "+x.Worker) || strings.Contains(cause, "returned") {
+			t.Errorf("%+v: the last cause is %q", c, cause)
+		}
+	}
+}
+
+// An outage that hits all workers sets none of them aside.
+func TestOutageSetsNobodyAside(t *testing.T) {
+	f := newSickFarm(t, NewestLevel)
+	f.addWorker("a", 4, Failure)
+	f.addWorker("b", 4, Failure)
+	for i := range 8 {
+		f.Step(&Submit{ID: fmt.Sprint("t", i), Job: "job", Kind: Run, Retries: 1, Options: &TaskOptions{Timing: Timing{Backoff: 100 * second, BackoffMax: 100 * second}}})
+	}
+	f.finishOn(f.Worker("a"))
+	f.finishOn(f.Worker("b"))
+	clear(f.sickness)
+	f.Advance(f.Clock + 100*second)
+	f.finishOn(f.Worker("a"))
+	if got := SetAsideFor(f.State, f.Worker("b")); f.Succeeded != 4 || len(got) > 0 {
+		t.Errorf("%d tasks have succeeded, and b is set aside for %v", f.Succeeded, got)
+	}
+}
+
+// The doubts and the works with workers that are set aside have limits.
+func TestHealthIsBounded(t *testing.T) {
+	f := newSickFarm(t, NewestLevel)
+	f.addWorker("sick0", 1, Unfit)
+	f.addWorker("sick1", 1, Unfit)
+	f.addWorker("sick2", 1, Unfit)
+	f.addWorker("well", 1, 0)
+	for i := range 2 * maxAsideWorks {
+		job := fmt.Sprint("j", i)
+		f.Step(&OpenJob{ID: job})
+		f.Step(&Submit{ID: job + ".0", Job: job, Kind: Run})
+		if failed := f.run(); failed > 0 || len(f.health.asideWorks) > maxAsideWorks || len(f.health.byWorker[f.Worker("sick0")]) > maxDoubts {
+			t.Fatalf("job %d: %d failed, %d works, %d doubts", i, failed, len(f.health.asideWorks), len(f.health.byWorker[f.Worker("sick0")]))
+		}
+	}
+	for range 5 {
+		f.Advance(f.Clock + longestPause)
+	}
+	if at := f.health.nextReview(); at != 0 || f.rec.Get(asideWorksKey) != nil {
+		t.Errorf("an idle farm has a review at %d, and the works %v", at, f.health.asideWorks)
+	}
+}
+
+// A healthy worker gets retries again when the task that failed there has succeeded elsewhere.
+func TestOneFailureIdlesNoWorker(t *testing.T) {
+	f := newSickFarm(t, NewestLevel)
+	f.addWorker("a", 1, 0)
+	f.addWorker("b", 1, 0)
+	f.addWorker("sick", 1, Failure)
+	f.endLookahead()
+	f.submit(100, 3)
+	for range 100 {
+		f.finishOn(f.Worker("sick"))
+	}
+	f.sickness["a"] = Failure
+	f.finishOn(f.Worker("a"))
+	f.sickness["a"] = 0
+	began := f.Clock
+	if failed := f.run(); failed > 0 || f.Clock-began > 52*second {
+		t.Errorf("%d tasks have failed, and two workers took %d s for 100 tasks", failed, (f.Clock-began)/second)
+	}
+}
