@@ -56,7 +56,7 @@ func (s *State) assignReady() {
 }
 
 // assignCandidates assigns candidates to workers, the best ones first, until no worker has room for
-// the rest. It reports whether it has barred or held a task, which may have left its lines to tasks without a worker.
+// the rest. It reports whether it has barred a task, which may have left its lines to tasks without a worker.
 func (s *State) assignCandidates() (barred bool) {
 	for s.full == "" {
 		next := s.placement.Next(s.Level >= FairKeys)
@@ -69,8 +69,8 @@ func (s *State) assignCandidates() (barred bool) {
 		switch w := s.placement.Take(next, prefer); {
 		case w == nil:
 		case s.health.hold(t, w):
-			putBack(s, t)
-			barred = true
+			s.touch(t)
+			s.addCandidate(t)
 		case !s.mayReceiveInputs(w.Owner.(*Worker), t):
 			s.bar(t, w.Owner.(*Worker).By)
 			barred = true
@@ -81,17 +81,6 @@ func (s *State) assignCandidates() (barred bool) {
 		}
 	}
 	return barred
-}
-
-// putBack makes a task a candidate again that Take has returned, and that now excludes further workers.
-func putBack(s *State, t *TaskRecord) {
-	s.touch(t)
-	if len(t.places) > 0 && t.strands(s.Level) {
-		s.dequeue(t)
-		s.takePlaces(t)
-		return
-	}
-	s.addCandidate(t)
 }
 
 // followUp takes one step that needs no worker, and returns false if there is none.

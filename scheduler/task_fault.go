@@ -115,20 +115,24 @@ func (h *workerHealth) avoided(t *TaskRecord) []placement.Avoid {
 }
 
 // rules returns the rules of a task for a hold, the most important first.
+//
+// A transaction without a worker would lose its place in its lines. So it does not wait for a silent worker, and with
+// a duration it avoids none, because the others may end too soon.
 func (h *workerHealth) rules(t *TaskRecord, hold hold) (rules []placement.Avoid) {
-	if hold == notHeld && len(h.asideWorks) == 0 {
+	if hold == notHeld && len(h.asideWorks) == 0 || t.IsTransaction() && t.requires().request().Duration > 0 {
 		return nil
 	}
 	work := t.work()
 	own := func(unfit bool, grade uint64) {
 		first := len(rules)
-		for _, f := range t.setbacks().list {
+		for _, f := range slices.Backward(t.setbacks().list) {
 			if hold == heldByTask && f.unfit == unfit {
 				rules = append(rules, placement.Avoid{Worker: f.worker, Mark: work.mark(grade)})
 			}
 		}
-		// Tasks that have failed on the same workers in any order share a set.
-		slices.SortFunc(rules[first:], func(a, b placement.Avoid) int { return strings.Compare(a.Worker, b.Worker) })
+		// The last failure comes first, so a task that has failed everywhere changes its worker. The others are
+		// sorted, so that more tasks share a set.
+		slices.SortFunc(rules[min(first+1, len(rules)):], func(a, b placement.Avoid) int { return strings.Compare(a.Worker, b.Worker) })
 	}
 	own(true, unfitMark)
 	if h.hasAside(work) {
@@ -138,6 +142,9 @@ func (h *workerHealth) rules(t *TaskRecord, hold hold) (rules []placement.Avoid)
 		rules = append(rules, placement.Avoid{Mark: work.mark(suspectMark)}, placement.Avoid{Mark: work.mark(pendingMark)})
 	}
 	own(false, failedMark)
+	for i := range rules {
+		rules[i].Impatient = t.IsTransaction()
+	}
 	return rules
 }
 
@@ -174,14 +181,11 @@ func followHealth(s *State) {
 	if !h.marksChanged && !h.worksChanged {
 		return
 	}
-	changed := s.placement.UpdateServed()
+	s.placement.UpdateServed() // no transaction gains or loses its last worker by that
 	if h.worksChanged {
 		for _, t := range s.live.where(func(t *TaskRecord) bool { return t.placing.Joined() }) {
 			s.placement.SetAvoided(&t.placing, h.avoided(t))
 		}
-	}
-	if changed || h.worksChanged {
-		s.reviewPlaces()
 	}
 	h.marksChanged, h.worksChanged = false, false
 }

@@ -244,7 +244,7 @@ func checkLines(s *State) error {
 
 func hasLivingWorker(s *State, t *TaskRecord) bool {
 	return slices.ContainsFunc(s.workers.list, func(w *Worker) bool {
-		return !w.Drain && !w.Silent() && w.Slots > 0 && fitting(w, t) && largeEnough(s, w, t) && !avoids(s, w, t)
+		return !w.Drain && !w.Silent() && w.Slots > 0 && fitting(w, t) && largeEnough(s, w, t) && (t.IsTransaction() || !avoids(s, w, t))
 	})
 }
 

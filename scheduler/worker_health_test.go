@@ -25,7 +25,8 @@ func avoids(s *State, w *Worker, t *TaskRecord) bool {
 			}
 			return slices.Contains(marks, rule.Mark) && (rule.Worker == "" || rule.Worker == o.ID)
 		}
-		if rest := slices.DeleteFunc(slices.Clone(left), excluded); len(rest) > 0 {
+		rest := slices.DeleteFunc(slices.Clone(left), excluded)
+		if slices.ContainsFunc(rest, func(o *Worker) bool { return !rule.Impatient || !o.Silent() }) {
 			if excluded(w) {
 				return true
 			}

@@ -133,6 +133,7 @@ func (t *TaskRecord) barred() []string {
 // updateBars follows a change of a live task's imports or stored bars.
 func (s *State) updateBars(t *TaskRecord) {
 	s.placement.ChangeNeeds().Set(&t.placing, s.access.tokens.needsOf(t))
+	s.placement.SetAvoided(&t.placing, s.health.avoided(t))
 }
 
 // updateAllBars follows a change of the limited tokens.
@@ -220,8 +221,14 @@ func (s *State) mayReceiveInputs(w *Worker, t *TaskRecord) bool {
 func (s *State) bar(t *TaskRecord, token string) {
 	x := t.sharing()
 	x.barred = append(slices.DeleteFunc(x.barred, func(id string) bool { return s.access.tokens.byID[id] == nil }), token)
+	s.touch(t)
 	s.updateBars(t)
-	putBack(s, t)
+	if len(t.places) > 0 && t.strands(s.Level) {
+		s.dequeue(t)
+		s.takePlaces(t)
+		return
+	}
+	s.addCandidate(t)
 }
 
 // machineAccessAllowed checks that a worker machine reports only on namespaces that it has received. It may

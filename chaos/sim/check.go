@@ -41,8 +41,10 @@ type checker struct {
 	bank            bank
 	waits           expectedWaits
 	checkpoints     expectedCheckpoints
-	asking          []*expectedTask    // tasks with requirements
-	oldAttempts     map[attemptID]bool // attempts that were assigned before the feature level rose
+	asking          []*expectedTask            // tasks with requirements
+	oldAttempts     map[attemptID]bool         // attempts that were assigned before the feature level rose
+	health          map[string]*expectedHealth // by worker
+	reports         int                        // accepted reports from the level SickWorkers on
 }
 
 // attemptID identifies an attempt on a worker.
@@ -78,6 +80,7 @@ type expectedTask struct {
 	timing
 	waitingAfter uint32 // 1 + its last attempt if it could start after the last step but for room, see checkPassing
 	expectedSharing
+	expectedSetbacks
 	final  scheduler.TaskState
 	result string // outcome and causes after the end
 }
@@ -113,7 +116,8 @@ type expectedJob struct {
 
 func newChecker(w *world) *checker {
 	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
-		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), checkpoints: newExpectedCheckpoints()}
+		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), checkpoints: newExpectedCheckpoints(),
+		health: map[string]*expectedHealth{}}
 	var err error
 	if c.state, err = scheduler.Load(c.records); err != nil {
 		panic(err)
@@ -198,6 +202,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	c.checkSharers()
 	c.checkPatience()
 	c.checkCheckpoints()
+	c.checkSetAside()
 	if index%checkChunksEvery == 0 {
 		c.checkChunks()
 	}
@@ -336,12 +341,13 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 	case *scheduler.Complete:
 		if ok && b.valid {
 			c.checkAdvanceReport(c.tasks[x.Task], x)
+			c.followHealth(c.tasks[x.Task], x, b.failed)
 		}
 		if !ok {
 			c.w.stats.Refused++
 		} else if !b.valid {
 			c.w.fail("fence", "farm accepted the report of task %s attempt %d from %s/%d with epoch %d and base %d; the current attempt is %s", x.Task, x.Attempt, x.Worker, x.Incarnation, x.Epoch, x.BaseVersion, c.describeCurrent(x.Task))
-		} else if k := c.tasks[x.Task]; k.work.shares() && x.Status != scheduler.Failure {
+		} else if k := c.tasks[x.Task]; k.work.shares() && !slices.Contains(mishaps, x.Status) {
 			c.followSharedReport(k, x, b)
 		} else if x.Status == scheduler.Success {
 			c.addChildren(c.tasks[x.Task])
@@ -386,6 +392,7 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 		c.followReturn(x)
 	case *scheduler.WorkerUp:
 		c.workers[x.Worker] = x.Incarnation
+		c.resetHealth(x.Worker)
 		delete(c.waits.silent, x.Worker)
 		delete(c.waits.limits, workerLife{x.Worker, x.Incarnation})
 		c.updateWorker(cmd)
@@ -609,6 +616,7 @@ func (c *checker) checkAssignment(e *scheduler.Effect) {
 	k.current = &attemptID{e.Worker, e.Incarnation, k.id, e.Attempt}
 	k.highest, k.epoch, k.started = e.Attempt, e.Task.Epoch, true
 	c.checkWorker(k, e.Worker)
+	c.checkAvoidance(k, e.Task, e.Worker)
 	c.checkLimits(k)
 }
 
@@ -659,6 +667,7 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 		c.w.fail("delay", "task %s ended before its time", t.ID)
 	}
 	k.final, k.current, k.result, k.blocked = t.State, nil, resultText(t), false
+	k.expectedSetbacks = expectedSetbacks{}
 	c.unfinishedTasks--
 	c.lastEnd = c.w.now
 	c.w.stats.Tasks++

@@ -114,6 +114,8 @@ func (k *worker) injectFault(e *Event) {
 		k.do(k.echo)
 	case doForge:
 		k.do(func() { k.forge(e.N) })
+	case doSick:
+		k.fallSick(e)
 	case doSlots:
 		if k.up {
 			k.do(func() { k.resize(int(e.N)) })

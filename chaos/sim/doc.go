@@ -56,6 +56,10 @@
 //	patience  farm waits for a long attempt of a silent worker about as long as it has run,
 //	          counting only time with a leader, and for no other attempt; a silent worker
 //	          receives no tasks
+//	fault     a fault of a worker uses no retry, unless all suitable workers are unfit for the task
+//	avoid     a retry takes another worker if one is idle, and waits for a healthy one after a recent failure
+//	aside     a worker is set aside only for a time, and when its failures succeed elsewhere; it then
+//	          receives no such task that a healthy worker could run
 //	limit     attempts obey the limits of their queue and key, and none starts in a paused
 //	          queue
 //	unique    one task at a time holds a unique key, and a duplicate names that task

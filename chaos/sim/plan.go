@@ -132,6 +132,7 @@ func Draw(seed uint64) *Plan {
 	d.addSharing()
 	d.addLongTasks()
 	d.addResources()
+	d.addSickness()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan
 }

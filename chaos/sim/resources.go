@@ -123,12 +123,18 @@ func (c *checker) checkBooking(k *expectedTask, worker string, units int, more b
 
 // couldRun reports whether a worker could run a task if it were empty.
 func (c *checker) couldRun(w *scheduler.Worker, t *scheduler.TaskRecord) bool {
+	return !w.Drain && !w.Silent() && w.Slots > 0 && c.suits(w, t)
+}
+
+// suits reports whether a worker has the labels, handlers, resources and lifetime for a task.
+func (c *checker) suits(w *scheduler.Worker, t *scheduler.TaskRecord) bool {
 	const margin = int64(time.Second)
-	lacks := slices.ContainsFunc(t.Options.Needs, func(need string) bool { return !slices.Contains(w.Has, need) })
-	if r := t.Options.Requires; r != nil {
+	o := cmp.Or(t.Options, &scheduler.TaskOptions{})
+	lacks := slices.ContainsFunc(o.Needs, func(need string) bool { return !slices.Contains(w.Has, need) })
+	if r := o.Requires; r != nil {
 		lacks = lacks || !w.Offer.Covers(r.Amounts) || r.Duration > 0 && w.Offer.Ends != 0 && c.clock+r.Duration+margin > w.Offer.Ends
 	}
-	return !w.Drain && !w.Silent() && w.Slots > 0 && !lacks && slices.ContainsFunc(w.Has, isHandler) == slices.ContainsFunc(t.Options.Needs, isHandler)
+	return !lacks && slices.ContainsFunc(w.Has, isHandler) == slices.ContainsFunc(o.Needs, isHandler)
 }
 
 // checkPassing checks that later tasks cannot pass the oldest request for ever. Among the workers that are large enough,
@@ -136,7 +142,7 @@ func (c *checker) couldRun(w *scheduler.Worker, t *scheduler.TaskRecord) bool {
 // at the latest never rises.
 func (c *checker) checkPassing(effects []scheduler.Effect) {
 	large := c.oldestRequest()
-	if large == nil {
+	if large == nil || c.avoidsWorkers(c.tasks[large.ID]) {
 		return
 	}
 	// Tasks without counted resources do not delay a request for such resources.

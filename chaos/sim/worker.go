@@ -28,6 +28,7 @@ type worker struct {
 	wasPaused   bool // it has ever been stopped
 	inbox       []func()
 	cutUntil    time.Duration
+	sick        sickness
 	ends        time.Duration // end of this life; 0: none is planned
 
 	link    *link
@@ -46,7 +47,8 @@ type execution struct {
 	*attempts.Attempt
 	worker    *worker
 	work      work
-	view      view // of a task that shares
+	view      view   // of a task that shares
+	sickness  string // of its worker when it started
 	cancelled bool
 	slotFree  bool
 }
@@ -315,6 +317,9 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 	}
 	k.useCheckpoints(x)
 	k.w.checker.started[attemptID{k.id, k.incarnation, a.Task, a.Number}] = true
+	if k.sickAttempt(x) {
+		return
+	}
 	d := k.w.randomDuration(k.rnd, k.w.plan.Task/2, 2*k.w.plan.Task)
 	switch x.work.op {
 	case opSlow:
@@ -351,6 +356,9 @@ func (k *worker) finish(x *execution) {
 
 // report returns the outcome of an attempt.
 func (k *worker) report(x *execution) attempts.Report {
+	if x.sickness != "" && !x.cancelled {
+		return k.sickReport(x)
+	}
 	in, op := x.Assign, x.work.op
 	r := &api.Complete{Task: x.Task, Attempt: x.Number, Epoch: in.Epoch, Base: x.Base, Took: int64(k.now().Sub(x.Started)), Ending: api.Ending_SUCCESS, Outcome: outcome(x.Task)}
 	for _, c := range children(op, x.Task, in.Job) { // also after a failure, because farm must not rely on workers

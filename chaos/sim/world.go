@@ -54,6 +54,8 @@ type EventCounts struct {
 	Saved     int // those whose worker returned in time
 	Booked    int // attempts with requirements
 	Passed    int // steps in which tasks passed a large request
+	Faulted   int // reports that blamed their worker
+	SetAside  int // entries after which a worker was set aside
 }
 
 func (s *EventCounts) add(o EventCounts) {
@@ -79,6 +81,8 @@ func (s *EventCounts) add(o EventCounts) {
 	s.Saved += o.Saved
 	s.Booked += o.Booked
 	s.Passed += o.Passed
+	s.Faulted += o.Faulted
+	s.SetAside += o.SetAside
 	s.Snapshots += o.Snapshots
 }
 

@@ -3,6 +3,7 @@ package placement
 import (
 	"encoding/binary"
 	"slices"
+	"strconv"
 
 	"farm/internal/resources"
 )
@@ -21,6 +22,8 @@ type Mark uint64
 type Avoid struct {
 	Mark   Mark
 	Worker string // ID of the only worker to which the rule applies; empty: all
+	// Impatient means that the rule is also ignored while the remaining workers are away.
+	Impatient bool
 }
 
 func (a Avoid) excludes(w *Worker) bool {
@@ -61,7 +64,7 @@ func (a *avoidance) key() string {
 	for _, rule := range a.rules {
 		b = binary.AppendUvarint(b, uint64(rule.Mark))
 		b = append(b, rule.Worker...)
-		b = append(b, 0)
+		b = strconv.AppendBool(append(b, 0), rule.Impatient)
 	}
 	return string(b)
 }
@@ -87,7 +90,9 @@ func (w *Worker) suits(needs []string, asked resources.Amounts) bool {
 // heeded returns the rules that leave a task a worker.
 func (p *Placement) heeded(rules []Avoid, needs []string, asked resources.Amounts) (heeded []Avoid) {
 	for _, rule := range rules {
-		remains := func(w *Worker) bool { return !rule.excludes(w) && !w.excludedBy(heeded) && w.suits(needs, asked) }
+		remains := func(w *Worker) bool {
+			return !rule.excludes(w) && !w.excludedBy(heeded) && w.suits(needs, asked) && (w.takes() || !rule.Impatient)
+		}
 		if slices.ContainsFunc(p.workers, remains) {
 			heeded = append(heeded, rule)
 		}
