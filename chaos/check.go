@@ -415,10 +415,14 @@ func (x *run) checkUsage(ctx context.Context) {
 func (x *run) checkFolders() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
 	defer cancel()
+	intact := true
 	for _, n := range x.cluster.members() {
 		if found := x.verify(ctx, n); found != "" {
+			intact = false
 			x.violate(promiseOne, "farm verify found a problem in the folder of %s: %s", n.id, found)
 		}
 	}
-	x.checked("farm verify found no problem in the folders of the stopped nodes")
+	if intact {
+		x.checked("farm verify found no problem in the folders of the stopped nodes")
+	}
 }

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -134,6 +135,9 @@ func (x *run) damage(ctx context.Context, n *node, file string, how func(path st
 	if err := x.kill(n); err != nil {
 		return "", err
 	}
+	if err := x.awaitOtherLeader(ctx, n); err != nil {
+		return "", err
+	}
 	path, err := damageTarget(n.dir, file)
 	if err != nil {
 		return "", err
@@ -168,6 +172,19 @@ func (x *run) damage(ctx context.Context, n *node, file string, how func(path st
 	x.damagesFound.Add(1)
 	replaced, err := x.replace(ctx, n)
 	return fmt.Sprintf("%s: detected (%s); %s", what, found, replaced), err
+}
+
+// awaitOtherLeader waits until the other nodes have a leader without a node that was killed. That leader has all
+// acknowledged entries. Otherwise the node could lose the end of its log, and then help to elect a node
+// that never had those entries. farm does not promise to survive that.
+func (x *run) awaitOtherLeader(ctx context.Context, killed *node) error {
+	if all := len(x.cluster.members()); 2*(all-1) <= all {
+		return nil
+	}
+	return x.waitUntil(ctx, "another node leads", func() bool {
+		l := x.cluster.leader(ctx)
+		return l != nil && l != killed
+	})
 }
 
 // awaitReadyOrRefusal waits until a started node is ready, or has ended because of damage. In
@@ -219,7 +236,7 @@ func (x *run) verify(ctx context.Context, n *node) string {
 	if err == nil {
 		return ""
 	}
-	return shorten(strings.TrimSpace(string(out)))
+	return shorten(cmp.Or(strings.TrimSpace(string(out)), err.Error()))
 }
 
 // damageTarget returns the path of a node's state file, or of the newest log file that contains
