@@ -12,7 +12,7 @@ import (
 )
 
 func emptyStore(t *testing.T) *store {
-	st, err := openStore(filepath.Join(t.TempDir(), stateFile), func(err error) { t.Error(err) })
+	st, err := openStore(filepath.Join(t.TempDir(), stateFile), checkAtOnceBytes, func(err error) { t.Error(err) })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@
 // The state, its hash, the chain hash and the bytes of a snapshot depend only on the log. They do
 // not depend on the batches in which raft delivers entries, on the times of flushes, on crashes,
 // or on installed snapshots. Each record is stored with a checksum over its key and value, and
-// each read verifies it.
+// each read verifies it. The machine writes to a file only after it has checked bbolt's own data in it.
 //
 // # Failures
 //

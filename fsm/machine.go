@@ -56,6 +56,8 @@ type MachineOptions struct {
 	Fatal func(error)
 	// The default Logger is slog.Default().
 	Logger *slog.Logger
+
+	checkAtOnce uint64 // replaces checkAtOnceBytes in tests
 }
 
 func (o *MachineOptions) setDefaults() {
@@ -64,6 +66,9 @@ func (o *MachineOptions) setDefaults() {
 	}
 	if o.FlushRecords <= 0 {
 		o.FlushRecords = defaultFlushRecords
+	}
+	if o.checkAtOnce == 0 {
+		o.checkAtOnce = checkAtOnceBytes
 	}
 	if o.Logger == nil {
 		o.Logger = slog.Default()
@@ -99,6 +104,9 @@ type Machine struct {
 	commitLimit   time.Duration      // see commitLimit
 	shrinkBytes   uint64             // see shrinkBytes
 
+	checked     chan struct{} // closed when the check of the file's structure has ended
+	cancelCheck context.CancelFunc
+
 	writing sync.Mutex // held while the store is written or replaced; lock it before mu
 	// rewritten contains the keys of the records that were flushed since Shrink began its copy. It
 	// is nil if there is no copy. writing guards it.
@@ -122,6 +130,10 @@ type Machine struct {
 
 // Open opens the state in the folder o.Dir, or creates a new one. The error can be ErrLocked,
 // ErrNewerFormat, ErrCorrupt, ErrAddressSpace or an error of the file system.
+//
+// A write would spread damage of the file's structure, so the machine checks that first. For a large
+// file the check continues after Open has returned: entries are applied, flushes wait, and damage
+// goes to MachineOptions.Fatal.
 func Open(o MachineOptions) (*Machine, error) {
 	o.setDefaults()
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
@@ -129,12 +141,10 @@ func Open(o MachineOptions) (*Machine, error) {
 	}
 	m := &Machine{opts: o, flushRequests: make(chan struct{}, 1), stop: make(chan struct{}), reported: make(chan struct{}), generation: 1, commitLimit: commitLimit, shrinkBytes: shrinkBytes, hook: func(string) {}}
 	path := filepath.Join(o.Dir, stateFile)
-	if err := boltfile.Prepare(path); errors.Is(err, boltfile.ErrShort) {
-		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
-	} else if err != nil {
-		return nil, fmt.Errorf("fsm: open state: %w", err)
+	if err := boltfile.Prepare(path); err != nil {
+		return nil, fileError(err)
 	}
-	st, err := openStore(path, m.fail)
+	st, err := openStore(path, o.checkAtOnce, m.fail)
 	if err != nil {
 		return nil, err
 	}
@@ -149,8 +159,27 @@ func Open(o MachineOptions) (*Machine, error) {
 		o.Logger.Warn("the limit on address space (ulimit -v) also limits the size of the state", "bytes", st.maxBytes)
 	}
 	m.adopt(st, ov, state)
+	m.beginCheck(st)
 	m.stopped.Go(m.flusher)
 	return m, nil
+}
+
+// beginCheck checks the structure of a large file in the background, and blocks all writes meanwhile.
+func (m *Machine) beginCheck(st *store) {
+	ctx, cancel := context.WithCancel(context.Background())
+	m.checked, m.cancelCheck = make(chan struct{}), cancel
+	if st.checked {
+		close(m.checked)
+		return
+	}
+	m.writing.Lock()
+	m.stopped.Go(func() {
+		defer m.writing.Unlock()
+		defer close(m.checked)
+		if err := st.checkStructure(ctx); err != nil && !errors.Is(err, context.Canceled) {
+			m.fail(err)
+		}
+	})
 }
 
 // adopt makes a loaded store the state of the machine. The caller must hold mu, except in Open.
@@ -321,10 +350,18 @@ func (m *Machine) Marks() []Mark {
 	return slices.Clone(m.marks)
 }
 
-// Verify reads the whole state on disk. It checks each record, the number of records and their
-// hash. Entries can be applied meanwhile. The error is the error of ctx, ErrClosed, or ErrCorrupt,
-// which is also passed to MachineOptions.Fatal.
+// Verify reads the whole state on disk. It waits for the check of the structure that Open began, and
+// checks each record, the number of records and their hash. Entries can be applied meanwhile. The
+// error is the error of ctx, ErrClosed, or ErrCorrupt, which is also passed to MachineOptions.Fatal.
 func (m *Machine) Verify(ctx context.Context) error {
+	select {
+	case <-m.checked:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if err := m.failed(); err != nil {
+		return err
+	}
 	_, t, err := m.openStream()
 	if err != nil {
 		return err
@@ -350,6 +387,9 @@ func (m *Machine) Close() error {
 	m.mu.Lock()
 	closed := m.closed
 	m.closed = true
+	if !m.dirty { // no write needs the result of the check
+		m.cancelCheck()
+	}
 	m.mu.Unlock()
 	if closed {
 		return nil

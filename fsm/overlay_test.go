@@ -19,7 +19,7 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 		n++
 		path := filepath.Join(dir, fmt.Sprint(n))
 		defer os.Remove(path)
-		st, err := openStore(path, func(err error) { t.Fatal(err) })
+		st, err := openStore(path, checkAtOnceBytes, func(err error) { t.Fatal(err) })
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -66,7 +66,7 @@ func (m *Machine) build(r io.Reader, c *claim) (*store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("fsm: restore: %w", err)
 	}
-	st, err := openStore(f.Name(), m.fail)
+	st, err := openStore(f.Name(), checkAtOnceBytes, m.fail)
 	if err != nil {
 		return nil, errors.Join(err, os.Remove(f.Name()))
 	}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -16,12 +17,14 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
+	"farm/internal/sys/boltfile"
 	"farm/internal/sys/failpoint"
 	"farm/internal/wire"
 )
 
 // ErrCorrupt is returned if stored bytes have changed: a record or snapshot does not match its
-// checksum, or a file is not a state file. The error names the record.
+// checksum, the structure of the file is damaged, or a file is not a state file. The error names the
+// record or page.
 var ErrCorrupt = errors.New("fsm: corrupt state")
 
 // ErrLocked is returned by Open if another process uses the data folder.
@@ -37,6 +40,9 @@ const (
 	// much smaller.
 	maxKeyBytes   = 16 << 10
 	maxValueBytes = 64 << 20
+
+	// checkAtOnceBytes is the greatest size of a file whose structure Open checks before it returns.
+	checkAtOnceBytes = 32 << 20
 
 	lockTimeout  = time.Second // how long Open waits for another process to release the file
 	storeVersion = 1           // format of the file
@@ -59,6 +65,7 @@ type store struct {
 	fail     func(error) // receives errors of reads while the store is live
 	live     atomic.Bool // the machine uses the store, which is no longer being opened or built
 	durable  atomic.Pointer[meta]
+	checked  bool // openStore has checked the structure of the file
 
 	mu       sync.Mutex
 	idle     []*storeReader    // unused readers of the newest commit
@@ -66,12 +73,19 @@ type store struct {
 	streams  map[*snapshotStream]struct{}
 }
 
-// openStore opens the state file at path, or creates it.
-func openStore(path string, fail func(error)) (*store, error) {
+// openStore opens the state file at path, or creates it. It checks the structure of a file of at most
+// checkBytes. The caller must call checkStructure before it writes to a larger one.
+func openStore(path string, checkBytes uint64, fail func(error)) (*store, error) {
 	s := &store{path: path, fail: fail, lastKeys: map[string]string{}, streams: map[*snapshotStream]struct{}{}}
 	err := catchFaults(path, func() error {
 		if err := s.openFile(); err != nil {
 			return err
+		}
+		s.checked = s.pageBytes() <= checkBytes
+		if s.checked {
+			if err := s.checkStructure(context.Background()); err != nil {
+				return err
+			}
 		}
 		return s.readOrInitialize()
 	})
@@ -82,6 +96,22 @@ func openStore(path string, fail func(error)) (*store, error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// checkStructure checks bbolt's own data in the file. No commit may run meanwhile.
+func (s *store) checkStructure(ctx context.Context) error {
+	return fileError(boltfile.Check(ctx, s.path))
+}
+
+// fileError converts an error of package boltfile, which can be nil.
+func fileError(err error) error {
+	switch {
+	case boltfile.IsDamage(err):
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	case err != nil:
+		return fmt.Errorf("fsm: open state: %w", err)
+	}
+	return nil
 }
 
 // catchFaults calls fn. It returns ErrCorrupt if fn panics or reads outside the mapped file,
@@ -144,6 +174,9 @@ func (s *store) readOrInitialize() error {
 	})
 	if err != nil {
 		return err
+	}
+	if m == nil && !s.checked {
+		return fmt.Errorf("%w: %s is large, but has no records", ErrCorrupt, s.path)
 	}
 	if m == nil {
 		m = &meta{}

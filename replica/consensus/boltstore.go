@@ -2,7 +2,6 @@ package consensus
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -31,9 +30,10 @@ func openBoltDB(path string) (store, error) {
 	if err := os.Remove(path + copySuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if err := boltfile.Prepare(path); errors.Is(err, boltfile.ErrShort) {
-		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
-	} else if err != nil {
+	if err := boltfile.Prepare(path); err != nil {
+		return nil, boltError(err)
+	}
+	if err := checkBolt(path, bucketChecks{boltLogBucket: checkEntryKey, boltStableBucket: checkStableValue}); err != nil {
 		return nil, err
 	}
 	s := &boltStore{path: path}

@@ -38,6 +38,14 @@ func Check(dir string, state raft.SnapshotStore, fn func(*raft.Log) error) (err 
 	return readEntries(g, fn)
 }
 
+// missingIsCorrupt converts the error for an entry that the log must contain.
+func missingIsCorrupt(err error) error {
+	if errors.Is(err, raft.ErrLogNotFound) {
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	return err
+}
+
 func readEntries(g *guard, fn func(*raft.Log) error) error {
 	first, err := g.FirstIndex()
 	if err != nil || first == 0 {
@@ -50,7 +58,7 @@ func readEntries(g *guard, fn func(*raft.Log) error) error {
 	for i := first; i <= last; i++ {
 		l := &raft.Log{}
 		if err := g.GetLog(i, l); err != nil {
-			return err
+			return fmt.Errorf("consensus: reading entry %d: %w", i, missingIsCorrupt(err))
 		}
 		if err := fn(l); err != nil {
 			return err

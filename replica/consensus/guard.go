@@ -259,7 +259,7 @@ func (g *guard) Get(key []byte) ([]byte, error) {
 	if sealed == nil {
 		return nil, nil
 	}
-	if len(sealed) < sealSize || string(sealed[:sealSize]) != string(sealValue(key, sealed[sealSize:])) {
+	if !valueSealed(key, sealed) {
 		return nil, g.readFailed(fmt.Errorf("%w: %q does not match its checksum", ErrCorrupt, key))
 	}
 	return sealed[sealSize:], nil
@@ -309,6 +309,10 @@ func entrySealed(l *raft.Log) bool {
 // sealValue returns the format byte and the CRC32C of the key and value.
 func sealValue(key, value []byte) []byte {
 	return appendSeal(crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value))
+}
+
+func valueSealed(key, sealed []byte) bool {
+	return len(sealed) >= sealSize && string(sealed[:sealSize]) == string(sealValue(key, sealed[sealSize:]))
 }
 
 func appendSeal(sum uint32) []byte {

@@ -244,12 +244,25 @@ func TestCorruptStableValue(t *testing.T) {
 		}
 		_ = g.Close()
 		flipBit(t, dir, []byte("a-rather-long-candidate"))
-		g, fatal := openGuarded(t, dir, kind)
-		if v, err := g.Get([]byte("LastVoteCand")); !errors.Is(err, ErrCorrupt) {
-			t.Errorf("%q, %v, want ErrCorrupt", v, err)
+		if _, err := openFolder(dir, kind, hclog.NewNullLogger()); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "LastVoteCand") {
+			t.Errorf("open: %v, want ErrCorrupt", err)
 		}
-		fatal.mustBeOnly(t, ErrCorrupt, "LastVoteCand")
 	})
+}
+
+// The guard also detects a stable value that changes while the store is open.
+func TestGuardDetectsChangedValues(t *testing.T) {
+	m, fatal := newMemory(), &fatals{}
+	g := newGuard(m, StallLimit)
+	g.arm(fatal.add)
+	if err := g.Set(voteKey, []byte("n1")); err != nil {
+		t.Fatal(err)
+	}
+	m.values[string(voteKey)][sealSize] ^= 1
+	if v, err := g.Get(voteKey); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("%q, %v, want ErrCorrupt", v, err)
+	}
+	fatal.mustBeOnly(t, ErrCorrupt, "LastVoteCand")
 }
 
 // flipBit changes one bit in each occurrence of text in the files under dir.

@@ -62,7 +62,7 @@ func openSizedLog(s store, state *raft.SnapshotMeta, keep uint64) (*sizedLog, er
 			break
 		}
 		if err != nil {
-			return nil, fmt.Errorf("consensus: reading entry %d: %w", l.base, err)
+			return nil, fmt.Errorf("consensus: reading entry %d: %w", l.base, missingIsCorrupt(err))
 		}
 		sizes = append(sizes, sizeOf(&e))
 		bytes += sizeOf(&e)

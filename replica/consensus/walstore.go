@@ -2,12 +2,14 @@ package consensus
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 	raftwal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/metadb"
 
@@ -27,6 +29,13 @@ func openWAL(dir string, segmentSize int, log hclog.Logger) (store, error) {
 	if err := durable.MkdirAll(dir); err != nil {
 		return nil, err
 	}
+	err := checkBolt(filepath.Join(dir, metadb.FileName), bucketChecks{
+		metadb.MetaBucket:   func(_, _ []byte) error { return nil }, // the list of segments has no checksum
+		metadb.StableBucket: checkStableValue,
+	})
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
 	meta := &metadb.BoltMetaDB{}
 	if err := repairTail(dir, meta, segmentSize); err != nil {
 		return nil, errors.Join(err, meta.Close())
@@ -41,6 +50,9 @@ func openWAL(dir string, segmentSize int, log hclog.Logger) (store, error) {
 		raftwal.WithSegmentSize(segmentSize),
 		raftwal.WithSegmentFiler(newLeanFiler(dir)),
 		raftwal.WithLogger(log))
+	if errors.Is(err, raftwal.ErrCorrupt) {
+		err = fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
 	if err != nil {
 		return nil, errors.Join(err, meta.Close())
 	}
@@ -49,6 +61,16 @@ func openWAL(dir string, segmentSize int, log hclog.Logger) (store, error) {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
+}
+
+// GetLog implements raft.LogStore. raft-wal panics if a damaged entry contains a number that overflows.
+func (s walStore) GetLog(index uint64, l *raft.Log) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("decoding failed: %v", p)
+		}
+	}()
+	return s.WAL.GetLog(index, l)
 }
 
 // DeleteRange implements raft.LogStore. When raft deletes the end of the log, which can happen at

@@ -1,5 +1,6 @@
-// Package boltfile makes the creation of bbolt files safe. bbolt writes the first pages
-// of a new file in place: a process that dies meanwhile leaves a file that never opens.
+// Package boltfile makes it safe to create and open bbolt files. bbolt writes the first pages
+// of a new file in place: a process that dies meanwhile leaves a file that never opens. And
+// bbolt does not notice damage of its own data, which [Check] finds.
 package boltfile
 
 import (
@@ -19,9 +20,13 @@ import (
 // a memory mapping, so it would crash on such a file.
 var ErrShort = errors.New("the end of the file is missing")
 
+// IsDamage reports whether an error is ErrShort or ErrDamaged.
+func IsDamage(err error) bool { return errors.Is(err, ErrShort) || errors.Is(err, ErrDamaged) }
+
 // Prepare makes sure that bbolt can open the file. It creates a file that does not exist,
 // and creates a file again whose creation was interrupted. A crash leaves a complete file
-// or none. Nothing else may use the file during the call.
+// or none. Prepare returns ErrDamaged if a meta page or the free list is damaged, and reads
+// no other pages. Nothing else may use the file during the call.
 func Prepare(path string) error {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -30,7 +35,10 @@ func Prepare(path string) error {
 	if err != nil {
 		return err
 	}
-	complete, err := check(f)
+	complete, err := isComplete(f)
+	if complete {
+		_, err = checkHead(f)
+	}
 	if err := errors.Join(err, f.Close()); err != nil || complete {
 		return err
 	}
@@ -56,8 +64,8 @@ func create(path string) error {
 	return errors.Join(folder.Sync(), folder.Close())
 }
 
-// check reports whether the creation of a file was completed.
-func check(f *os.File) (complete bool, err error) {
+// isComplete reports whether the creation of a file was completed.
+func isComplete(f *os.File) (complete bool, err error) {
 	info, err := f.Stat()
 	if err != nil {
 		return false, err
@@ -94,11 +102,18 @@ func isBlank(f *os.File, size int64) (bool, error) {
 
 // A bbolt file begins with two meta pages. After a page header of 16 bytes each has:
 // magic, version, page size and flags, 4 bytes each; the root bucket, 16 bytes; the page
-// of the free list; the number of pages in use; the number of the transaction.
+// of the free list; the number of pages in use; the number of the transaction; and after
+// metaBytes their checksum.
 const (
 	magic     = 0xED0CDAED
 	metaBytes = 72
 	newPages  = 4 // pages of a file without transactions; no file has fewer
+
+	pageSizeAt    = 24
+	rootAt        = 32
+	freeListAt    = 48
+	pagesAt       = 56
+	transactionAt = 64
 )
 
 type meta struct {
@@ -112,8 +127,8 @@ func readMeta(f *os.File, page int64) (meta, error) {
 	if _, err := f.ReadAt(b, page*int64(os.Getpagesize())); err != nil && !errors.Is(err, io.EOF) {
 		return meta{}, err
 	}
-	m := meta{pages: binary.NativeEndian.Uint64(b[56:]), transaction: binary.NativeEndian.Uint64(b[64:])}
-	m.valid = binary.NativeEndian.Uint32(b[16:]) == magic && int(binary.NativeEndian.Uint32(b[24:])) == os.Getpagesize() && m.pages < 1<<40
+	m := meta{pages: binary.NativeEndian.Uint64(b[pagesAt:]), transaction: binary.NativeEndian.Uint64(b[transactionAt:])}
+	m.valid = binary.NativeEndian.Uint32(b[headerBytes:]) == magic && int(binary.NativeEndian.Uint32(b[pageSizeAt:])) == os.Getpagesize() && m.pages < 1<<40
 	return m, nil
 }
 
