@@ -97,6 +97,7 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 		return err
 	}
 	dirConfig := workdir.Config{CacheBytes: cfg.Allow.CacheBytes, FolderBytes: cfg.Allow.FolderBytes, Slots: cfg.Slots, Log: log, Download: w.agent.Download}
+	dirConfig.MakeParent = func() error { return sandbox.MakeWorkRoot(allowed.root) }
 	// The worker takes the first directory that is free, and with it the cache and the remains of an earlier one.
 	for n, err := 1, workdir.ErrInUse; err != nil; n++ {
 		dirConfig.Path = filepath.Join(allowed.root, strconv.Itoa(n))

@@ -12,13 +12,16 @@ import (
 	"farm/worker/internal/subprocess"
 )
 
-// Prepare implements agent.Executor. It returns an idle child.
+// Prepare implements agent.Executor. It returns an idle child, or an execution that reports why none can start.
 func (e *cellExecutor) Prepare(a *attempts.Attempt) agent.Execution {
 	if c := e.chooseChild(a); c != nil {
 		return c
 	}
 	e.makeRoom()
 	e.startSpares()
+	if e.startErr != nil && len(e.children)+e.starting == 0 && a.Assign.MayBlameWorker && !e.Closing() {
+		return &childless{executor: e, err: e.startErr}
+	}
 	return nil
 }
 

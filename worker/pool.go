@@ -105,7 +105,7 @@ func (e *cellExecutor) serveChild(p *process) {
 	c := &child{executor: e, process: p, requests: make(chan *childRequest, 1)}
 	e.Agent.Lock()
 	e.starting--
-	e.retryAt = time.Time{}
+	e.retryAt, e.startErr = time.Time{}, nil
 	e.stats.Started++
 	if e.isolation == "" {
 		e.setIsolation(p.denied)
@@ -134,13 +134,13 @@ func (e *cellExecutor) setIsolation(denied []string) {
 	e.Agent.SetIsolation(e.isolation)
 }
 
-// startFailed delays the next start of a child. If no children are left, it returns the
-// waiting attempts.
+// startFailed delays the next start of a child. If no children are left, it reports the
+// fault for the cells that get a slot, and returns the other waiting attempts.
 func (e *cellExecutor) startFailed(err error) {
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
 	e.starting--
-	e.retryAt = time.Now().Add(restartDelay)
+	e.retryAt, e.startErr = time.Now().Add(restartDelay), err
 	if e.runContext.Err() != nil {
 		return
 	}
@@ -149,6 +149,7 @@ func (e *cellExecutor) startFailed(err error) {
 		return
 	}
 	e.Log.Error("cannot start any process for cells, so this worker runs nothing; retrying", "error", err, "retry_in", restartDelay)
+	e.Agent.Dispatch()
 	e.Agent.ReturnWaiting()
 }
 

@@ -17,6 +17,7 @@ import (
 	"farm/internal/wire/frame"
 	"farm/internal/work/zones"
 	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )
 
@@ -100,7 +101,12 @@ func (p *process) awaitReady(l Limits) error {
 	}
 	d := p.connectionLost(err)
 	p.close()
-	return fmt.Errorf("worker: the process is not ready: %w (%s)", err, d.Describe(cellSubject, l.MemoryBytes, l.StackBytes).Text())
+	f := d.Describe(cellSubject, l.MemoryBytes, l.StackBytes)
+	err = fmt.Errorf("worker: the process is not ready: %w (%s)", err, f.Text())
+	if f.Kind == outcome.Memory || d.Killed() {
+		return runner.Passing(err)
+	}
+	return err
 }
 
 func (p *process) readReady(timeout time.Duration) error {

@@ -51,7 +51,7 @@ func New(cfg Setup) (*Worker, error) {
 	}
 	w := &Worker{agent: agent.New(c)}
 	stored := outcome.Limits{OutputBytes: l.OutputBytes, Chunks: cfg.Parts != nil, LargeResults: cfg.LargeResults}
-	shared := runner.Shared{Agent: w.agent, Log: log, Stored: stored, Budget: outcome.NewBudget(l.UnsettledBytes), SlowSender: l.slowSender}
+	shared := runner.Shared{Agent: w.agent, Worker: cfg.ID, Log: log, Stored: stored, Budget: outcome.NewBudget(l.UnsettledBytes), SlowSender: l.slowSender}
 	w.cells = newCellExecutor(shared, cfg)
 	w.agent.Add(w.cells)
 	if err := w.addAllowed(cfg, allowed, log); err != nil {

@@ -84,6 +84,7 @@ func roleCommand(role string, attr *syscall.SysProcAttr, files ...*os.File) *exe
 // fault is an error in a message. The zero value means success.
 type fault struct {
 	Text  string        // of a fault of the sandbox
+	Cause syscall.Errno // of that fault; 0 if it has none
 	Start syscall.Errno // the reason why the user's executable does not start
 }
 
@@ -91,7 +92,8 @@ func faultOf(err error) fault {
 	if start, ok := errors.AsType[*StartError](err); ok {
 		return fault{Start: start.Err}
 	} else if err != nil {
-		return fault{Text: err.Error()}
+		cause, _ := errors.AsType[syscall.Errno](err)
+		return fault{Text: err.Error(), Cause: cause}
 	}
 	return fault{}
 }
@@ -99,11 +101,23 @@ func faultOf(err error) fault {
 func (f fault) err(executable string) error {
 	if f.Start != 0 {
 		return &StartError{executable, f.Start}
+	} else if f.Cause != 0 {
+		return systemError{f.Text, f.Cause}
 	} else if f.Text != "" {
 		return errors.New(f.Text)
 	}
 	return nil
 }
+
+// systemError is a failed system call of a process in a role.
+type systemError struct {
+	text  string
+	cause syscall.Errno
+}
+
+func (e systemError) Error() string { return e.text }
+
+func (e systemError) Unwrap() error { return e.cause }
 
 // awaitReady sends its first message to a process in a role, and returns the error with which it answers.
 func (l *link) awaitReady(role string, first any) error {

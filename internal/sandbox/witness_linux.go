@@ -117,10 +117,11 @@ func (w *Witness) Signalled() bool {
 // Done returns a channel that is closed when the witness has died.
 func (w *Witness) Done() <-chan struct{} { return w.done }
 
-// Signal returns the signal of which the witness has died. It returns 0 until shortly after Done.
+// Signal returns the signal of which the witness has died. It returns 0 until Done.
 func (w *Witness) Signal() syscall.Signal {
 	select {
-	case <-w.reaped:
+	case <-w.done:
+		<-w.reaped
 		return w.exit.Signal
 	default:
 		return 0

@@ -47,7 +47,7 @@ func (t *Tracker) applyReport(a *Attempt) {
 	ns, r := a.Namespace, &a.report
 	ns.unsettled = append(ns.unsettled, a)
 	switch {
-	case r.Ending == api.Ending_FAILURE || r.Ending == api.Ending_INCOMPLETE:
+	case r.Ending == api.Ending_FAILURE, r.Ending == api.Ending_INCOMPLETE, r.Ending == api.Ending_UNFIT, r.Ending == api.Ending_DISTURBED:
 		ns.blockedBy = a
 	case r.Ending == api.Ending_SUCCESS && len(r.Put)+len(r.Delete) > 0:
 		undo := ns.apply(r.Changes)

@@ -96,21 +96,17 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	}
 	grants, err := x.cfg.Grants.Select(a.Assign.Grants)
 	if err != nil {
-		return none, err
+		return none, runner.Lasting(err)
 	}
 	contents := workdir.Contents{Shared: a.SharedFiles(), Input: a.Assign.GetAttached().GetInput(), Links: grants.Links()}
-	folder, err := x.cfg.Dir.Take(contents.Shared)
+	folder, err := a.TakeFolder(x.ctx, x.cfg.Dir, contents)
 	if err != nil {
-		return none, err
-	}
-	if err := folder.Prepare(x.ctx, contents); err != nil {
-		folder.Remove()
 		return none, cmp.Or(context.Cause(x.ctx), err)
 	}
 	defer folder.Release()
 	x.result.dir = folder.Temp()
 	defer x.result.close()
-	if err := x.execute(folder); err != nil {
+	if err := a.CheckFolder(folder, x.execute(folder)); err != nil {
 		return none, err
 	}
 	value, err := x.value()
@@ -122,7 +118,7 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	}
 	report := x.report(value)
 	if a.KeepsFiles(report) {
-		if err := folder.Collect(x.ctx, &report); err != nil {
+		if err := a.Collect(x.ctx, x.cfg.Dir, folder, &report); err != nil {
 			return none, cmp.Or(context.Cause(x.ctx), err)
 		}
 	}
@@ -138,6 +134,7 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	if err != nil {
 		return err
 	}
+	x.attempt.Witness = witness
 	tree, output, err := x.start(folder)
 	if err != nil {
 		return err
@@ -160,6 +157,7 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	exit, err := x.wait(tree, witness)
 
 	stopWatch()
+	x.attempt.Ran = err == nil || errors.Is(err, sandbox.ErrSupervisor)
 	x.Agent.Lock()
 	x.tree = nil
 	x.attempt.Unwatch(exit.CPU)
@@ -279,11 +277,11 @@ func (x *execution) checkExit(exit sandbox.Exit) error {
 	return nil
 }
 
-// explain turns the error of a program that cannot start into an error of the task, and returns other errors as they are. The
-// failure is not permanent, because another worker may have the program.
+// explain turns the error of a program that cannot start into one with advice, and returns other errors as they are. The
+// worker is unfit for the task, because another one may have the program.
 func (x *execution) explain(err error, folder *workdir.Folder) error {
 	e, ok := errors.AsType[*sandbox.StartError](err)
-	if !ok {
+	if !ok || runner.IsShortage(e.Err) {
 		return err
 	}
 	name := x.attempt.Work.Argv[0]
@@ -294,8 +292,6 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 	_, missing := os.Stat(path)
 	var advice string
 	switch e.Err {
-	case syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.ETXTBSY: // the worker's trouble
-		return err
 	case syscall.ENOEXEC:
 		advice = "it is neither built for this machine nor a script that begins with #!"
 	case syscall.ENOENT:
@@ -310,7 +306,11 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 	default:
 		advice = e.Err.Error()
 	}
-	return fail(&outcome.Failure{Kind: outcome.Exit, Message: fmt.Sprintf("cannot start %.200q", name), Advice: advice})
+	f := &outcome.Failure{Kind: outcome.Exit, Message: fmt.Sprintf("cannot start %.200q", name), Advice: advice}
+	if e.Err == syscall.E2BIG || e.Err == syscall.ENAMETOOLONG { // the command line is to blame
+		return fail(f)
+	}
+	return runner.Unfit(f)
 }
 
 // failureOf returns the failure for an error, or nil if the task is not to blame.

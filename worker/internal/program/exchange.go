@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"syscall"
 	"time"
 	"unicode/utf8"
@@ -17,6 +16,7 @@ import (
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )
 
@@ -30,11 +30,6 @@ const (
 // errStale reports that a process from the pool had died, or has broken the protocol. An earlier task can be the cause,
 // so the attempt begins again in a new process.
 var errStale = errors.New("the process from the pool is unusable")
-
-// blamesProgram reports whether the error of a start would recur on each worker.
-func blamesProgram(errno syscall.Errno) bool {
-	return slices.Contains([]syscall.Errno{syscall.ENOEXEC, syscall.E2BIG, syscall.EINVAL, syscall.ENOENT}, errno)
-}
 
 // exchange is one request to a process, with all frames up to its response.
 type exchange struct {
@@ -64,6 +59,9 @@ func (x *execution) exchange(p *process) (f *outcome.Failure, spent bool, err er
 	spent = !c.checkpoints.Stop() || spent
 	p.link.End()
 	if e := c.exceeded.Load(); e != nil && x.ctx.Err() == nil {
+		if runner.IsFault(*e) {
+			return nil, true, *e
+		}
 		return x.failureOf(*e), true, nil
 	}
 	return f, spent, err
@@ -143,8 +141,8 @@ func (c *exchange) awaitReady() error {
 	case t != protocol.FrameReady || r.Err() != nil:
 		return frame.ErrInvalid
 	case version != protocol.Version:
-		return &refusal{failure: &outcome.Failure{Kind: outcome.Invalid,
-			Message: fmt.Sprintf("a later release of farm has built the program (protocol %d; this worker has %d): upgrade the workers", version, protocol.Version)}}
+		return &refusal{err: runner.Unfit(&outcome.Failure{Kind: outcome.Invalid,
+			Message: fmt.Sprintf("a later release of farm has built the program (protocol %d; this worker has %d): upgrade the workers", version, protocol.Version)})}
 	}
 	c.ready = true
 	c.child.ForgetCaught()
@@ -170,7 +168,10 @@ func (c *exchange) handle(t byte, body []byte) error {
 		return c.link.Reply(protocol.FrameReply, []byte(id), nil)
 	case protocol.FrameClean:
 		c.findLostFile()
-		err := c.ownFolder().Prepare(c.ctx, c.contents())
+		err := c.attempt.CheckFolder(c.folder, nil)
+		if err == nil {
+			err = c.attempt.PrepareAgain(c.ctx, c.cfg.Dir, c.ownFolder(), c.contents())
+		}
 		c.watch()
 		if err != nil {
 			return &refusal{err: err}

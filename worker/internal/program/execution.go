@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"runtime"
 	"strings"
 	"time"
@@ -143,9 +142,6 @@ func (x *execution) failureOf(err error) *outcome.Failure {
 	if x.ctx.Err() != nil {
 		return outcome.Stopped()
 	}
-	if e, ok := errors.AsType[*sandbox.StartError](err); ok && blamesProgram(e.Err) {
-		return &outcome.Failure{Kind: outcome.Crash, Message: fmt.Sprintf("the program cannot start on linux/%s: %v", runtime.GOARCH, e.Err), Permanent: true}
-	}
 	return runner.Blame(err)
 }
 
@@ -153,10 +149,10 @@ func (x *execution) failureOf(err error) *outcome.Failure {
 // failed, or an error of the worker's own steps. The last process stays in x.process, also if it is dead.
 func (x *execution) callAll() (f *outcome.Failure, err error) {
 	if x.executable() == nil {
-		return &outcome.Failure{Kind: outcome.Invalid, Message: "the program is not built for linux/" + runtime.GOARCH + ": build it for the architectures of the workers", Permanent: true}, nil
+		return nil, runner.Unfit(&outcome.Failure{Kind: outcome.Invalid, Message: "the program is not built for linux/" + runtime.GOARCH + ": build it for the architectures of the workers", Permanent: true})
 	}
 	if x.grants, err = x.cfg.Grants.Select(x.attempt.Assign.Grants); err != nil {
-		return nil, err
+		return nil, runner.Lasting(err)
 	}
 	if x.request.After, err = x.dependencies(); err != nil {
 		return nil, err
@@ -166,8 +162,12 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 			return nil, err
 		}
 		began := time.Now()
+		x.attempt.Ran, x.attempt.Witness = true, x.process.witness
 		if f, err = x.useProcess(); err == nil {
 			err = x.checkSignals(f, time.Since(began))
+		}
+		if f != nil || err != nil || !x.process.tidy {
+			err = x.attempt.CheckFolder(x.process.folder, err)
 		}
 		if f == nil && err == nil && !x.process.tidy {
 			x.findLostFile()
@@ -229,8 +229,10 @@ func (x *execution) prepare() (err error) {
 	case p.tidy && !forOneCall:
 		x.request.Folder = protocol.FolderUnchanged
 		return nil
+	case p.folder.Verify() != nil:
+		x.dropProcess()
 	default:
-		return p.ownFolder().Prepare(x.ctx, x.contents())
+		return x.attempt.PrepareAgain(x.ctx, x.cfg.Dir, p.ownFolder(), x.contents())
 	}
 	p := &process{identity: x.identity}
 	defer func() {
@@ -238,19 +240,18 @@ func (x *execution) prepare() (err error) {
 			p.close()
 		}
 	}()
-	if p.executable, err = x.cfg.Dir.Executable(x.ctx, x.executable()); err != nil {
+	err = x.attempt.WithRoom(x.ctx, x.cfg.Dir, nil, func() (err error) {
+		p.executable, err = x.cfg.Dir.Executable(x.ctx, x.executable())
+		return err
+	})
+	if err != nil {
 		return err
 	}
-	if p.folder, err = x.cfg.Dir.Take(x.attached.Shared); err != nil {
-		return err
-	}
-	if err = p.folder.Prepare(x.ctx, x.contents()); err != nil {
-		p.folder.Remove()
-		p.folder = nil
+	if p.folder, err = x.attempt.TakeFolder(x.ctx, x.cfg.Dir, x.contents()); err != nil {
 		return err
 	}
 	if err = x.start(p); err != nil {
-		return err
+		return x.attempt.CheckFolder(p.folder, x.explain(err, p))
 	}
 	x.Agent.Lock()
 	defer x.Agent.Unlock()

@@ -15,6 +15,7 @@ import (
 	"farm/internal/sandbox/confine"
 	"farm/internal/sys/gcpace"
 	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 	"farm/worker/internal/workdir"
 )
@@ -83,6 +84,29 @@ func (x *execution) start(p *process) (err error) {
 	p.link, p.output, p.meter = pipes.Link, pipes.Output, subprocess.NewMeter(p.child.Reader())
 	p.fileBytes, p.hiddenAt = x.cfg.FileBytes, time.Now()
 	return nil
+}
+
+// explain returns the error of an attempt whose process cannot start.
+func (x *execution) explain(err error, p *process) error {
+	e, ok := errors.AsType[*sandbox.StartError](err)
+	if !ok {
+		return err
+	}
+	f := &outcome.Failure{Kind: outcome.Crash, Message: fmt.Sprintf("the program cannot start on linux/%s: %v", runtime.GOARCH, e.Err), Permanent: true}
+	switch e.Err {
+	case syscall.ENOEXEC, syscall.E2BIG, syscall.EINVAL: // the task has named this architecture, so no worker would do better
+		return runner.TaskError{Failure: f}
+	case syscall.ENOENT:
+		if !x.attempt.Assign.MayBlameWorker {
+			return runner.TaskError{Failure: f}
+		}
+		if _, err := os.Stat(p.executable.Path); err != nil { // a cleaner has emptied the cache
+			return err
+		}
+		f.Advice = "its loader is missing: install the C library there, or build the program without cgo"
+		return runner.Unfit(f)
+	}
+	return err
 }
 
 // runtimeBytes is about the memory that the Go runtime maps before a program allocates anything.

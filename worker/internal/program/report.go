@@ -25,7 +25,7 @@ func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
 	}
 	report := a.Seal(r, f)
 	if a.KeepsFiles(report) {
-		if err := x.process.ownFolder().Collect(x.ctx, &report); err != nil {
+		if err := a.Collect(x.ctx, x.cfg.Dir, x.process.ownFolder(), &report); err != nil {
 			return attempts.Report{}, err
 		}
 	}

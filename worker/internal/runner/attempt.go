@@ -8,6 +8,7 @@ import (
 	"farm/api"
 	"farm/internal/agent"
 	"farm/internal/agent/attempts"
+	"farm/internal/sandbox"
 	"farm/internal/wire"
 	"farm/worker/internal/subprocess"
 )
@@ -19,9 +20,11 @@ type Attempt struct {
 
 	// The executor fills these fields for the report.
 	Stdout, Stderr subprocess.Capture
-	Usage          *api.Usage // nil if nothing has run
-	LostFile       string     // a file that the code has created, if the task keeps none
-	Reserved       int64      // bytes of the budget that the result uses
+	Usage          *api.Usage       // nil if nothing has run
+	LostFile       string           // a file that the code has created, if the task keeps none
+	Reserved       int64            // bytes of the budget that the result uses
+	Ran            bool             // its code has begun
+	Witness        *sandbox.Witness // that of its last process; can be nil
 
 	base      *Base
 	execution attempts.Execution

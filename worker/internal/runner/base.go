@@ -19,6 +19,7 @@ const useInterval = time.Second
 // Shared is what all executors of a worker have in common. All fields but SlowSender are required.
 type Shared struct {
 	Agent  *agent.Agent
+	Worker string // its ID, for messages
 	Log    *slog.Logger
 	Stored outcome.Limits  // what the farm stores of an outcome
 	Budget *outcome.Budget // memory for large results
@@ -31,6 +32,7 @@ type Base struct {
 	Shared
 	kind       kinds.Name
 	goroutines sync.WaitGroup
+	doubts     doubts
 
 	witnessMu sync.Mutex
 	witness   *sandbox.Witness // nil before the first use

@@ -8,6 +8,7 @@ import (
 	"farm/api"
 	"farm/internal/agent/attempts"
 	"farm/internal/taskopts"
+	"farm/internal/text"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
 	"farm/worker/internal/workdir"
@@ -70,23 +71,41 @@ func Blame(err error) *outcome.Failure {
 }
 
 // ReportError returns the report of an attempt that an error has ended. It replaces any earlier result of Seal. f is
-// the failure for that error, or nil if the worker is at fault. The report is then empty, and ReportError first waits for
-// faultDelay or the end of ctx. After ErrSignalled it waits for the worker to stop instead, so that the task does not come back.
+// the failure for that error, or nil if the task cannot be to blame.
+//
+// A lasting fault of the worker is reported at once. After another fault, ReportError first waits for faultDelay or the end of ctx. After
+// ErrSignalled it waits for the worker to stop instead, so that the task does not come back. The report is then empty if the worker
+// stops, or if the leader does not know the faults of workers.
 func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure) attempts.Report {
 	r.base.Budget.Release(r.Reserved)
 	r.Reserved = 0
-	if f != nil {
+	mayBlame, kind := r.Assign.MayBlameWorker, string(r.base.kind)
+	switch {
+	case f != nil && (!mayBlame || f.Kind == outcome.Cancelled || !IsFault(err)):
 		return r.Seal(r.NewReport(), f)
-	}
-	if errors.Is(err, ErrSignalled) {
-		r.base.Log.Warn("a signal from outside has disturbed a "+string(r.base.kind)+", so the task goes back to the farm", "task", r.Task)
+	case errors.Is(err, ErrSignalled):
+		r.base.Log.Warn("a signal from outside has disturbed a "+kind+", so the task goes back to the farm", "task", r.Task)
 		r.base.awaitStop(ctx)
-		return attempts.Report{}
+		return r.disturbed(r.signalCause())
 	}
-	r.base.Log.Error("cannot run a "+string(r.base.kind)+", so the task goes back to the farm", "task", r.Task, "error", err)
+	r.base.Log.Error("cannot run a "+kind+", so the task goes back to the farm", "task", r.Task, "error", err)
+	if mayBlame && r.lasts(err) {
+		report := r.Seal(r.NewReport(), r.unfitFailure(err))
+		report.Ending = api.Ending_UNFIT
+		return report
+	}
 	select {
 	case <-time.After(faultDelay):
 	case <-ctx.Done():
 	}
-	return attempts.Report{}
+	return r.disturbed(r.failedStep() + ": " + err.Error())
+}
+
+// disturbed returns the report for a passing fault.
+func (r *Attempt) disturbed(cause string) attempts.Report {
+	if !r.Assign.MayBlameWorker || r.base.Stops() {
+		return attempts.Report{}
+	}
+	return attempts.Report{Complete: &api.Complete{Task: r.Task, Attempt: r.Number, Epoch: r.Assign.Epoch, Base: r.Base,
+		Ending: api.Ending_DISTURBED, Cause: text.Clip(text.Valid(cause), outcome.MaxCause)}}
 }

@@ -90,11 +90,16 @@ func (c *cache) add(key string, size int64) *cacheEntry {
 
 // evict removes unused files, the least recently used one first, until the cache is within its limits.
 func (c *cache) evict(now time.Time) {
+	c.evictIf(func(e *cacheEntry) bool {
+		return c.bytes > c.cfg.CacheBytes || len(c.entries) > maxCached || now.Sub(e.lastUse) > CacheLifetime
+	})
+}
+
+// evictIf removes the unused files that unwanted selects, the least recently used one first.
+func (c *cache) evictIf(unwanted func(*cacheEntry) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	excess := func(e *cacheEntry) bool {
-		return e.users == 0 && (c.bytes > c.cfg.CacheBytes || len(c.entries) > maxCached || now.Sub(e.lastUse) > CacheLifetime)
-	}
+	excess := func(e *cacheEntry) bool { return e.users == 0 && unwanted(e) }
 	list := slices.DeleteFunc(slices.Collect(maps.Values(c.entries)), func(e *cacheEntry) bool { return !excess(e) })
 	slices.SortFunc(list, func(a, b *cacheEntry) int { return a.lastUse.Compare(b.lastUse) })
 	for _, e := range list {

@@ -170,8 +170,10 @@ func (c *collector) spool(r *attempts.Report) error {
 		room.Release(weight)
 		return err
 	}
+	c.dir.spools.Add(1)
 	free := func() {
 		_ = file.Close() // nobody needs its content
+		c.dir.spools.Add(-1)
 		room.Release(weight)
 	}
 	if err := cmp.Or(os.Remove(file.Name()), c.write(file)); err != nil {

@@ -27,9 +27,10 @@ const bloatedBytes = 64 << 10
 type Folder struct {
 	dir        *Dir
 	path       string
-	work, temp stamp // of the two directories when they were new
-	swept      bool  // no process has had the folder since the last sweep
-	bloated    bool  // see bloatedBytes
+	mark       string // path of its mark; empty before Mark
+	work, temp stamp  // of the two directories when they were new
+	swept      bool   // no process has had the folder since the last sweep
+	bloated    bool   // see bloatedBytes
 	idleSince  time.Time
 	idleStamps [2]stamp
 
@@ -46,6 +47,16 @@ type Folder struct {
 // Take returns a folder for the caller alone, if possible one that already has these shared files. shared can
 // be nil. The caller must call Prepare before each call, and Release or Remove at the end.
 func (d *Dir) Take(shared *api.Manifest) (*Folder, error) {
+	f, err := d.idleOrNew(shared)
+	if err == nil {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.taken[f] = true
+	}
+	return f, err
+}
+
+func (d *Dir) idleOrNew(shared *api.Manifest) (*Folder, error) {
 	if f := d.takeIdle(keyOf(shared)); f != nil {
 		if f.stamps() == f.idleStamps {
 			return f, nil
@@ -55,7 +66,9 @@ func (d *Dir) Take(shared *api.Manifest) (*Folder, error) {
 	f := &Folder{dir: d, path: d.newPath(), swept: true}
 	err := f.create()
 	if errors.Is(err, fs.ErrNotExist) { // somebody has cleaned up the disk
-		err = cmp.Or(makePrivate(d.folders), f.create())
+		if err = d.restore(); err == nil {
+			err = f.create()
+		}
 	}
 	if err != nil {
 		f.Remove()
@@ -203,6 +216,7 @@ func (f *Folder) Release() {
 	f.swept, f.idleSince, f.idleStamps = true, now, f.stamps()
 	d.mu.Lock()
 	d.idle = append(d.idle, f)
+	delete(d.taken, f)
 	crowded := f.sharedKey != "" && len(d.idle) > d.cfg.Slots
 	d.mu.Unlock()
 	if crowded {
@@ -212,8 +226,15 @@ func (f *Folder) Release() {
 
 // Remove removes the folder.
 func (f *Folder) Remove() {
-	if err := errors.Join(removeAll(unix.AT_FDCWD, f.Path()), removeAll(unix.AT_FDCWD, f.Temp())); err != nil {
+	err := errors.Join(removeAll(unix.AT_FDCWD, f.Path()), removeAll(unix.AT_FDCWD, f.Temp()))
+	if f.mark != "" {
+		err = errors.Join(err, removeOne(unix.AT_FDCWD, f.mark))
+	}
+	if err != nil {
 		f.dir.cfg.Log.Warn("cannot remove the folder of a task", "path", f.path, "error", err)
 	}
 	f.dir.forgetUse(f)
+	f.dir.mu.Lock()
+	defer f.dir.mu.Unlock()
+	delete(f.dir.taken, f)
 }

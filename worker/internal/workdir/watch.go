@@ -46,7 +46,8 @@ func spaceOf(path string) (space, error) {
 func (s space) low() bool { return s.free < min(ReserveBytes, s.size/3) }
 
 // Watch measures the folder regularly until stop is called. If the call uses more than Config.FolderBytes or
-// fills the disk, Watch calls exceeded once with a *TaskError, in another goroutine. hidden can be nil. It returns
+// fills the disk, Watch calls exceeded once with a *TaskError, in another goroutine. A *RoomError wraps that of a full disk.
+// Watch also passes on an error of Verify. hidden can be nil. It returns
 // the size of the deleted files that the call keeps open. stop waits for a call of these functions that is in
 // progress. Until then the caller must not use the Folder.
 func (f *Folder) Watch(hidden func() int64, exceeded func(error)) (stop func()) {
@@ -90,6 +91,9 @@ func (w *watch) tick() {
 }
 
 func (w *watch) check(now time.Time) error {
+	if err := w.Verify(); err != nil {
+		return err
+	}
 	d := w.dir
 	disk, err := d.space(d.folders)
 	if err != nil {
@@ -107,8 +111,9 @@ func (w *watch) check(now time.Time) error {
 	case w.used > d.cfg.FolderBytes:
 		return taskErrorf("the task has written more than %d MiB into its folder, which is the limit of this worker (--folder-size)", d.cfg.FolderBytes>>20)
 	case disk.low() && largest && w.used >= blameBytes && w.used > before:
-		return advisedError(fmt.Errorf("the task has written %d MiB into its folder, and the worker's disk has only %d MiB left", w.used>>20, disk.free>>20),
+		full := advisedError(fmt.Errorf("the task has written %d MiB into its folder, and the worker's disk has only %d MiB left", w.used>>20, disk.free>>20),
 			"write less, or give the worker a larger --work-dir")
+		return &RoomError{full, d.crowded(w.Folder)}
 	}
 	return nil
 }

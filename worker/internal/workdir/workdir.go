@@ -63,24 +63,30 @@ type Config struct {
 	Log         *slog.Logger
 	// Download opens a value of the farm, like agent.Agent.Download.
 	Download func(context.Context, *api.Manifest) io.ReadCloser
+	// MakeParent creates and checks the folder above Path, after a cleaner may have removed it. It can be nil.
+	MakeParent func() error
 }
 
 // Dir is the directory of a worker. It is safe for concurrent use.
 type Dir struct {
 	cfg     Config
-	lock    *os.File
 	cache   *cache
 	folders string       // parent of all folders
 	names   atomic.Int64 // the last number that is a name there
 	// volatile is true if the file system does not record writes to a mapped file in the file's times.
-	volatile  bool
-	spoolRoom [attempts.Lanes]*semaphore.Weighted
-	space     func(path string) (space, error)
+	volatile   bool
+	spoolRoom  [attempts.Lanes]*semaphore.Weighted
+	spools     atomic.Int64        // bundles that wait on the disk for their uploads
+	writers    *semaphore.Weighted // see WithRoom
+	space      func(path string) (space, error)
+	writeProbe func(path string) error
 
 	closed     chan struct{}
 	background sync.WaitGroup
 
 	mu    sync.Mutex
+	lock  *os.File
+	taken map[*Folder]bool  // in use
 	idle  []*Folder         // the oldest first
 	users map[*Folder]int64 // bytes that calls had written when Watch last measured them
 }
@@ -90,6 +96,7 @@ func Open(cfg Config) (*Dir, error) {
 	cfg.CacheBytes, cfg.FolderBytes = cmp.Or(cfg.CacheBytes, DefaultCacheBytes), cmp.Or(cfg.FolderBytes, DefaultFolderBytes)
 	cfg.Log, cfg.Slots = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)), max(cfg.Slots, 1)
 	d := &Dir{cfg: cfg, space: spaceOf, closed: make(chan struct{}), users: map[*Folder]int64{}}
+	d.taken, d.writers, d.writeProbe = map[*Folder]bool{}, semaphore.NewWeighted(allWriters), writeProbe
 	for lane, bytes := range spoolBytes {
 		d.spoolRoom[lane] = semaphore.NewWeighted(bytes)
 	}
@@ -114,13 +121,8 @@ func (d *Dir) open() error {
 	if path, err = filepath.EvalSymlinks(path); err != nil {
 		return err
 	}
-	if d.lock, err = os.OpenFile(filepath.Join(path, lockName), os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600); err != nil {
+	if d.lock, err = lockDir(path); err != nil {
 		return err
-	}
-	if err := unix.Flock(int(d.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
-		return ErrInUse
-	} else if err != nil {
-		return os.NewSyscallError("flock", err)
 	}
 	d.folders, d.volatile = filepath.Join(path, foldersName), isVolatile(path)
 	if err := removeAll(unix.AT_FDCWD, d.folders); err != nil {
@@ -132,6 +134,22 @@ func (d *Dir) open() error {
 	}
 	d.cache, err = openCache(filepath.Join(path, cacheName), d.cfg)
 	return err
+}
+
+// lockDir locks the directory at path.
+func lockDir(path string) (*os.File, error) {
+	lock, err := os.OpenFile(filepath.Join(path, lockName), os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err = unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err == nil {
+		return lock, nil
+	}
+	_ = lock.Close() // nothing was written
+	if errors.Is(err, unix.EWOULDBLOCK) {
+		return nil, ErrInUse
+	}
+	return nil, os.NewSyscallError("flock", err)
 }
 
 // makePrivate creates a directory if necessary, and checks that only this user can change it.

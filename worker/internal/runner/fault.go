@@ -1,0 +1,171 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/text/advice"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/workdir"
+)
+
+// A fault of the worker uses no retry. A lasting one ends the attempt as UNFIT, which each worker can do once for each retry. A
+// passing one ends it as DISTURBED, which has no limit. So a fault counts as passing only if the task cannot have caused it:
+//
+//	fault                                                   before the code runs  afterwards
+//	a signal to all processes                               passing               passing
+//	no processes, memory or descriptors                     passing               doubtful
+//	no room, while other attempts hold space                passing               doubtful
+//	no room otherwise; a disk that refuses writes; Lasting  lasting               lasting
+//	all others, such as a vanished folder                   doubtful              doubtful
+//
+// A doubtful fault is passing, until one task has had maxDoubts of them on this worker.
+//
+// The exit code of a command is never a fault of the worker, because any command can end with any code.
+
+const (
+	// maxDoubts is the number of doubtful faults of one task from which they count as lasting.
+	maxDoubts = 3
+	// maxDoubted is the number of tasks whose doubtful faults an executor remembers.
+	maxDoubted = 4096
+)
+
+// course states whether a fault will end by itself.
+type course int
+
+const (
+	doubtful course = iota
+	passing
+	lasting
+)
+
+// knownFault is a fault whose course its error does not show.
+type knownFault struct {
+	error
+	course course
+}
+
+func (e knownFault) Unwrap() error { return e.error }
+
+// Lasting marks a fault of the worker that would recur in each attempt.
+func Lasting(err error) error { return knownFault{err, lasting} }
+
+// Passing marks a fault of the worker that will end by itself.
+func Passing(err error) error { return knownFault{err, passing} }
+
+// Unfit returns the error for a task that this worker cannot start. Unlike after Lasting, the task fails with f if the leader
+// does not know the faults of workers.
+func Unfit(f *outcome.Failure) error { return Lasting(TaskError{f}) }
+
+// IsFault reports whether the worker is at fault for an error, although Blame may return a failure for it.
+func IsFault(err error) bool {
+	_, known := errors.AsType[knownFault](err)
+	_, noRoom := errors.AsType[*workdir.RoomError](err)
+	return known || noRoom || Blame(err) == nil
+}
+
+var (
+	shortages = []syscall.Errno{syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.ETXTBSY}
+	refusals  = []syscall.Errno{syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.ENOTDIR}
+)
+
+// IsShortage reports whether a system call has failed for lack of something that other processes hold.
+func IsShortage(errno syscall.Errno) bool { return slices.Contains(shortages, errno) }
+
+// courseOf returns the course of a fault before the code runs.
+func courseOf(err error) course {
+	known, isKnown := errors.AsType[knownFault](err)
+	room, noRoom := errors.AsType[*workdir.RoomError](err)
+	errno, _ := errors.AsType[syscall.Errno](err)
+	switch {
+	case isKnown:
+		return known.course
+	case noRoom && room.Crowded, IsShortage(errno), errors.Is(err, os.ErrDeadlineExceeded):
+		return passing
+	case noRoom, slices.Contains(refusals, errno):
+		return lasting
+	}
+	return doubtful
+}
+
+// lasts reports whether a fault makes the worker unfit for the task. It counts a doubtful one.
+func (r *Attempt) lasts(err error) bool {
+	switch c := courseOf(err); {
+	case c == lasting:
+		return true
+	case c == passing && !r.Ran, r.base.Stops():
+		return false
+	}
+	return r.base.doubts.add(r.Task)
+}
+
+// doubts counts the doubtful faults of tasks. It is safe for concurrent use.
+type doubts struct {
+	mu     sync.Mutex
+	counts map[string]int
+}
+
+// add counts a fault. It reports whether the task has reached maxDoubts, and then begins a new count.
+func (d *doubts) add(task string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n := d.counts[task] + 1
+	delete(d.counts, task)
+	if n == maxDoubts {
+		return true
+	}
+	if d.counts == nil {
+		d.counts = map[string]int{}
+	}
+	for other := range d.counts { // the order is random, so no task is forgotten each time
+		if len(d.counts) < maxDoubted {
+			break
+		}
+		delete(d.counts, other)
+	}
+	d.counts[task] = n
+	return false
+}
+
+// unfitFailure returns the failure for a lasting fault. It names the worker and a remedy.
+func (r *Attempt) unfitFailure(err error) *outcome.Failure {
+	where := " on worker " + r.base.Worker
+	if f := Blame(err); f != nil {
+		f.Message += where
+		return f
+	}
+	cause, remedy := advice.Split(err)
+	f := &outcome.Failure{Kind: outcome.Internal, Message: r.failedStep() + where + ": " + cause, Advice: remedy}
+	switch _, noRoom := errors.AsType[*workdir.RoomError](err); {
+	case noRoom:
+		f.Kind, f.Advice = outcome.Limit, "free space there, or give the worker a larger --work-dir"
+	case errors.Is(err, workdir.ErrVanished):
+		f.Advice = "keep cleaners away from the worker's --work-dir, or choose another one"
+	case remedy == "":
+		f.Advice = "repair the machine or stop the worker; its log has the details"
+	}
+	return f
+}
+
+// failedStep returns a text such as "cannot start the command".
+func (r *Attempt) failedStep() string {
+	if r.Ran {
+		return "cannot finish the " + string(r.base.kind)
+	}
+	return "cannot start the " + string(r.base.kind)
+}
+
+// signalCause returns the cause of an attempt that ErrSignalled has ended.
+func (r *Attempt) signalCause() string {
+	name := "a signal"
+	if r.Witness != nil && r.Witness.Signal() != 0 {
+		name = unix.SignalName(r.Witness.Signal())
+	}
+	return fmt.Sprintf("the machine has sent %s to the processes of the worker", name)
+}

@@ -1,0 +1,94 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"farm/internal/agent/attempts"
+	"farm/internal/text/advice"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/workdir"
+)
+
+// The methods of this file use the folder of an attempt. They look for faults of the worker only if the leader can learn of them.
+
+// WithRoom is like workdir.Dir.WithRoom.
+func (r *Attempt) WithRoom(ctx context.Context, dir *workdir.Dir, own *workdir.Folder, step func() error) error {
+	if !r.Assign.MayBlameWorker {
+		return step()
+	}
+	return dir.WithRoom(ctx, own, step)
+}
+
+// TakeFolder returns a prepared folder. The caller must release it.
+func (r *Attempt) TakeFolder(ctx context.Context, dir *workdir.Dir, c workdir.Contents) (folder *workdir.Folder, err error) {
+	err = r.WithRoom(ctx, dir, nil, func() error {
+		f, err := dir.Take(c.Shared)
+		if err != nil {
+			return err
+		}
+		if err := r.prepare(ctx, f, c); err != nil {
+			f.Remove()
+			return err
+		}
+		folder = f
+		return nil
+	})
+	return folder, err
+}
+
+// PrepareAgain prepares a folder from TakeFolder for another call.
+func (r *Attempt) PrepareAgain(ctx context.Context, dir *workdir.Dir, f *workdir.Folder, c workdir.Contents) error {
+	return r.WithRoom(ctx, dir, f, func() error { return r.prepare(ctx, f, c) })
+}
+
+func (r *Attempt) prepare(ctx context.Context, f *workdir.Folder, c workdir.Contents) error {
+	if !r.Assign.MayBlameWorker {
+		return f.Prepare(ctx, c)
+	}
+	for name, path := range c.Links {
+		if _, err := os.Stat(path); err != nil {
+			return Lasting(advice.Add(fmt.Errorf("the granted folder %q is missing: %w", name, err), "restore it, or start the worker without its --grant"))
+		}
+	}
+	if err := f.Mark(); err != nil {
+		return err
+	}
+	if err := f.Prepare(ctx, c); err != nil {
+		return r.CheckFolder(f, err)
+	}
+	return nil
+}
+
+// CheckFolder returns workdir.ErrVanished if a cleaner has been at the folder, because no end of the code is then its own. Otherwise
+// it returns err, which can be nil. It also keeps the error of a cancellation or a signal.
+func (r *Attempt) CheckFolder(f *workdir.Folder, err error) error {
+	if !r.Assign.MayBlameWorker || errors.Is(err, ErrSignalled) {
+		return err
+	}
+	if e, ok := errors.AsType[TaskError](err); ok && e.Kind == outcome.Cancelled {
+		return err
+	}
+	return cmp.Or(f.Verify(), err)
+}
+
+// Collect adds the files that the code has created to a report from Seal. After an error, the caller must call ReportError.
+func (r *Attempt) Collect(ctx context.Context, dir *workdir.Dir, f *workdir.Folder, report *attempts.Report) error {
+	if r.Assign.MayBlameWorker {
+		if err := f.CheckRoom(); err != nil { // much code ignores the errors of its writes
+			return err
+		}
+	}
+	if err := r.WithRoom(ctx, dir, f, func() error { return f.Collect(ctx, report) }); err != nil {
+		return r.CheckFolder(f, err)
+	}
+	err := r.CheckFolder(f, nil)
+	if err != nil && report.Release != nil {
+		report.Release()
+		r.Reserved = 0
+	}
+	return err
+}

@@ -1,0 +1,113 @@
+package workdir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// probeBytes is the size of a file that must fit on a disk that is not full.
+	probeBytes = 64 << 10
+	// probeBelow is the free space below which CheckRoom tries that. Root can write more than the figure says.
+	probeBelow = 1 << 20
+	// allWriters is the weight of Dir.writers that excludes all other steps.
+	allWriters = math.MaxInt32
+)
+
+// RoomError reports that the disk has no room for a call.
+type RoomError struct {
+	Err     error
+	Crowded bool // other calls of the worker hold space, which they will free
+}
+
+// Error implements error.
+func (e *RoomError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *RoomError) Unwrap() error { return e.Err }
+
+func lacksRoom(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
+
+// WithRoom runs a step that writes into the directory. own is the folder that the caller already has, or nil. A step that
+// fails must keep no other folder.
+//
+// If the disk is full, WithRoom removes all that no call uses, and repeats the step while no other step runs. So two large
+// inputs never take each other for the cause. If the disk is full again, the error is a *RoomError.
+func (d *Dir) WithRoom(ctx context.Context, own *Folder, step func() error) error {
+	if err := d.writers.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	err := d.tryStep(step)
+	d.writers.Release(1)
+	if !lacksRoom(err) {
+		return err
+	}
+	if err := d.writers.Acquire(ctx, allWriters); err != nil {
+		return err
+	}
+	defer d.writers.Release(allWriters)
+	crowded := d.crowded(own)
+	d.removeUnused()
+	if err = d.tryStep(step); lacksRoom(err) {
+		return &RoomError{err, crowded}
+	}
+	return err
+}
+
+func (d *Dir) tryStep(step func() error) error {
+	if err := d.probe(); err != nil {
+		return err
+	}
+	return step()
+}
+
+// CheckRoom returns a *RoomError if the disk is full. The files of the call can then lack their ends.
+func (f *Folder) CheckRoom() error {
+	if err := f.dir.probe(); err != nil {
+		return &RoomError{err, f.dir.crowded(f)}
+	}
+	return nil
+}
+
+// probe returns an error only if the disk is full.
+func (d *Dir) probe() error {
+	if disk, err := d.space(d.folders); err == nil && disk.free < probeBelow {
+		if err := d.writeProbe(d.newPath()); lacksRoom(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+func writeProbe(path string) error {
+	return cmp.Or(os.WriteFile(path, make([]byte, probeBytes), 0o600), os.Remove(path))
+}
+
+// crowded reports whether a folder other than own is in use, or a bundle waits on the disk for its upload.
+func (d *Dir) crowded(own *Folder) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for f := range d.taken {
+		if f != own {
+			return true
+		}
+	}
+	return d.spools.Load() > 0
+}
+
+// removeUnused removes the idle folders, and the cached files that no call uses.
+func (d *Dir) removeUnused() {
+	d.mu.Lock()
+	idle := d.idle
+	d.idle = nil
+	d.mu.Unlock()
+	for _, f := range idle {
+		f.Remove()
+	}
+	d.cache.evictIf(func(*cacheEntry) bool { return true })
+}

@@ -1,0 +1,38 @@
+package worker
+
+import (
+	"context"
+
+	"farm/internal/agent/attempts"
+	"farm/worker/internal/runner"
+)
+
+// childless is the execution of a cell for which no child can start. It only reports that fault.
+type childless struct {
+	executor *cellExecutor
+	err      error // of the last start
+	attempt  runner.Attempt
+	cancel   context.CancelFunc
+}
+
+// Start implements agent.Execution.
+func (x *childless) Start(a *attempts.Attempt) {
+	e := x.executor
+	e.Begin(&x.attempt, a, x)
+	ctx, cancel := context.WithCancel(context.Background())
+	x.cancel = cancel
+	e.Go(func() {
+		defer cancel()
+		report := x.attempt.ReportError(ctx, x.err, nil)
+		e.Agent.Lock()
+		defer e.Agent.Unlock()
+		x.attempt.End(report)
+		e.Agent.Dispatch()
+	})
+}
+
+// Cancel implements agent.Execution.
+func (x *childless) Cancel() { x.cancel() }
+
+// Discard implements agent.Execution.
+func (x *childless) Discard() { x.cancel() }
