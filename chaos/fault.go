@@ -84,6 +84,7 @@ var faults = map[string]fault{
 
 	"program-job":              {"kill machines, nodes and the client during a job of a program with files", duringFileJob(&programWork)},
 	"command-job":              {"kill machines, nodes and the client during a job of commands", duringFileJob(&commandWork)},
+	"sick-machines":            {"run a job of commands while half of the machines are sick", withSickMachines},
 	"kill-machine":             {"kill a worker machine during a long task, and replace it", onMachine(endBy(syscall.SIGKILL), false)},
 	"stop-machine":             {"stop a worker machine with SIGTERM during a long task, and replace it", onMachine(endBy(syscall.SIGTERM), false)},
 	"freeze-machine":           {"stop the process of a worker machine until its long task runs elsewhere", onMachine(freezeMachine, false)},

@@ -70,6 +70,7 @@ func (c *cluster) spawnMachine(name string) error {
 			return err
 		}
 		cmd.Args = append(cmd.Args, "--allow", "programs", "--allow", "commands", "--work-dir", c.workPath(name), "--grant", "read:gates="+c.gatesPath())
+		cmd.Env = append(os.Environ(), "PATH="+c.toolsPath(name)+":"+os.Getenv("PATH"))
 	}
 	cmd.Stdout, cmd.Stderr = log, log
 	c.mu.Lock() // so that the proxies know the process before its first connection

@@ -22,6 +22,7 @@ import (
 type commandMachine struct {
 	*leader
 	gates string // folder with a named pipe for each task
+	work  string // its --work-dir
 }
 
 // startCommands returns a worker with an endless drain. Workers for commands use the folder that all farms share.
@@ -34,7 +35,7 @@ func startCommands(t *testing.T, slowSender time.Duration) commandMachine {
 		t.Skip(err)
 	}
 	gates, work := t.TempDir(), t.TempDir()
-	return commandMachine{gates: gates, leader: start(t, func(c *Setup) {
+	return commandMachine{gates: gates, work: work, leader: start(t, func(c *Setup) {
 		c.Slots, c.Allow = 8, Allowance{Kinds: []string{"commands"}, WorkDir: work}
 		c.Limits.DrainTimeout, c.Limits.slowSender = time.Hour, slowSender
 	})}

@@ -112,3 +112,18 @@ func TestUndoneAttemptIsReturned(t *testing.T) {
 		})
 	}
 }
+
+// The leader revokes the later attempts of the namespace after these endings.
+func TestFollowersWaitAfterAFault(t *testing.T) {
+	for _, ending := range []api.Ending{api.Ending_FAILURE, api.Ending_UNFIT, api.Ending_DISTURBED} {
+		tr := New(&outbox{}, 1)
+		tr.Handle(assign(&api.Assign{Task: "a", Namespace: "n", Load: &api.Load{Version: 1}}), time.Time{})
+		tr.Handle(assign(&api.Assign{Task: "b", Namespace: "n"}), time.Time{})
+		a := tr.Next()
+		tr.Start(a, nil, time.Time{})
+		tr.Finish(a, Report{Complete: &api.Complete{Task: a.Task, Attempt: 1, Ending: ending}}, time.Time{})
+		if b := tr.Next(); b != nil {
+			t.Errorf("%s starts after %v", b.Task, ending)
+		}
+	}
+}

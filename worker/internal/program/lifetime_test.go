@@ -102,7 +102,8 @@ type machine struct {
 	dialled  chan *leader
 	leader   *leader
 	drain    func()
-	checks   chan error // results for the checks of source; a check waits for one
+	checks   chan error        // results for the checks of source; a check waits for one
+	adjust   func(*api.Assign) // changes each assignment; can be nil
 }
 
 func startMachine(t *testing.T, drainTimeout time.Duration) *machine {
@@ -185,8 +186,12 @@ func (m *machine) await(ok func(*api.FromWorker) bool) *api.FromWorker {
 func (m *machine) assign(task string, w *api.Work) {
 	work, err := proto.Marshal(w)
 	m.must(err)
-	m.say(&api.Instruction{Do: &api.Instruction_Assign{Assign: &api.Assign{Task: task, Attempt: 1, By: task[:1], Kind: string(kinds.Program), Work: work,
-		Attached: &api.Attachments{Program: []*api.Executable{{Arch: runtime.GOARCH, Content: m.sample.manifest}}}}}})
+	a := &api.Assign{Task: task, Attempt: 1, By: task[:1], Kind: string(kinds.Program), Work: work,
+		Attached: &api.Attachments{Program: []*api.Executable{{Arch: runtime.GOARCH, Content: m.sample.manifest}}}}
+	if m.adjust != nil {
+		m.adjust(a)
+	}
+	m.say(&api.Instruction{Do: &api.Instruction_Assign{Assign: a}})
 }
 
 // hold starts a call that waits for SIGUSR1, and returns its process.

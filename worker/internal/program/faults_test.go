@@ -1,0 +1,43 @@
+package program_test
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"farm/api"
+)
+
+// wantFault waits for the next report, and acknowledges it.
+func (m *machine) wantFault(ending api.Ending, cause string) {
+	m.Helper()
+	r := m.await(func(in *api.FromWorker) bool { return len(in.Completes) > 0 }).Completes[0]
+	if r.Ending != ending || !strings.Contains(r.Cause, cause) {
+		m.Errorf("the report is %v, want %v with %q", r, ending, cause)
+	}
+	m.say(&api.Instruction{Do: &api.Instruction_Settled{Settled: &api.AttemptRef{Task: r.Task, Attempt: 1}}})
+}
+
+func TestFaultsOfTheWorkerAreNotTheProgramsOwn(t *testing.T) {
+	m := startMachine(t, 0)
+	m.adjust = func(a *api.Assign) { a.MayBlameWorker = true }
+	pid := m.hold("a1")
+	folder, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid))
+	m.must(err)
+	m.must(os.Remove(folder))
+	m.wantFault(api.Ending_DISTURBED, "has removed the task's folder")
+	m.warm("a2")
+
+	pid = m.holdIn("b", &api.Work{Call: "Catch"})
+	m.signalWitness(syscall.SIGTERM)
+	m.must(syscall.Kill(pid, syscall.SIGTERM))
+	m.wantFault(api.Ending_DISTURBED, "SIGTERM")
+
+	for ending, mayBlame := range map[api.Ending]bool{api.Ending_UNFIT: true, api.Ending_PERMANENT: false} {
+		m.adjust = func(a *api.Assign) { a.MayBlameWorker, a.Attached.Program[0].Arch = mayBlame, "other" }
+		m.assign(ending.String(), &api.Work{Call: "Hold"})
+		m.wantFault(ending, "the program is not built for linux/")
+	}
+}

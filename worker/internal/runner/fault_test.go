@@ -1,0 +1,94 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"farm/api"
+	"farm/internal/sandbox"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/workdir"
+)
+
+func TestEndingsOfFaults(t *testing.T) {
+	// Each letter is the ending of one attempt of the same task on one worker: DISTURBED, UNFIT, FAILURE, STOPPED, or - for a return.
+	const passes, lasts, doubted, fails, returns = "DDDDDD", "UUUUUU", "DDUDDU", "FFFFFF", "------"
+	ownLimit := &workdir.TaskError{Err: errors.New("too much")}
+	for _, c := range []struct {
+		err                      error
+		before, after, unblaming string
+	}{
+		{ErrSignalled, passes, passes, returns},
+		{os.NewSyscallError("fork", syscall.EAGAIN), passes, doubted, returns},
+		{Passing(errors.New("no memory")), passes, doubted, returns},
+		{&workdir.RoomError{Err: syscall.ENOSPC, Crowded: true}, passes, doubted, returns},
+		{&workdir.RoomError{Err: syscall.ENOSPC}, lasts, lasts, returns},
+		{&workdir.RoomError{Err: ownLimit}, lasts, lasts, fails},
+		{fmt.Errorf("input files: %w", syscall.EROFS), lasts, lasts, returns},
+		{Lasting(errors.New("no grant")), lasts, lasts, returns},
+		{Unfit(&outcome.Failure{Kind: outcome.Exit, Message: "no program"}), lasts, lasts, fails},
+		{workdir.ErrVanished, doubted, doubted, returns},
+		{sandbox.ErrSupervisor, doubted, doubted, returns},
+		{ownLimit, fails, fails, fails},
+		{TaskError{outcome.Stopped()}, "SSSSSS", "SSSSSS", "SSSSSS"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			got := [3]string{endingsOf(t, c.err, true, false), endingsOf(t, c.err, true, true), endingsOf(t, c.err, false, true)}
+			if want := [3]string{c.before, c.after, c.unblaming}; got != want {
+				t.Errorf("%v: %q, want %q", c.err, got, want)
+			}
+		})
+	}
+}
+
+// endingsOf returns the first letters of the endings of six attempts, and checks their reports.
+func endingsOf(t *testing.T, err error, mayBlame, ran bool) (letters string) {
+	r := begin()
+	r.base.Worker, r.Assign.MayBlameWorker, r.Ran = "lab7", mayBlame, ran
+	for range 6 {
+		began := time.Now()
+		c := r.ReportError(t.Context(), err, Blame(err)).Complete
+		if c == nil {
+			letters += "-"
+			continue
+		}
+		letters += c.Ending.String()[:1]
+		disturbed, named := c.Ending == api.Ending_DISTURBED, strings.Contains(c.Cause, " on worker lab7")
+		if named != (c.Ending == api.Ending_UNFIT) || disturbed != (c.Outcome.GetError() == nil) || disturbed != (time.Since(began) > 0) {
+			t.Errorf("%v after %v", c, time.Since(began))
+		}
+	}
+	return letters
+}
+
+func TestStoppingWorkerReturnsAfterAPassingFault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, stop := beginInAgent(t)
+		r.Assign.MayBlameWorker = true
+		stop()
+		synctest.Wait()
+		for range maxDoubts {
+			for _, err := range []error{ErrSignalled, sandbox.ErrSupervisor} {
+				if report := r.ReportError(t.Context(), err, nil); report.Complete != nil {
+					t.Errorf("%v: %v", err, report.Complete)
+				}
+			}
+		}
+	})
+}
+
+func TestDoubtsAreLimited(t *testing.T) {
+	var d doubts
+	for i := range 2 * maxDoubted {
+		d.add(fmt.Sprint(i))
+	}
+	if len(d.counts) != maxDoubted {
+		t.Errorf("%d tasks", len(d.counts))
+	}
+}
