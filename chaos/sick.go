@@ -162,14 +162,16 @@ func (j *sickJob) infect(ctx context.Context, midway bool) error {
 
 // awaitCauses waits until the farm names each sick machine in the cause of an attempt. It returns these causes.
 func (j *sickJob) awaitCauses(ctx context.Context) (string, error) {
-	var evidence, causes []string
+	var evidence []string
 	for i, ill := range illnesses {
+		var causes []string
 		name, at := j.machines[i].name, -1
 		names := func(cause string) bool {
 			return slices.Contains(strings.FieldsFunc(cause, func(r rune) bool { return strings.ContainsRune(" ;:", r) }), name)
 		}
 		_, err := j.await(ctx, "a cause names "+name+", which "+ill.name, func(*tasks.Job) bool {
 			list, _ := j.x.load.clients[0].List(ctx, tasks.Filter{Job: j.id, Limit: sickInputs}) // the next poll tries again
+			causes = nil
 			for _, task := range list {
 				causes = append(causes, task.Causes...)
 			}

@@ -44,7 +44,20 @@ type Executor struct {
 
 // New returns an executor. The caller must add it to the agent.
 func New(shared runner.Shared, cfg Config) *Executor {
-	return &Executor{Base: runner.New(kinds.Program, shared), cfg: cfg}
+	e := &Executor{Base: runner.New(kinds.Program, shared), cfg: cfg}
+	cfg.Dir.OnFull(e.closeIdle)
+	return e
+}
+
+// closeIdle ends all waiting processes, and returns when they have released their files. The caller must not hold the lock.
+func (e *Executor) closeIdle() {
+	e.Agent.Lock()
+	idle := e.idle
+	e.idle = nil
+	e.Agent.Unlock()
+	for _, p := range idle {
+		p.close()
+	}
 }
 
 // Capabilities implements agent.Executor.

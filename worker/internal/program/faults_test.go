@@ -1,6 +1,7 @@
 package program_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/worker/internal/workdir"
 )
 
 // wantFault waits for the next report, and acknowledges it.
@@ -39,5 +41,15 @@ func TestFaultsOfTheWorkerAreNotTheProgramsOwn(t *testing.T) {
 		m.adjust = func(a *api.Assign) { a.MayBlameWorker, a.Attached.Program[0].Arch = mayBlame, "other" }
 		m.assign(ending.String(), &api.Work{Call: "Hold"})
 		m.wantFault(ending, "the program is not built for linux/")
+	}
+}
+
+// A waiting process would otherwise count as an attempt that is about to free space.
+func TestWarmProcessGivesWayOnAFullDisk(t *testing.T) {
+	m := startMachine(t, 0)
+	pid := m.warm("a")
+	err := m.dir.WithRoom(t.Context(), nil, func() error { return syscall.ENOSPC })
+	if e, ok := errors.AsType[*workdir.RoomError](err); !ok || e.Crowded || syscall.Kill(pid, 0) == nil {
+		t.Errorf("%#v, or process %d still runs", err, pid)
 	}
 }

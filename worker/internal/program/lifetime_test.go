@@ -98,6 +98,7 @@ func (l *leader) CloseSend() error {
 type machine struct {
 	user
 	executor *program.Executor
+	dir      *workdir.Dir
 	sample   *storedValue
 	dialled  chan *leader
 	leader   *leader
@@ -123,6 +124,7 @@ func startMachineWith(t *testing.T, drainTimeout, slowSender time.Duration) *mac
 	common := runner.Shared{Agent: g, Log: log, Stored: outcome.Limits{OutputBytes: 1 << 10}, Budget: outcome.NewBudget(1 << 30), SlowSender: slowSender}
 	m.executor = program.New(common, program.Config{Slots: 1, Dir: dir,
 		Limits: program.Limits{MemoryBytes: 1 << 30, StackBytes: 1 << 20, RecycleBytes: 1 << 30, Timeout: time.Hour, StartTimeout: time.Hour}, CheckSource: m.checkSource})
+	m.dir = dir
 	g.Add(m.executor)
 	ctx, drain := context.WithCancel(t.Context())
 	ended := make(chan error)

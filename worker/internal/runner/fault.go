@@ -2,7 +2,6 @@ package runner
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"slices"
 	"sync"
@@ -167,5 +166,5 @@ func (r *Attempt) signalCause() string {
 	if r.Witness != nil && r.Witness.Signal() != 0 {
 		name = unix.SignalName(r.Witness.Signal())
 	}
-	return fmt.Sprintf("the machine has sent %s to the processes of the worker", name)
+	return "the machine has sent " + name + " to all processes"
 }

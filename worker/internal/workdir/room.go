@@ -33,6 +33,10 @@ func (e *RoomError) Unwrap() error { return e.Err }
 
 func lacksRoom(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
+// OnFull sets the function with which WithRoom makes idle processes release their folders and executables. The caller must
+// call it before any WithRoom.
+func (d *Dir) OnFull(freeIdle func()) { d.freeIdle = freeIdle }
+
 // WithRoom runs a step that writes into the directory. own is the folder that the caller already has, or nil. A step that
 // fails must keep no other folder.
 //
@@ -51,6 +55,9 @@ func (d *Dir) WithRoom(ctx context.Context, own *Folder, step func() error) erro
 		return err
 	}
 	defer d.writers.Release(allWriters)
+	if d.freeIdle != nil {
+		d.freeIdle()
+	}
 	crowded := d.crowded(own)
 	d.removeUnused()
 	if err = d.tryStep(step); lacksRoom(err) {

@@ -77,6 +77,7 @@ type Dir struct {
 	volatile   bool
 	spoolRoom  [attempts.Lanes]*semaphore.Weighted
 	spools     atomic.Int64        // bundles that wait on the disk for their uploads
+	freeIdle   func()              // see OnFull; can be nil
 	writers    *semaphore.Weighted // see WithRoom
 	space      func(path string) (space, error)
 	writeProbe func(path string) error
