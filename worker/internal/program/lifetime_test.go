@@ -98,11 +98,13 @@ func (l *leader) CloseSend() error {
 type machine struct {
 	user
 	executor *program.Executor
+	dir      *workdir.Dir
 	sample   *storedValue
 	dialled  chan *leader
 	leader   *leader
 	drain    func()
-	checks   chan error // results for the checks of source; a check waits for one
+	checks   chan error        // results for the checks of source; a check waits for one
+	adjust   func(*api.Assign) // changes each assignment; can be nil
 }
 
 func startMachine(t *testing.T, drainTimeout time.Duration) *machine {
@@ -122,6 +124,7 @@ func startMachineWith(t *testing.T, drainTimeout, slowSender time.Duration) *mac
 	common := runner.Shared{Agent: g, Log: log, Stored: outcome.Limits{OutputBytes: 1 << 10}, Budget: outcome.NewBudget(1 << 30), SlowSender: slowSender}
 	m.executor = program.New(common, program.Config{Slots: 1, Dir: dir,
 		Limits: program.Limits{MemoryBytes: 1 << 30, StackBytes: 1 << 20, RecycleBytes: 1 << 30, Timeout: time.Hour, StartTimeout: time.Hour}, CheckSource: m.checkSource})
+	m.dir = dir
 	g.Add(m.executor)
 	ctx, drain := context.WithCancel(t.Context())
 	ended := make(chan error)
@@ -185,8 +188,12 @@ func (m *machine) await(ok func(*api.FromWorker) bool) *api.FromWorker {
 func (m *machine) assign(task string, w *api.Work) {
 	work, err := proto.Marshal(w)
 	m.must(err)
-	m.say(&api.Instruction{Do: &api.Instruction_Assign{Assign: &api.Assign{Task: task, Attempt: 1, By: task[:1], Kind: string(kinds.Program), Work: work,
-		Attached: &api.Attachments{Program: []*api.Executable{{Arch: runtime.GOARCH, Content: m.sample.manifest}}}}}})
+	a := &api.Assign{Task: task, Attempt: 1, By: task[:1], Kind: string(kinds.Program), Work: work,
+		Attached: &api.Attachments{Program: []*api.Executable{{Arch: runtime.GOARCH, Content: m.sample.manifest}}}}
+	if m.adjust != nil {
+		m.adjust(a)
+	}
+	m.say(&api.Instruction{Do: &api.Instruction_Assign{Assign: a}})
 }
 
 // hold starts a call that waits for SIGUSR1, and returns its process.
