@@ -104,6 +104,40 @@ func TestWorkerMachine(t *testing.T) {
 	}
 }
 
+// fullPipe returns the end for writing of a pipe that has no room, and that nobody reads.
+func fullPipe(t *testing.T) *os.File {
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { r.Close() })
+	t.Cleanup(func() { w.Close() })
+	raw := succeeds(w.SyscallConn())(t)
+	err = raw.Write(func(fd uintptr) bool {
+		_, err := syscall.Write(int(fd), make([]byte, 16<<20)) // the pipe does not block, and takes what fits
+		return err == nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+func TestWorkerWorksAndEndsWithAFullPipe(t *testing.T) {
+	t.Parallel()
+	ports := portstest.Reserve(t, 2)
+	awaitReady(t, startNode(t.Context(), t, "", "--no-work", "--data", t.TempDir(), "--listen", ports[0], "--raft", ports[1]))
+	w, pipe := farmProcess(t.Context(), t.TempDir(), "worker", "--join", ports[0], "--slots", "1"), fullPipe(t)
+	w.Stdout, w.Stderr = pipe, pipe
+	if err := w.Start(); err != nil {
+		t.Fatal(err)
+	}
+	newUser(t, "FARM_ADDR="+ports[0]).want(0, "42", "submit", "-c", "6*7")
+	if err := errors.Join(w.Process.Signal(syscall.SIGTERM), w.Wait()); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestWorkerMachineNeedsTheLevel(t *testing.T) {
 	t.Parallel()
 	ports := portstest.Reserve(t, 2)

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 
 	"github.com/urfave/cli/v2"
@@ -12,7 +13,11 @@ import (
 )
 
 // logOptions are the settings of the log of a node or worker.
-type logOptions struct{ logLevel, logFormat string }
+type logOptions struct {
+	logLevel, logFormat string
+
+	logQueue *lineQueue // to standard error; nil until logger has succeeded
+}
 
 func (o *logOptions) logFlags() []cli.Flag {
 	return []cli.Flag{
@@ -21,19 +26,59 @@ func (o *logOptions) logFlags() []cli.Flag {
 	}
 }
 
-// logger returns the log that the settings describe. Errors begin with verb.
+// logger returns the log that the settings describe. A reader that stalls does not stop its callers. Errors begin
+// with verb. endLog must follow.
 func (o *logOptions) logger(verb string, s *console.Streams) (*slog.Logger, error) {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(o.logLevel)); err != nil {
 		return nil, cmdline.UsageErrorf("%s: --log-level %q is not debug, info, warn or error", verb, o.logLevel)
 	}
-	switch options := (&slog.HandlerOptions{Level: level}); o.logFormat {
-	case "text":
-		return slog.New(slog.NewTextHandler(s.Err, options)), nil
-	case "json":
-		return slog.New(slog.NewJSONHandler(s.Err, options)), nil
+	if o.logFormat != "text" && o.logFormat != "json" {
+		return nil, cmdline.UsageErrorf("%s: --log-format %q is not text or json", verb, o.logFormat)
 	}
-	return nil, cmdline.UsageErrorf("%s: --log-format %q is not text or json", verb, o.logFormat)
+	direct := slog.New(o.handler(s.Err, slog.LevelWarn))
+	o.logQueue = &lineQueue{to: s.Err, onDropped: func(lines int) {
+		direct.Warn("the log has dropped lines, because its reader was too slow", "lines", lines)
+	}}
+	return slog.New(flushingHandler{o.handler(o.logQueue, level), o.logQueue}), nil
+}
+
+// handler returns a handler for the format of the settings.
+func (o *logOptions) handler(w io.Writer, level slog.Level) slog.Handler {
+	options := &slog.HandlerOptions{Level: level}
+	if o.logFormat == "json" {
+		return slog.NewJSONHandler(w, options)
+	}
+	return slog.NewTextHandler(w, options)
+}
+
+// endLog writes the rest of the log. Later messages follow it, and cannot keep the process from ending.
+func (o *logOptions) endLog(s *console.Streams) {
+	if o.logQueue != nil {
+		o.logQueue.flush()
+		s.Err = flushingWriter{o.logQueue}
+	}
+}
+
+// flushingHandler flushes its queue after an error, because the process may end at once.
+type flushingHandler struct {
+	slog.Handler
+	queue *lineQueue
+}
+
+func (h flushingHandler) Handle(ctx context.Context, r slog.Record) error {
+	if r.Level >= slog.LevelError {
+		defer h.queue.flush()
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
+func (h flushingHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return flushingHandler{h.Handler.WithAttrs(attrs), h.queue}
+}
+
+func (h flushingHandler) WithGroup(name string) slog.Handler {
+	return flushingHandler{h.Handler.WithGroup(name), h.queue}
 }
 
 // logStart logs the results of prepareProcess and loadSettings that do not prevent a start, and each later SIGHUP.

@@ -95,6 +95,7 @@ func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
 }
 
 func (a *actions) checkOrRunNode(c *cli.Context, o *nodeOptions) error {
+	defer o.endLog(a.io)
 	unprepared := prepareProcess(c.Context)
 	ignored, err := loadSettings(c, os.Environ())
 	if err == nil {
@@ -143,7 +144,9 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 	tend, stop := context.WithCancel(ctx)
 	defer stop()
 	go gcpace.Adjust(tend, gcpace.NodeGarbage)
-	fmt.Fprintf(a.io.Out, "ready id=%s api=%s raft=%s\n", n.ID(), n.API(), n.RaftAddr())
+	out := &lineQueue{to: a.io.Out} // it can lead to the reader of the log
+	defer out.flush()
+	fmt.Fprintf(out, "ready id=%s api=%s raft=%s\n", n.ID(), n.API(), n.RaftAddr())
 	service.serving(n.ID(), n.API())
 	select {
 	case <-ctx.Done():

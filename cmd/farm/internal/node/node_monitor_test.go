@@ -23,7 +23,7 @@ func TestDefaultHTTPLeavesRoomForOtherNodes(t *testing.T) {
 		{http: ":80", listen: "127.0.0.1:7401", want: ":80"},
 	} {
 		o := nodeOptions{Config: replica.Config{Listen: c.listen, Join: strings.Fields(c.join)},
-			monitorOptions: monitorOptions{logOptions: logOptions{"info", "text"}, httpAddr: c.http, defaultAddrs: c.listen == ""}}
+			monitorOptions: monitorOptions{logOptions: logOptions{logLevel: "info", logFormat: "text"}, httpAddr: c.http, defaultAddrs: c.listen == ""}}
 		if err := o.setUpMonitoring(&console.Streams{}); err != nil || o.HTTP.Address != c.want || o.HTTP.Optional != (c.http == "") {
 			t.Errorf("%+v: %+v, %v", c, o.HTTP, err)
 		}
@@ -33,8 +33,9 @@ func TestDefaultHTTPLeavesRoomForOtherNodes(t *testing.T) {
 func TestUnusableEndpointInEnvironmentOnlyWarns(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "https://user:password@collector.invalid")
 	var log strings.Builder
-	o := nodeOptions{monitorOptions: monitorOptions{logOptions: logOptions{"info", "text"}}}
+	o := nodeOptions{monitorOptions: monitorOptions{logOptions: logOptions{logLevel: "info", logFormat: "text"}}}
 	err := o.setUpMonitoring(&console.Streams{Err: &log})
+	o.logQueue.flush()
 	if err != nil || o.Traces.Endpoint != "" || !strings.Contains(log.String(), "no traces") || strings.Contains(log.String(), "password") {
 		t.Errorf("endpoint %q, %v, log: %s", o.Traces.Endpoint, err, &log)
 	}
@@ -42,7 +43,7 @@ func TestUnusableEndpointInEnvironmentOnlyWarns(t *testing.T) {
 
 func TestLastErrorOfNodeIsJSON(t *testing.T) {
 	var log strings.Builder
-	o := nodeOptions{monitorOptions: monitorOptions{logOptions: logOptions{"info", "json"}}}
+	o := nodeOptions{monitorOptions: monitorOptions{logOptions: logOptions{logLevel: "info", logFormat: "json"}}}
 	if err := o.setUpMonitoring(&console.Streams{Err: &log}); err != nil {
 		t.Fatal(err)
 	}

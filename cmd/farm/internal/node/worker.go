@@ -94,6 +94,7 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 }
 
 func (a *actions) checkOrRunWorker(c *cli.Context, o *workerOptions) error {
+	defer o.endLog(a.io)
 	unprepared := prepareProcess(c.Context)
 	ignored, err := loadSettings(c, os.Environ())
 	if err == nil {
@@ -160,7 +161,9 @@ func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
 		o.log.Warn("this worker has fewer slots, because it may open too few files: raise ulimit -n", "slots", granted.Slots, "wanted", o.slots, "open_files", int(limit))
 	}
 	service := &serviceNotifier{log: o.log}
-	ready := sync.OnceFunc(func() { fmt.Fprintf(a.io.Out, "ready name=%s %s\n", o.name, describeOffer(granted.Slots, o.offer)) })
+	out := &lineQueue{to: a.io.Out} // it can lead to the reader of the log
+	defer out.flush()
+	ready := sync.OnceFunc(func() { fmt.Fprintf(out, "ready name=%s %s\n", o.name, describeOffer(granted.Slots, o.offer)) })
 	least, newest := replica.WorkerLevels()
 	link := uplink.New(uplink.Config{Worker: o.name, Join: o.join, Token: o.token, Level: newest, LeastLevel: least, Log: o.log,
 		OnWelcome: func(leader string) {
