@@ -17,6 +17,7 @@ import (
 
 	"farm/api"
 	"farm/internal/net/hosts"
+	"farm/internal/net/pace"
 	"farm/internal/net/slowlink"
 	"farm/internal/sys/clock"
 	"farm/internal/sys/openfiles"
@@ -26,6 +27,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/folder"
+	"farm/replica/internal/gate"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/route"
@@ -157,6 +159,10 @@ func (n *Node) listen() error {
 // thousands of them, and TLS has a buffer of its own.
 const readBuffer = 4 << 10
 
+// pingTimeout is the time that a silent caller has to answer a ping of gRPC. It is the longest lease, so that
+// the lease alone decides when a worker is lost.
+const pingTimeout = pace.MaxFactor * LeaseTime
+
 func (n *Node) serve() {
 	n.server = grpc.NewServer(
 		grpc.ForceServerCodecV2(text.NewCodec(text.Repair)),
@@ -167,8 +173,8 @@ func (n *Node) serve() {
 		grpc.ChainStreamInterceptor(n.router.CheckStream),
 		grpc.StaticStreamWindowSize(streams.Window), grpc.StaticConnWindowSize(streams.ConnectionWindow),
 		grpc.ReadBufferSize(readBuffer),
-		grpc.ConnectionTimeout(5*time.Second),
-		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: ConnectionIdle, Time: 10 * time.Second, Timeout: 5 * time.Second}),
+		grpc.ConnectionTimeout(gate.HandshakeTime),
+		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: ConnectionIdle, Time: 10 * time.Second, Timeout: pingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}))
 	api.RegisterFarmServer(n.server, n.router)
 	api.RegisterWorkersServer(n.server, n.router)

@@ -161,7 +161,7 @@ func workerName() string {
 // Errors: ErrInvalid or ErrLimit for invalid options; ErrConflict if another worker has taken the
 // name; ErrStuck if handlers have not returned; ErrClosed if the client was closed, which ends the
 // contexts of handlers at once and gives their tasks to other workers; ErrDenied if the token does
-// not permit the handlers, or becomes invalid.
+// not permit the handlers, or becomes invalid, or if another farm has replaced this one, as after a restore.
 func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
 	if err := o.defaults(); err != nil {
 		return fmt.Errorf("serve: %w", err)
@@ -208,6 +208,9 @@ type leaderDialer struct {
 }
 
 func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
+	if err := d.conn.CheckSuccessor(); err != nil {
+		return nil, err
+	}
 	addr := d.next
 	d.next = ""
 	if addr == "" {

@@ -58,8 +58,12 @@ const defaultHeartbeat = 200 * time.Millisecond
 const maxMissedBeats = 3
 
 // helloTimeout is the time that a leader has for its first answer, if the worker requested
-// answers to heartbeats.
-const helloTimeout = 10 * time.Second
+// answers to heartbeats. It doubles up to maxSlowHellos times while leaders exceed it, because
+// an overloaded machine would otherwise never connect.
+const (
+	helloTimeout  = 10 * time.Second
+	maxSlowHellos = 2
+)
 
 // Connection keeps a worker connected with the leader. Create it with New.
 type Connection struct {
@@ -76,6 +80,8 @@ type Connection struct {
 
 	closed  chan struct{}
 	backoff backoff // only Run uses it
+	// slowHellos is the number of times that helloTimeout has doubled. Only Run uses it.
+	slowHellos int
 }
 
 // New returns a connection. It does nothing before Run.
@@ -136,7 +142,7 @@ func (l *Connection) runStream(ctx context.Context) error {
 	}()
 	var silence *silenceTimer
 	if l.Echo {
-		silence = watchSilence(s, cancel)
+		silence = watchSilence(s, helloTimeout<<l.slowHellos, cancel)
 		defer silence.stop()
 	}
 	if err := s.Send(&api.FromWorker{Hello: hello}); err != nil {
@@ -149,9 +155,13 @@ func (l *Connection) runStream(ctx context.Context) error {
 			cancel(nil)
 		}
 	})
-	for {
+	for first := true; ; first = false {
 		m, err := s.Recv()
-		if errors.Is(context.Cause(ctx), errSilent) {
+		silent := errors.Is(context.Cause(ctx), errSilent)
+		if first {
+			l.noteHello(silent)
+		}
+		if silent {
 			return errSilent
 		}
 		if err != nil {
@@ -174,6 +184,15 @@ func (l *Connection) runStream(ctx context.Context) error {
 	}
 }
 
+// noteHello records whether the first answer of a leader has exceeded its time.
+func (l *Connection) noteHello(slow bool) {
+	if slow {
+		l.slowHellos = min(l.slowHellos+1, maxSlowHellos)
+	} else {
+		l.slowHellos = 0
+	}
+}
+
 // silenceTimer ends a stream whose leader is silent.
 type silenceTimer struct {
 	progress progressReporter // can be nil
@@ -183,8 +202,8 @@ type silenceTimer struct {
 	limit time.Duration // 0 after stop
 }
 
-func watchSilence(s Stream, cancel context.CancelCauseFunc) *silenceTimer {
-	t := &silenceTimer{limit: helloTimeout}
+func watchSilence(s Stream, first time.Duration, cancel context.CancelCauseFunc) *silenceTimer {
+	t := &silenceTimer{limit: first}
 	t.progress, _ = s.(progressReporter)
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -66,6 +66,28 @@ func TestPaceChangesHeartbeatsAndPatience(t *testing.T) {
 	})
 }
 
+func TestTimeForFirstAnswerGrows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &scriptedLeader{}
+		dialed := make(chan time.Time)
+		c := New(func(ctx context.Context) (Stream, error) {
+			s.ctx = ctx
+			dialed <- time.Now()
+			return s, nil
+		}, s, NewOutbox(), slog.New(slog.DiscardHandler))
+		c.Echo = true
+		go c.Run(t.Context())
+		last := <-dialed
+		for _, want := range []time.Duration{10 * time.Second, 20 * time.Second, 40 * time.Second, 40 * time.Second} {
+			next := <-dialed
+			if got := next.Sub(last); got < want || got > want+outageDelayMax {
+				t.Errorf("the stream has lasted %v, want %v", got, want)
+			}
+			last = next
+		}
+	})
+}
+
 func TestBackoff(t *testing.T) {
 	for _, c := range []struct{ beat, takes, outage, limit time.Duration }{
 		{usualBeat, 0, 2 * time.Second, dialDelayMax},

@@ -51,6 +51,8 @@ type search struct {
 	asked   map[string]bool
 	waiting []string  // addresses that have not been asked, in order
 	tooOld  time.Time // when a node first reported too low a level
+
+	successor credential.Successor
 }
 
 // findLeader returns a connection to the leader. It fails only if ctx ends, or with an error for Refusal.
@@ -211,10 +213,18 @@ func (s *search) locate(channel *credential.Channel) (*api.Location, error) {
 }
 
 // refusalIn returns an error if an answer makes the search pointless. Once the worker has found its farm, only
-// that farm can refuse it: another one may have taken the address of a node.
+// that farm can refuse it: another one may have taken the address of a node. But the search also ends if only another
+// farm has answered for some time.
 func (s *search) refusalIn(a answer) error {
 	first := s.cluster == ""
+	if a.err == nil && a.location.Cluster != "" {
+		s.successor = credential.Successor{}
+	} else if !first && slices.Contains(s.cfg.Join, a.addr) {
+		s.successor.Note(a.addr, a.err)
+	}
 	switch {
+	case s.successor.Err() != nil:
+		return status.Error(codes.PermissionDenied, s.successor.Err().Error())
 	case a.err == nil && a.location.Leads && a.location.Level < s.cfg.LeastLevel:
 		if s.tooOld.IsZero() {
 			s.tooOld = time.Now()

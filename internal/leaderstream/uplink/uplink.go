@@ -58,7 +58,8 @@ func New(cfg Config) *Link { return &Link{cfg: cfg, refresh: refreshEvery} }
 
 var dialOptions = []grpc.DialOption{
 	grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage), grpc.MaxCallSendMsgSize(api.MaxMessage)),
-	grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 10 * time.Second}),
+	// The stream notices a silent leader by its heartbeats, which takes up to 24 s. gRPC must not be faster.
+	grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 20 * time.Second}),
 	grpc.WithIdleTimeout(0),
 	grpc.WithInitialWindowSize(4 << 20),
 	grpc.WithInitialConnWindowSize(8 << 20),

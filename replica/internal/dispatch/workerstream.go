@@ -29,8 +29,8 @@ import (
 	"farm/scheduler"
 )
 
-// helloTimeout is the longest wait for the first message of a worker.
-const helloTimeout = 5 * time.Second
+// helloTimeout is the longest wait for the first message of a worker, whose machine may be overloaded.
+const helloTimeout = 30 * time.Second
 
 // Attach serves the stream of one worker, from its Hello to its end. This node leads, or led a
 // moment ago.

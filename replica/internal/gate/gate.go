@@ -32,6 +32,9 @@ const (
 	MaxHandshakes = openfiles.MaxHandshakes
 	StrangerTime  = 5 * time.Second
 	StrangerBytes = 128 << 10 // bytes that are read from one
+	// HandshakeTime is the time for a TLS handshake, which does not count in StrangerTime. It allows for
+	// overloaded machines on both sides.
+	HandshakeTime = 30 * time.Second
 )
 
 const (
@@ -174,12 +177,23 @@ func (g *Gate) awaitRoom() {
 
 // examine decides on a stranger. It returns when the stranger is admitted or closed.
 func (g *Gate) examine(ctx context.Context, s *socket) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(g.config.strangerTime, StrangerTime))
+	limit := cmp.Or(g.config.strangerTime, StrangerTime)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	timeout := time.AfterFunc(limit, cancel)
+	defer timeout.Stop()
 	keep := context.AfterFunc(ctx, func() { _ = s.Close() })
-	c, err := g.handshake(s)
+	withTLS, err := s.beginsWithTLS()
 	if err != nil {
 		return
+	}
+	c := &peerConn{s, s, &Peer{Addr: s.RemoteAddr()}}
+	if withTLS {
+		timeout.Reset(max(limit, HandshakeTime))
+		if err := g.handshake(c); err != nil {
+			return
+		}
+		timeout.Reset(limit)
 	}
 	c.peer.Refusal = g.config.Admit(ctx, c.peer)
 	switch {
@@ -204,22 +218,16 @@ func (g *Gate) pass(ctx context.Context, to chan<- net.Conn, c net.Conn) {
 	}
 }
 
-func (g *Gate) handshake(s *socket) (*peerConn, error) {
-	withTLS, err := s.beginsWithTLS()
-	if err != nil {
-		return nil, err
-	}
-	c := &peerConn{s, s, &Peer{Addr: s.RemoteAddr()}}
-	if !withTLS {
-		return c, nil
-	}
+// handshake secures a connection that begins with TLS.
+func (g *Gate) handshake(c *peerConn) error {
+	s := c.socket
 	secured := tls.Server(s, g.config.TLS)
 	s.shaking = true
-	err = secured.Handshake()
+	err := secured.Handshake()
 	s.shaking = false
 	g.turns.end(s)
 	c.Conn, c.peer.Chain = secured, secured.ConnectionState().PeerCertificates
-	return c, err
+	return err
 }
 
 // addTo adds a stranger to one of the gate's crowds, and closes another one if that is full.

@@ -2,6 +2,7 @@ package gate
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -94,6 +95,18 @@ func TestStrangersCannotKeepOthersOut(t *testing.T) {
 		slow.Close()
 		if got, err := io.ReadAll(admitted); string(got) != "ab" {
 			t.Errorf("the admitted connection has read %q, %v", got, err)
+		}
+	})
+}
+
+func TestHandshakeHasMoreTimeThanSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := openGate(t, Settings{Admitted: &Set{}, Admit: admitFriend, TLS: &tls.Config{}})
+		c, began := connect(t, g, friend), time.Now()
+		c.Write([]byte{tlsHandshake})
+		awaitClose(t, c)
+		if stayed := time.Since(began); stayed != HandshakeTime {
+			t.Errorf("the handshake has ended after %v", stayed)
 		}
 	})
 }

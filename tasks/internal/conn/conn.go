@@ -22,6 +22,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 
 	"farm/api"
 	"farm/internal/credential"
@@ -45,6 +46,8 @@ const (
 
 	// connectTimeout is how long a node may take to accept a connection.
 	connectTimeout = 3 * time.Second
+	// maxSlowDials is the greatest number of times that connectTimeout doubles for handshakes.
+	maxSlowDials = 3
 	// parallelDialDelay is how long the client waits for one node to accept a connection before it
 	// tries the next node as well.
 	parallelDialDelay = 250 * time.Millisecond
@@ -110,6 +113,9 @@ type Conn struct {
 	preferredAddr string        // address to try first, or empty
 	movedTerm     uint64        // Raft term in which the client last moved to the leader
 	cluster       string        // ID of the cluster, from the first node that answered; the client accepts no other cluster
+
+	successor credential.Successor
+	slowDials int // see connectLimit
 }
 
 // Open connects to the farm that has a node at one of the addresses, and returns when a node has accepted
@@ -185,7 +191,8 @@ func (c *Conn) Current(ctx context.Context) (Node, error) {
 
 // Dial returns a new channel to any node, with the token of the connection. The caller must close it.
 func (c *Conn) Dial(addr string, options ...grpc.DialOption) (*credential.Channel, error) {
-	return c.dialer.Dial(addr, options...)
+	limit := grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: c.connectLimit()})
+	return c.dialer.Dial(addr, append([]grpc.DialOption{limit}, options...)...)
 }
 
 // Addrs returns the addresses of the nodes that the connection knows.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/internal/credential"
+	"farm/internal/net/slowlink"
 )
 
 // Dialer opens the connections of a client with its token.
@@ -49,14 +51,18 @@ func (d *Dialer) handshake(ctx context.Context, raw net.Conn) (net.Conn, error) 
 
 // checkAdmitted returns an error unless a node has accepted a new connection. The error is ErrDenied
 // if further attempts with the same token are pointless.
-func (c *Conn) checkAdmitted(ctx context.Context, channel *credential.Channel) error {
-	ctx, cancel := context.WithTimeout(c.WithCluster(ctx), connectTimeout)
+func (c *Conn) checkAdmitted(ctx context.Context, addr string, channel *credential.Channel) error {
+	ctx, cancel := context.WithTimeout(c.WithCluster(ctx), c.connectLimit())
 	defer cancel()
 	_, err := healthpb.NewHealthClient(channel).Check(ctx, &healthpb.HealthCheckRequest{})
+	err = channel.Explain(err)
 	c.mu.Lock()
 	first := c.cluster == "" // later, another farm may have taken the port of a single node
+	if !first && slices.Contains(c.givenAddrs, addr) {
+		c.successor.Note(addr, err)
+	}
 	c.mu.Unlock()
-	switch err = channel.Explain(err); {
+	switch {
 	case status.Code(err) == codes.Unimplemented:
 		return nil
 	case first && errors.Is(err, credential.ErrDates):
@@ -67,6 +73,47 @@ func (c *Conn) checkAdmitted(ctx context.Context, channel *credential.Channel) e
 		return Denial(err)
 	}
 	return err
+}
+
+// CheckSuccessor returns ErrDenied if another farm has taken the place of the client's. A worker must end then.
+func (c *Conn) CheckSuccessor() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := c.successor.Err(); err != nil {
+		return fmt.Errorf("%w: %w", ErrDenied, err)
+	}
+	return nil
+}
+
+// connectLimit returns how long a node may take for the handshakes of a connection. The time doubles while
+// all nodes exceed it, because an overloaded machine would otherwise never connect.
+func (c *Conn) connectLimit() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return connectTimeout << c.slowDials
+}
+
+// noteDials records how the attempts to connect with all nodes have ended. fastest is the time of the shortest one.
+func (c *Conn) noteDials(connected bool, fastest time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if connected {
+		c.successor = credential.Successor{}
+	}
+	switch {
+	case connected && fastest >= connectTimeout: // the limit stays, because a worker needs another connection
+	case fastest >= connectTimeout<<c.slowDials:
+		c.slowDials = min(c.slowDials+1, maxSlowDials)
+	default:
+		c.slowDials = 0
+	}
+}
+
+// dialTCP opens a connection within connectTimeout. The operating system does that quickly, also under load.
+func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	return slowlink.Dial(ctx, addr)
 }
 
 // setDenied records the result of an attempt to connect. If the farm has refused the client, all

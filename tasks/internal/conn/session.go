@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -118,7 +119,7 @@ var dialOptions = []grpc.DialOption{
 	grpc.WithIdleTimeout(0),
 	grpc.WithInitialWindowSize(4 << 20),
 	grpc.WithInitialConnWindowSize(8 << 20),
-	grpc.WithContextDialer(slowlink.Dial),
+	grpc.WithContextDialer(dialTCP),
 }
 
 // openAny opens a stream to the next node. If that node neither accepts nor refuses for a while,
@@ -126,8 +127,9 @@ var dialOptions = []grpc.DialOption{
 // returns the number of known nodes. An error means that no node accepted.
 func (c *Conn) openAny() (s *session, round int, err error) {
 	type opened struct {
-		s   *session
-		err error
+		s    *session
+		err  error
+		took time.Duration
 	}
 	answers := make(chan opened, MaxNodes)
 	var tried []*session
@@ -135,7 +137,11 @@ func (c *Conn) openAny() (s *session, round int, err error) {
 		ctx, fail := context.WithCancelCause(c.ctx)
 		x := &session{addr: addr, ctx: ctx, fail: fail}
 		tried, round = append(tried, x), min(n, MaxNodes)
-		c.stopped.Go(func() { answers <- opened{x, c.open(x)} })
+		c.stopped.Go(func() {
+			began := time.Now()
+			err := c.open(x)
+			answers <- opened{x, err, time.Since(began)}
+		})
 	}
 	first, known := c.nextAddress()
 	defer AwaitDialTurn(c.ctx, first)()
@@ -144,10 +150,13 @@ func (c *Conn) openAny() (s *session, round int, err error) {
 	patience := time.NewTicker(parallelDialDelay * time.Duration(c.slowness()))
 	c.mu.Unlock()
 	defer patience.Stop()
+	fastest := time.Duration(math.MaxInt64)
+	defer func() { c.noteDials(s != nil, fastest) }()
 	for pending := 1; pending > 0; {
 		select {
 		case a := <-answers:
 			pending--
+			fastest = min(fastest, a.took)
 			if a.err == nil {
 				for _, x := range tried {
 					if x != a.s {
@@ -193,7 +202,7 @@ func (c *Conn) open(s *session) error {
 	if err != nil {
 		return err
 	}
-	if err := c.checkAdmitted(s.ctx, client); err != nil {
+	if err := c.checkAdmitted(s.ctx, s.addr, client); err != nil {
 		client.Close()
 		return err
 	}
