@@ -1941,9 +1941,12 @@ type Submit struct {
 	Resources map[string]uint32 `protobuf:"bytes,462,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // counted resources, such as "gpu"
 	Duration  int64             `protobuf:"varint,463,opt,name=duration,proto3" json:"duration,omitempty"`                                                                             // time for which the worker must still live when the attempt starts
 	// The task's own attachments. A task of a job also gets those of the job that it lacks.
-	Attached      *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Attached *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`
+	// Number of lost workers that fails the task. 0: the default; -1: no number does. Nodes ignore this field
+	// below feature level 4.
+	FailAfterLosses int32 `protobuf:"varint,630,opt,name=fail_after_losses,json=failAfterLosses,proto3" json:"fail_after_losses,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Submit) Reset() {
@@ -2184,6 +2187,13 @@ func (x *Submit) GetAttached() *Attachments {
 		return x.Attached
 	}
 	return nil
+}
+
+func (x *Submit) GetFailAfterLosses() int32 {
+	if x != nil {
+		return x.FailAfterLosses
+	}
+	return 0
 }
 
 // RetryTask makes a failed or cancelled task run again.
@@ -4926,6 +4936,7 @@ type Task struct {
 	Needs       []string      `protobuf:"bytes,112,rep,name=needs,proto3" json:"needs,omitempty"`
 	Unique      string        `protobuf:"bytes,113,opt,name=unique,proto3" json:"unique,omitempty"`   // unique key
 	Waiting     string        `protobuf:"bytes,114,opt,name=waiting,proto3" json:"waiting,omitempty"` // reason why a queued task waits, for people
+	Alone       bool          `protobuf:"varint,630,opt,name=alone,proto3" json:"alone,omitempty"`    // the unfinished task runs alone, because workers were lost with it
 	After       []string      `protobuf:"bytes,20,rep,name=after,proto3" json:"after,omitempty"`
 	AfterWhen   string        `protobuf:"bytes,21,opt,name=after_when,json=afterWhen,proto3" json:"after_when,omitempty"`
 	Awaits      []string      `protobuf:"bytes,22,rep,name=awaits,proto3" json:"awaits,omitempty"` // unfinished tasks of after, while the task waits for them
@@ -5252,6 +5263,13 @@ func (x *Task) GetWaiting() string {
 		return x.Waiting
 	}
 	return ""
+}
+
+func (x *Task) GetAlone() bool {
+	if x != nil {
+		return x.Alone
+	}
+	return false
 }
 
 func (x *Task) GetAfter() []string {
@@ -8757,12 +8775,13 @@ type WorkerInfo struct {
 	// How well the worker's child processes are isolated: "full", or the missing protections, such
 	// as "no landlock, no seccomp". Empty if the leader does not know it yet.
 	Isolation string     `protobuf:"bytes,7,opt,name=isolation,proto3" json:"isolation,omitempty"`
-	Has       []string   `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"`           // labels and handlers, in the same form as Submit.needs
-	By        string     `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`            // token of a worker that is no node
-	Awaited   uint32     `protobuf:"varint,430,opt,name=awaited,proto3" json:"awaited,omitempty"` // attempts for which the farm waits, although the worker is silent
-	Offers    *Resources `protobuf:"bytes,460,opt,name=offers,proto3" json:"offers,omitempty"`    // as in Hello
-	Booked    *Resources `protobuf:"bytes,461,opt,name=booked,proto3" json:"booked,omitempty"`    // the part of offers that the worker's attempts have asked for
-	Ends      int64      `protobuf:"varint,462,opt,name=ends,proto3" json:"ends,omitempty"`       // end of the worker's lifetime; 0: no limit
+	Has       []string   `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"`                            // labels and handlers, in the same form as Submit.needs
+	By        string     `protobuf:"bytes,180,opt,name=by,proto3" json:"by,omitempty"`                             // token of a worker that is no node
+	Awaited   uint32     `protobuf:"varint,430,opt,name=awaited,proto3" json:"awaited,omitempty"`                  // attempts for which the farm waits, although the worker is silent
+	LoneTask  string     `protobuf:"bytes,630,opt,name=lone_task,json=loneTask,proto3" json:"lone_task,omitempty"` // task that runs alone after lost workers, so that this worker gets no others
+	Offers    *Resources `protobuf:"bytes,460,opt,name=offers,proto3" json:"offers,omitempty"`                     // as in Hello
+	Booked    *Resources `protobuf:"bytes,461,opt,name=booked,proto3" json:"booked,omitempty"`                     // the part of offers that the worker's attempts have asked for
+	Ends      int64      `protobuf:"varint,462,opt,name=ends,proto3" json:"ends,omitempty"`                        // end of the worker's lifetime; 0: no limit
 	// What the worker's running attempts use at present, as far as the leader knows.
 	UsedMillicpus uint32      `protobuf:"varint,470,opt,name=used_millicpus,json=usedMillicpus,proto3" json:"used_millicpus,omitempty"`
 	UsedMemory    int64       `protobuf:"varint,471,opt,name=used_memory,json=usedMemory,proto3" json:"used_memory,omitempty"`
@@ -8869,6 +8888,13 @@ func (x *WorkerInfo) GetAwaited() uint32 {
 		return x.Awaited
 	}
 	return 0
+}
+
+func (x *WorkerInfo) GetLoneTask() string {
+	if x != nil {
+		return x.LoneTask
+	}
+	return ""
 }
 
 func (x *WorkerInfo) GetOffers() *Resources {
@@ -13692,7 +13718,7 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xfb\x06\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xa8\a\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -13727,7 +13753,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x06memory\x18\xcd\x03 \x01(\x03R\x06memory\x12=\n" +
 	"\tresources\x18\xce\x03 \x03(\v2\x1e.farm.v1.Submit.ResourcesEntryR\tresources\x12\x1b\n" +
 	"\bduration\x18\xcf\x03 \x01(\x03R\bduration\x121\n" +
-	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x1a<\n" +
+	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12+\n" +
+	"\x11fail_after_losses\x18\xf6\x04 \x01(\x05R\x0ffailAfterLosses\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"5\n" +
@@ -13930,7 +13957,7 @@ const file_farm_proto_rawDesc = "" +
 	"\amembers\x18\xa6\x03 \x01(\bR\amembers\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xf9\f\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"\x90\r\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -13974,7 +14001,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x03key\x18o \x01(\tR\x03key\x12\x14\n" +
 	"\x05needs\x18p \x03(\tR\x05needs\x12\x16\n" +
 	"\x06unique\x18q \x01(\tR\x06unique\x12\x18\n" +
-	"\awaiting\x18r \x01(\tR\awaiting\x12\x14\n" +
+	"\awaiting\x18r \x01(\tR\awaiting\x12\x15\n" +
+	"\x05alone\x18\xf6\x04 \x01(\bR\x05alone\x12\x14\n" +
 	"\x05after\x18\x14 \x03(\tR\x05after\x12\x1d\n" +
 	"\n" +
 	"after_when\x18\x15 \x01(\tR\tafterWhen\x12\x16\n" +
@@ -14321,7 +14349,7 @@ const file_farm_proto_rawDesc = "" +
 	"nearLimits\".\n" +
 	"\x04Mark\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
-	"\x03sum\x18\x02 \x01(\fR\x03sum\"\xd2\x03\n" +
+	"\x03sum\x18\x02 \x01(\fR\x03sum\"\xf0\x03\n" +
 	"\n" +
 	"WorkerInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -14334,7 +14362,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x03has\x18\n" +
 	" \x03(\tR\x03has\x12\x0f\n" +
 	"\x02by\x18\xb4\x01 \x01(\tR\x02by\x12\x19\n" +
-	"\aawaited\x18\xae\x03 \x01(\rR\aawaited\x12+\n" +
+	"\aawaited\x18\xae\x03 \x01(\rR\aawaited\x12\x1c\n" +
+	"\tlone_task\x18\xf6\x04 \x01(\tR\bloneTask\x12+\n" +
 	"\x06offers\x18\xcc\x03 \x01(\v2\x12.farm.v1.ResourcesR\x06offers\x12+\n" +
 	"\x06booked\x18\xcd\x03 \x01(\v2\x12.farm.v1.ResourcesR\x06booked\x12\x13\n" +
 	"\x04ends\x18\xce\x03 \x01(\x03R\x04ends\x12&\n" +

@@ -32,6 +32,7 @@ func TestUpgradeKeepsWork(t *testing.T) {
 		m.lead(leader)
 		m.checkNoCheckpoints()
 		m.checkNoResources()
+		m.checkNoLossLimits()
 		m.checkUsage(false)
 	}
 

@@ -87,7 +87,7 @@ const (
 	MaxCauseBytes = 256       // of one cause
 	MaxOutcome    = 512 << 10 // bytes of TaskRecord.Outcome, including the captured output
 	MaxRetries    = 1000
-	MaxLosses     = 5 // lost workers that a task can have without failing
+	MaxLosses     = 5 // lost workers that a task can have without failing, unless it has FailAfterLosses
 )
 
 // taskEncoder encodes tasks. Several records share one allocation, to save time.

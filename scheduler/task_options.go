@@ -39,9 +39,13 @@ type TaskOptions struct {
 	Requires *Requirements
 	// Attached is nil unless the task has attachments of its own, see blob_attachments.go.
 	Attached *Attachments
+	// FailAfterLosses is the number of lost workers that fails the task, see task_losses.go. 0 means
+	// MaxLosses + 1, and -1 that no number does.
+	FailAfterLosses int32
 
-	released bool            // the task no longer holds Attached
-	files    *chunk.Manifest // see OutputFiles
+	singledOut bool            // the task runs alone until it loses a worker again, see settleLoss
+	released   bool            // the task no longer holds Attached
+	files      *chunk.Manifest // see OutputFiles
 }
 
 // Tags of options. A tag is never used again for another option.
@@ -58,7 +62,10 @@ const (
 	optAttached = 100
 	optReleased = 101
 	optFiles    = 102
-	optNewest   = optFiles
+
+	optLossLimit  = 130
+	optSingledOut = 131
+	optNewest     = optSingledOut
 )
 
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
@@ -125,6 +132,12 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.files != nil {
 		w.put(optFiles, o.files.AppendTo(nil))
 	}
+	if o.FailAfterLosses != 0 {
+		w.put(optLossLimit, wire.AppendInt(w.room[:0], int64(o.FailAfterLosses)))
+	}
+	if o.singledOut {
+		w.put(optSingledOut, nil)
+	}
 }
 
 // set decodes the option with a tag.
@@ -150,6 +163,10 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Requires = readRequirements(r)
 	case optAttached:
 		o.Attached = readAttachments(r)
+	case optLossLimit:
+		o.FailAfterLosses = int32(r.Int())
+	case optSingledOut:
+		o.singledOut = true
 	case optReleased:
 		o.released = true
 	case optFiles:
@@ -168,6 +185,8 @@ func (o *TaskOptions) None() bool {
 	case o == nil:
 		return true
 	case len(o.Needs) > 0 || o.Queue != "" || o.Key != "" || o.Span.Count > 0: // the most common options
+		return false
+	case o.FailAfterLosses != 0: // only such a task can be singled out
 		return false
 	}
 	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none() &&
@@ -237,6 +256,9 @@ func (s *State) optionsAllowed(c *Submit) Result {
 	if c.Job != "" && o.Unique != nil {
 		return refuse(Invalid, "a task of a job cannot have a unique key")
 	}
+	if r := o.lossLimitAllowed(s.Level); r.Code != OK {
+		return r
+	}
 	return firstRefusal(s.queues.requirementsAllowed(o, s.Level), s.queues.hasRoomFor(o, s.Level))
 }
 
@@ -256,7 +278,7 @@ func propertiesAllowed(what string, things []string, most int) Result {
 // clone copies the options of a command. The bytes of a command belong to the log.
 func (o *TaskOptions) clone() *TaskOptions {
 	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace, Work: o.Work,
-		Requires: o.Requires, Attached: o.Attached}
+		Requires: o.Requires, Attached: o.Attached, FailAfterLosses: o.FailAfterLosses}
 	if o.Unique != nil {
 		u := *o.Unique
 		c.Unique = &u

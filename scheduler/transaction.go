@@ -192,10 +192,17 @@ func tooManyImports(n int) Result {
 
 // foldOptions returns the options of the task that folds the results of t into a namespace. Both
 // run the same program, so they have the same imports. A fold must have no backoff, during which
-// later results would overtake it.
+// later results would overtake it. It does no harm to repeat a fold, so it has only a raised loss limit.
 func foldOptions(t *TaskRecord, namespace string) *TaskOptions {
-	if !t.IsTransaction() || t.uses(namespace) {
+	var o TaskOptions
+	if t.IsTransaction() && !t.uses(namespace) {
+		o.Sharing = &Sharing{Imports: slices.Clone(t.Options.imports())}
+	}
+	if t.toleratesLosses() {
+		o.FailAfterLosses = t.Options.FailAfterLosses
+	}
+	if o.None() {
 		return nil
 	}
-	return &TaskOptions{Sharing: &Sharing{Imports: slices.Clone(t.Options.imports())}}
+	return new(o)
 }

@@ -184,7 +184,7 @@ func (s *State) requeueLost(tasks []*TaskRecord) {
 		switch {
 		case t.Cancelling:
 			s.finish(t, Cancelled, nil)
-		case t.Losses > MaxLosses:
+		case t.settleLoss(tasks):
 			s.finish(t, Failed, nil)
 		}
 	}

@@ -92,6 +92,10 @@ type Task struct {
 	// Retries is the number of further attempts after a failed one. An attempt that was lost with
 	// its worker does not count.
 	Retries int
+	// FailAfterLosses is the number of lost workers that fails the task, with the kind "lost". 0: 6. With 1,
+	// farm never repeats the task after a loss, even if it may not have begun. With NeverFail, any number of
+	// workers can be lost. It needs feature level 4.
+	FailAfterLosses int
 	// Priority decides which task starts first: the one with the highest number. Tasks of one
 	// namespace ignore it and run in the order of their submission.
 	Priority int
@@ -248,6 +252,9 @@ func (t *Task) request(wait bool) (*api.Submit, error) {
 	return s, nil
 }
 
+// NeverFail is the value of Task.FailAfterLosses with which no number of lost workers fails a task.
+const NeverFail = taskopts.NeverFail
+
 // These copiers carry the fields that taskopts.Table names.
 var (
 	optionsOfTask = taskopts.NewCopier[taskopts.Values, Task]()
@@ -303,6 +310,7 @@ type Info struct {
 	Earlier   []EarlierAttempt
 	Progress  *Progress // newest progress of a running attempt; nil if it has sent none
 	Waiting   string    // reason why a queued task waits, or that the worker of a running one is silent, in words
+	Alone     bool      // the unfinished task runs alone on a worker, because workers were lost with it
 	Imports   []string  // namespaces that the task uses besides its own
 	RerunBy   string    // namespace that made the task run again: it woke the task, changed meanwhile, or was missing
 	Blocked   bool      // the task waits in farm.Wait
@@ -389,6 +397,7 @@ func newInfo(t *api.Task) *Info {
 	i.StdoutBytes, i.StderrBytes = int64(t.GetStdoutBytes()), int64(t.GetStderrBytes())
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
+	i.Alone = t.GetAlone()
 	i.readTimes(t)
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())
@@ -573,6 +582,7 @@ type WorkerStatus struct {
 	UsedMemory int64
 	Ends       time.Time // end of its lifetime; zero if it has no limit
 	Awaited    int       // number of attempts for which the farm waits, although the worker is silent
+	LoneTask   string    // ID of a task that runs alone after lost workers, so that this worker gets no others
 
 	Allows []string // kinds of work that its operator has allowed: "command", "program"
 	Arch   string   // architecture of the programs that it runs, as in GOARCH; empty if it allows none
@@ -632,6 +642,6 @@ func newWorker(w *api.WorkerInfo) WorkerStatus {
 	labels, handlers := label.SplitCapabilities(w.Has)
 	return WorkerStatus{ID: w.Id, Node: w.Node, Slots: int(w.Slots), Busy: int(w.Busy), State: w.State, Assigned: int(w.Assigned), Isolation: w.Isolation, By: w.By,
 		Labels: labels, Handlers: handlers, Offers: newWorkerResources(w.Offers), Booked: newWorkerResources(w.Booked),
-		UsedCPUs: float64(w.UsedMillicpus) / 1000, UsedMemory: w.UsedMemory, Ends: unixTime(w.Ends), Awaited: int(w.Awaited),
+		UsedCPUs: float64(w.UsedMillicpus) / 1000, UsedMemory: w.UsedMemory, Ends: unixTime(w.Ends), Awaited: int(w.Awaited), LoneTask: w.LoneTask,
 		Allows: allowedIn(w.Has), Arch: archIn(w.Has), Grants: grantsIn(w.Has)}
 }

@@ -86,6 +86,8 @@ type Map struct {
 	Timeout  time.Duration
 	Retries  int
 	Priority int
+	// FailAfterLosses is as in Task. The fold has it only if it is above the default.
+	FailAfterLosses int
 	// Queue and Key of the tasks. See Task.
 	Queue, Key string
 	// Backoff, BackoffMax and Keep of the tasks. See Task.

@@ -82,6 +82,14 @@ func (m *mapper) check(ctx context.Context) error {
 			return err
 		}
 	}
+	if m.spec.FailAfterLosses != 0 {
+		if err := taskopts.CheckLimits(&m.spec); err != nil {
+			return fmt.Errorf("%w: %w", ErrInvalid, err)
+		}
+		if err := m.c.conn.CheckLossLimit(ctx); err != nil {
+			return err
+		}
+	}
 	if k := m.spec.kind(); k.Name != kinds.Cell {
 		return m.c.conn.CheckKind(ctx, k)
 	}

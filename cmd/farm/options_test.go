@@ -399,16 +399,19 @@ func (f *optionFarm) testChildOfHandler(t *testing.T) {
 // The name of the test is the engine.
 func (f *optionFarm) testChildOfCell(t *testing.T) {
 	eachSet(t, func(id string, set sampleSet) {
-		var ofTask, needs string
+		var ofTask, needs, options string
 		for _, s := range set {
 			field := strings.Replace(fmt.Sprintf("%s: %#v, ", s.Name, s.value), "taskopts.UniqueKey", "farm.Unique", 1)
 			if slices.Contains([]string{"CPUs", "Memory", "Resources", "Duration"}, s.Name) {
 				needs += field
+			} else if s.Name == "FailAfterLosses" {
+				options += field
 			} else {
 				ofTask += field
 			}
 		}
-		source := fmt.Sprintf("import (\"farm\"; \"time\")\nvar unused time.Time\nfarm.SubmitWith(farm.Task{Source: \"1\", %s}, farm.Needs{%s})", ofTask, needs)
+		source := fmt.Sprintf("import (\"farm\"; \"time\")\nvar unused time.Time\nfarm.SubmitWithOptions(farm.Task{Source: \"1\", %s}, farm.Needs{%s}, farm.Options{%s})",
+			ofTask, needs, options)
 		succeeds(f.Run(t.Context(), tasks.Task{ID: id, Source: source, Engine: filepath.Base(t.Name())}))(t)
 		f.checkTask(t, id+"/1", set)
 	})

@@ -38,7 +38,7 @@ var limitTables = []struct {
 		{"wait before a retry", "scheduler.MaxBackoff", "time"},
 		{"time until a delay or deadline ends", "scheduler.MaxAhead", "time"},
 		{"default time of one attempt", "worker.DefaultTimeout", "time"},
-		{"workers that a task may lose while it runs, before farm parks it", "scheduler.MaxLosses", "number"},
+		{"workers that a task may lose while it runs, before farm parks it, without `--fail-after-losses`", "scheduler.MaxLosses", "number"},
 		{"attempts in a row that stopping workers return without a checkpoint, before the task is a problem", "scheduler.circlingInVain", "number"},
 		{"the same with checkpoints", "scheduler.circlingAtAll", "number"},
 		{"tasks that one task waits for", "scheduler.MaxAfter", "number"},
@@ -171,6 +171,7 @@ var limitTables = []struct {
 		{"connections without a valid key, at each port, or an eighth of the limit of open files", "replica/internal/gate.MaxStrangers", "number"},
 		{"the same at the API port, including those whose handshake has not ended", "replica/internal/gate.MaxHandshakes", "number"},
 		{"time of such a connection", "replica/internal/gate.StrangerTime", "time"},
+		{"further time for its TLS handshake", "replica/internal/gate.HandshakeTime", "time"},
 		{"data that such a connection can send", "replica/internal/gate.StrangerBytes", "bytes"},
 	}},
 	{"Monitoring, searches and the dashboard", []limit{

@@ -238,6 +238,7 @@ components:
         retries: {type: integer, format: int64, description: "number of attempts that may follow failed ones"}
         backoff: {type: string, description: "wait before the first retry, or 0s; only with retries"}
         backoff_max: {type: string, description: "longest wait before a retry"}
+        fail_after_losses: {type: integer, format: int64, description: "number of lost workers that fails the task; -1: no number does; none: 6"}
         priority: {type: integer, format: int64, description: "priority of the task"}
         queue: {type: string, description: "queue of the task; for a schedule, none means default"}
         key: {type: string, description: "key of the task for the limits per key of the queue"}
@@ -297,6 +298,7 @@ components:
         retries: {type: integer, format: int64, description: "number of attempts that may follow failed ones"}
         backoff: {type: string, description: "wait before the first retry, or 0s; only with retries"}
         backoff_max: {type: string, description: "longest wait before a retry"}
+        fail_after_losses: {type: integer, format: int64, description: "number of lost workers that fails the task; -1: no number does; none: 6"}
         priority: {type: integer, format: int64, description: "priority of the task"}
         queue: {type: string, description: "queue of the task; for a schedule, none means default"}
         key: {type: string, description: "key of the task for the limits per key of the queue"}
@@ -348,11 +350,13 @@ components:
         not_before: {type: string, description: "time until which a queued task waits, because of its delay or a failed attempt"}
         awaits: {type: array, items: {type: string}, description: "those of after that have not finished"}
         waiting: {type: string, description: "reason why a queued task waits, or that the worker of a running one is silent"}
+        alone: {type: boolean, description: "whether the unfinished task runs alone on a worker, because workers were lost with it"}
         delay: {type: string, description: "time from the submission to the start; only for a schedule"}
         timeout: {type: string, description: "time limit of an attempt, such as 1m0s; none: the default"}
         retries: {type: integer, format: int64, description: "number of attempts that may follow failed ones"}
         backoff: {type: string, description: "wait before the first retry, or 0s; only with retries"}
         backoff_max: {type: string, description: "longest wait before a retry"}
+        fail_after_losses: {type: integer, format: int64, description: "number of lost workers that fails the task; -1: no number does; none: 6"}
         priority: {type: integer, format: int64, description: "priority of the task"}
         queue: {type: string, description: "queue of the task; for a schedule, none means default"}
         key: {type: string, description: "key of the task for the limits per key of the queue"}

@@ -153,6 +153,13 @@ type Needs struct {
 	Duration time.Duration
 }
 
+// Options are further options of a task.
+type Options struct {
+	// FailAfterLosses is the number of lost workers that fails the task. 0 selects farm's default. With 1, farm
+	// never repeats the task after a loss. With -1, any number of workers can be lost.
+	FailAfterLosses int
+}
+
 // Unique is a unique key, which only one task can hold at a time. With While "queued", a task holds it while it
 // is queued; with "running" (the default), while it is queued or running. With For, it holds the key for that
 // time from its submission.
@@ -169,6 +176,9 @@ func Submit(t Task) string
 
 // SubmitWith is Submit for a task with needs.
 func SubmitWith(t Task, n Needs) string
+
+// SubmitWithOptions is Submit for a task with needs and further options.
+func SubmitWithOptions(t Task, n Needs, o Options) string
 
 // Send calls a function of a namespace when the current task succeeds, and returns the ID of the task that
 // makes the call. The arguments are copied. Messages from one namespace to another start in the order of sending.

@@ -150,6 +150,11 @@ func UsesResources(src string) bool {
 	return slices.ContainsFunc(members, func(m string) bool { return strings.Contains(src, m) }) && usesFarm(src, members...)
 }
 
+// UsesOptions reports whether a cell uses farm.Options or farm.SubmitWithOptions.
+func UsesOptions(src string) bool {
+	return strings.Contains(src, "Options") && usesFarm(src, "Options", "SubmitWithOptions")
+}
+
 // usesFarm reports whether a cell uses one of the given members of package farm.
 func usesFarm(src string, members ...string) (found bool) {
 	farm := map[string]bool{"farm": true} // the namespace may have imported it earlier

@@ -4,24 +4,25 @@ package taskopts
 
 // JSON has the options of a task as commands print them with --json.
 type JSON struct {
-	Delay       string            `json:"delay,omitempty" about:"time from the submission to the start; only for a schedule"`
-	Timeout     string            `json:"timeout,omitempty" about:"time limit of an attempt, such as 1m0s; none: the default"`
-	Retries     int               `json:"retries,omitempty" about:"number of attempts that may follow failed ones"`
-	Backoff     string            `json:"backoff,omitempty" about:"wait before the first retry, or 0s; only with retries"`
-	BackoffMax  string            `json:"backoff_max,omitempty" about:"longest wait before a retry"`
-	Priority    int               `json:"priority,omitempty" about:"priority of the task"`
-	Queue       string            `json:"queue,omitempty" about:"queue of the task; for a schedule, none means default"`
-	Key         string            `json:"key,omitempty" about:"key of the task for the limits per key of the queue"`
-	Unique      string            `json:"unique,omitempty" about:"unique key of the task"`
-	UniqueWhile string            `json:"unique_while,omitempty" about:"period in which the task holds this key: queued, running, or a time such as 1h0m0s"`
-	Labels      map[string]string `json:"labels,omitempty" about:"labels that the worker must have"`
-	CPUs        int               `json:"cpus,omitempty" about:"number of CPUs that each attempt needs"`
-	Memory      int64             `json:"memory,omitempty" about:"bytes of memory that each attempt needs"`
-	Resources   map[string]int    `json:"resources,omitempty" about:"counted resources that each attempt needs, by name"`
-	Duration    string            `json:"duration,omitempty" about:"expected time of an attempt for each input, such as 2h0m0s"`
-	After       []string          `json:"after,omitempty" about:"tasks on which the task depends"`
-	AfterWhen   string            `json:"after_when,omitempty" about:"condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"`
-	Deadline    string            `json:"deadline,omitempty" about:"time at which the task fails if it has not finished; for a schedule the same as within"`
-	Within      string            `json:"within,omitempty" about:"time limit from the submission, such as 1h0m0s"`
-	Keep        string            `json:"keep,omitempty" about:"retention after the end of the task, such as 48h0m0s; none: the default"`
+	Delay           string            `json:"delay,omitempty" about:"time from the submission to the start; only for a schedule"`
+	Timeout         string            `json:"timeout,omitempty" about:"time limit of an attempt, such as 1m0s; none: the default"`
+	Retries         int               `json:"retries,omitempty" about:"number of attempts that may follow failed ones"`
+	Backoff         string            `json:"backoff,omitempty" about:"wait before the first retry, or 0s; only with retries"`
+	BackoffMax      string            `json:"backoff_max,omitempty" about:"longest wait before a retry"`
+	FailAfterLosses int               `json:"fail_after_losses,omitempty" about:"number of lost workers that fails the task; -1: no number does; none: 6"`
+	Priority        int               `json:"priority,omitempty" about:"priority of the task"`
+	Queue           string            `json:"queue,omitempty" about:"queue of the task; for a schedule, none means default"`
+	Key             string            `json:"key,omitempty" about:"key of the task for the limits per key of the queue"`
+	Unique          string            `json:"unique,omitempty" about:"unique key of the task"`
+	UniqueWhile     string            `json:"unique_while,omitempty" about:"period in which the task holds this key: queued, running, or a time such as 1h0m0s"`
+	Labels          map[string]string `json:"labels,omitempty" about:"labels that the worker must have"`
+	CPUs            int               `json:"cpus,omitempty" about:"number of CPUs that each attempt needs"`
+	Memory          int64             `json:"memory,omitempty" about:"bytes of memory that each attempt needs"`
+	Resources       map[string]int    `json:"resources,omitempty" about:"counted resources that each attempt needs, by name"`
+	Duration        string            `json:"duration,omitempty" about:"expected time of an attempt for each input, such as 2h0m0s"`
+	After           []string          `json:"after,omitempty" about:"tasks on which the task depends"`
+	AfterWhen       string            `json:"after_when,omitempty" about:"condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"`
+	Deadline        string            `json:"deadline,omitempty" about:"time at which the task fails if it has not finished; for a schedule the same as within"`
+	Within          string            `json:"within,omitempty" about:"time limit from the submission, such as 1h0m0s"`
+	Keep            string            `json:"keep,omitempty" about:"retention after the end of the task, such as 48h0m0s; none: the default"`
 }

@@ -22,11 +22,15 @@ func AsksForResources(s *api.Submit) bool {
 	return s.GetCpus() != 0 || s.GetMemory() != 0 || len(s.GetResources()) > 0 || s.GetDuration() != 0
 }
 
-// CheckSubtasks returns ErrResourcesLevel if the leader that assigned an attempt may ignore options of the
-// tasks that it submits.
+// CheckSubtasks returns ErrResourcesLevel or ErrLossesLevel if the leader that assigned an attempt may ignore
+// options of the tasks that it submits.
 func CheckSubtasks(a *api.Assign, submits ...*api.Submit) error {
 	if !a.GetMayCheckpoint() && slices.ContainsFunc(submits, AsksForResources) { // checkpoints have the same level
 		return ErrResourcesLevel
+	}
+	limitsLosses := func(s *api.Submit) bool { return s.GetFailAfterLosses() != 0 }
+	if !a.GetMayBlameWorker() && slices.ContainsFunc(submits, limitsLosses) { // faults of workers have the same level
+		return ErrLossesLevel
 	}
 	return nil
 }

@@ -29,6 +29,9 @@ func (o *Values) Lines(except ...string) (lines []Line) {
 			continue
 		}
 		name, text := cmp.Or(lineNames[row.Noun], row.Noun), textOf(f)
+		if row.Name == "FailAfterLosses" && o.FailAfterLosses == NeverFail {
+			text = "none"
+		}
 		if last := len(lines) - 1; last >= 0 && lines[last].Name == name {
 			lines[last].Text += continuation(row, text)
 		} else if text != "" {

@@ -29,6 +29,8 @@ type Values struct {
 	Memory     int64          // bytes
 	Resources  map[string]int // counted resources by name
 	Duration   time.Duration  // expected time of an attempt
+
+	FailAfterLosses int // number of lost workers that fails the task; 0: the default; NeverFail: none does
 }
 
 // UniqueKey is a unique key: only one task can hold it at a time.
@@ -65,6 +67,9 @@ var Table = []Option{
 		Flag: "backoff", Help: "wait `TIME` before the first retry, and twice as long before each further one; 0 means no wait (default: 1s)"},
 	{Name: "BackoffMax", Noun: "backoff", About: "longest wait before a retry", Most: ahead,
 		Flag: "backoff-max", Help: "wait at most `TIME` before a retry (default: 5m, or 16 times --backoff if that is longer)"},
+	{Name: "FailAfterLosses", Noun: "loss limit", About: "number of lost workers that fails the task; -1: no number does; none: 6",
+		Least: NeverFail, Most: MaxLossLimit, Flag: "fail-after-losses",
+		Help: "fail a task when `N` workers were lost with it. 1 never repeats it after a loss, and \"never\" allows any number (default: 6)"},
 	{Name: "Priority", Noun: "priority", About: "priority of the task", Least: math.MinInt32, Most: math.MaxInt32,
 		Flag: "priority", Help: "set the priority to `N`. Among waiting tasks, the highest priority starts first (default: 0)"},
 	{Name: "Queue", Noun: "queue", About: "queue of the task; for a schedule, none means default",

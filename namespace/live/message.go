@@ -35,7 +35,7 @@ func (s *hostPackages) send(namespace, function string, args ...any) string {
 		}
 		t.Inputs = append(t.Inputs, string(j))
 	}
-	return s.submissions.Load().submitWith("farm.Send", t, farm.Needs{}, encoded)
+	return s.submissions.Load().submitWith("farm.Send", t, farm.Needs{}, farm.Options{}, encoded)
 }
 
 // dropSecondForms removes the JSON that follows from an encoded value, in the submitted messages and

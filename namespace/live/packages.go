@@ -99,7 +99,11 @@ func (s *hostPackages) farmMembers() map[string]any {
 		"Needs":     (*farm.Needs)(nil),
 		"Submit":    func(t farm.Task) string { return s.submissions.Load().submit(t) },
 		"SubmitWith": func(t farm.Task, n farm.Needs) string {
-			return s.submissions.Load().submitWith("farm.SubmitWith", t, n, nil)
+			return s.submissions.Load().submitWith("farm.SubmitWith", t, n, farm.Options{}, nil)
+		},
+		"Options": (*farm.Options)(nil),
+		"SubmitWithOptions": func(t farm.Task, n farm.Needs, o farm.Options) string {
+			return s.submissions.Load().submitWith("farm.SubmitWithOptions", t, n, o, nil)
 		},
 		"Send":   s.send,
 		"Wait":   s.wait,

@@ -28,11 +28,11 @@ type submissions struct {
 
 // submit implements farm.Submit. If the task is invalid, submit panics, and the run fails.
 func (s *submissions) submit(t farm.Task) string {
-	return s.submitWith("farm.Submit", t, farm.Needs{}, nil)
+	return s.submitWith("farm.Submit", t, farm.Needs{}, farm.Options{}, nil)
 }
 
 // submitWith is submit for the named function of package farm. encoded is as in ns.Submission.
-func (s *submissions) submitWith(function string, t farm.Task, n farm.Needs, encoded [][]byte) string {
+func (s *submissions) submitWith(function string, t farm.Task, n farm.Needs, o farm.Options, encoded [][]byte) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -40,7 +40,7 @@ func (s *submissions) submitWith(function string, t farm.Task, n farm.Needs, enc
 	}
 	var id string
 	if s.err == nil {
-		id, s.err = s.add(t, n, encoded)
+		id, s.err = s.add(t, n, o, encoded)
 	}
 	if s.err != nil {
 		panic(function + ": " + s.err.Error())
@@ -48,11 +48,12 @@ func (s *submissions) submitWith(function string, t farm.Task, n farm.Needs, enc
 	return id
 }
 
-func (s *submissions) add(t farm.Task, n farm.Needs, encoded [][]byte) (string, *ns.SubmitError) {
+func (s *submissions) add(t farm.Task, n farm.Needs, o farm.Options, encoded [][]byte) (string, *ns.SubmitError) {
 	next := subtask.Task{ID: t.ID, Namespace: t.Namespace, Source: t.Source, Call: t.Call, Inputs: t.Inputs, Args: t.Args, InJob: t.InJob,
 		Files: t.Files, Engine: t.Engine, Handler: t.Handler, Input: t.Input, Encoded: encoded}
 	optionsOfTask.Copy(&next.Values, &t)
 	optionsOfNeeds.Copy(&next.Values, &n)
+	furtherOptions.Copy(&next.Values, &o)
 	var total int
 	submitter := subtask.Submitter{ID: s.task.ID, Job: s.task.Job, Limits: s.lim, Submitted: len(s.list), CheckSource: s.sources.Check}
 	submitter.SizeWith = func(x *ns.Submission) (int, error) {
@@ -70,11 +71,12 @@ func (s *submissions) add(t farm.Task, n farm.Needs, encoded [][]byte) (string, 
 	return x.ID, nil
 }
 
-// These copiers convert the options of a task to the form that clients use too. Needs are a type of their own,
+// These copiers convert the options of a task to the form that clients use too. Needs and Options are types of their own,
 // because namespaces keep values of farm.Task, and a release cannot read one that has further fields.
 var (
 	optionsOfTask  = taskopts.NewCopier[taskopts.Values, farm.Task]()
 	optionsOfNeeds = taskopts.NewCopier[taskopts.Values, farm.Needs]()
+	furtherOptions = taskopts.NewCopier[taskopts.Values, farm.Options]()
 )
 
 // firstError returns the error that must fail the run, or nil.

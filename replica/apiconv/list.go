@@ -125,7 +125,7 @@ func (l *lister) matches(t *scheduler.TaskRecord) bool {
 
 func (l *lister) add(s *scheduler.State, t *scheduler.TaskRecord) {
 	v, size := ListedTask(t, l.q.Brief)
-	v.Waiting = s.WaitsFor(t)
+	v.Waiting, v.Alone = s.WaitsFor(t), t.RunsAlone(s.Level)
 	l.list.Tasks, l.size = append(l.list.Tasks, v), l.size+size
 }
 

@@ -118,7 +118,7 @@ func getTask(q *api.GetTask) View {
 			return Failure(api.Code_NOT_FOUND, "there is no task %s", q.Id)
 		}
 		v := Task(t)
-		v.Waiting, v.Earlier = s.WaitsFor(t), earlier(t)
+		v.Waiting, v.Alone, v.Earlier = s.WaitsFor(t), t.RunsAlone(s.Level), earlier(t)
 		v.CheckpointBytes, v.CheckpointSaved = s.CheckpointsOf(t.ID)
 		if q.Options {
 			v.Options = requestOf(t.Options)

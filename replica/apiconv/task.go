@@ -1,6 +1,7 @@
 package apiconv
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -70,8 +71,8 @@ func impliedError(t *scheduler.TaskRecord) *api.TaskError {
 		return &api.TaskError{Kind: "cancelled", Message: "cancelled"}
 	case t.State != scheduler.Failed:
 		return nil
-	case t.Losses > scheduler.MaxLosses:
-		return &api.TaskError{Kind: "lost", Message: last}
+	case t.LostTooOften():
+		return &api.TaskError{Kind: "lost", Message: fmt.Sprintf("%s; the task has reached its limit of lost workers, which is %d: --fail-after-losses (FailAfterLosses) sets it", last, t.Losses)}
 	}
 	code, detail := t.Refusal()
 	switch code {
@@ -196,6 +197,7 @@ func Worker(w *scheduler.Worker, up bool, isolation string) *api.WorkerInfo {
 	}
 	v := &api.WorkerInfo{Id: w.ID, Node: w.Node, Slots: w.Slots, Busy: uint32(w.Busy()), State: state, Assigned: uint32(w.Assigned()), Isolation: isolation, Has: w.Has}
 	v.Offers, v.Booked, v.Ends = amounts(w.Offer.Amounts), amounts(w.Booked()), w.Offer.Ends
+	v.LoneTask = w.LoneTask()
 	if w.Silent() {
 		v.Awaited = v.Assigned
 	}

@@ -174,7 +174,7 @@ const otherCause = "other"
 
 // causeOf returns the kind of a task's newest error.
 func causeOf(t *scheduler.TaskRecord) string {
-	if t.Losses > scheduler.MaxLosses {
+	if t.LostTooOften() {
 		return lost
 	}
 	kind := wording.KindOf(wording.LastCause(t.Causes))

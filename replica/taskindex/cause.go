@@ -25,7 +25,7 @@ func lastCause(t *scheduler.TaskRecord) string {
 		return ""
 	}
 	_, cause := splitCause(t.Causes[len(t.Causes)-1])
-	if t.Losses > scheduler.MaxLosses {
+	if t.LostTooOften() {
 		return "lost: " + cause
 	}
 	return cause

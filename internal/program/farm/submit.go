@@ -84,6 +84,13 @@ type Needs struct {
 	Duration time.Duration
 }
 
+// Options are further options of a task.
+type Options struct {
+	// FailAfterLosses is the number of lost workers that fails the task. 0 selects farm's default. With 1, farm
+	// never repeats the task after a loss. With -1, any number of workers can be lost.
+	FailAfterLosses int
+}
+
 // Unique is a unique key, which only one task can hold at a time. With While "queued", a task holds it while it
 // is queued; with "running" (the default), while it is queued or running. With For, it holds the key for that
 // time from its submission.
@@ -95,16 +102,25 @@ type Unique struct {
 
 // Submit submits a task and returns its ID. Farm submits it when the current task succeeds. If the current task
 // fails, farm does not submit it. An invalid task makes the current task fail.
-func Submit(t Task) string { return submit("Submit", t, Needs{}) }
+func Submit(t Task) string { return submit("Submit", t, Needs{}, Options{}) }
 
 // SubmitWith is Submit for a task with needs.
-func SubmitWith(t Task, n Needs) string { return submit("SubmitWith", t, n) }
+func SubmitWith(t Task, n Needs) string { return submit("SubmitWith", t, n, Options{}) }
 
-func submit(function string, t Task, n Needs) string {
+// SubmitWithOptions is Submit for a task with needs and further options.
+func SubmitWithOptions(t Task, n Needs, o Options) string {
+	if o != (Options{}) && host.IgnoresOptions() {
+		panic("farm.SubmitWithOptions: this worker runs an older version of farm, which does not know farm.Options: upgrade it")
+	}
+	return submit("SubmitWithOptions", t, n, o)
+}
+
+func submit(function string, t Task, n Needs, o Options) string {
 	id, err := host.Current(function).Submit(struct {
 		Task
 		Needs
-	}{t, n})
+		Options
+	}{t, n, o})
 	if err != nil {
 		panic("farm." + function + ": " + err.Error())
 	}

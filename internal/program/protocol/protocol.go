@@ -37,7 +37,7 @@ const (
 	FrameProgress   = 3 // done and total
 	FrameNextInput  = 4 // the timeout begins again
 	FrameCheckpoint = 5 // the index of the input, and data to save or none to load; the reply has the loaded data
-	FrameSubmit     = 6 // the index of the input, and the JSON of a farm.Task with its farm.Needs; the reply has the ID
+	FrameSubmit     = 6 // the index of the input, and the JSON of a farm.Task with its Needs and Options; the reply has the ID
 	FrameClean      = 7 // the next input needs its folder as it was at the start; the reply is empty
 )
 
@@ -61,15 +61,18 @@ const Variable = "FARM_PROGRAM"
 type Setting struct {
 	Main       bool // the process runs the function main
 	StackBytes int  // limit of each goroutine
+	// ReadsOptions reports whether the worker reads farm.Options in FrameSubmit. Earlier workers would ignore them.
+	ReadsOptions bool
 }
 
 // String returns the value of Variable.
-func (s Setting) String() string { return fmt.Sprint(s.Main, s.StackBytes) }
+func (s Setting) String() string { return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions) }
 
 // ParseSetting is the opposite of String. It ignores what a later worker appends.
 func ParseSetting(text string) (s Setting, ok bool) {
-	_, err := fmt.Sscan(text, &s.Main, &s.StackBytes)
-	return s, err == nil
+	const required = 2 // an earlier worker sets no further fields
+	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions)
+	return s, n >= required
 }
 
 // Dependency is the result of a task after which the task runs.

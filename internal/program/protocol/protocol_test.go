@@ -25,8 +25,11 @@ func TestBytesOfVersion1(t *testing.T) {
 	if got, err := ReadResponse(resp.Append(nil), 1); err != nil || !reflect.DeepEqual(got, resp) {
 		t.Errorf("%+v, %v", got, err)
 	}
-	setting := Setting{true, 8}
-	if got, ok := ParseSetting("true 8 later"); !ok || got != setting || setting.String() != "true 8" {
+	if got, ok := ParseSetting("true 8"); !ok || got != (Setting{true, 8, false}) {
+		t.Errorf("the setting of a released worker: %+v, %v", got, ok)
+	}
+	setting := Setting{true, 8, true}
+	if got, ok := ParseSetting("true 8 true later"); !ok || got != setting || setting.String() != "true 8 true" {
 		t.Errorf("%+v, %v", got, ok)
 	}
 }

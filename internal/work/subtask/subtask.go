@@ -15,7 +15,7 @@ import (
 	"farm/namespace"
 )
 
-// Task is a farm.Task with its farm.Needs. A program sends it as JSON, so it has no field for a kind, an attachment
+// Task is a farm.Task with its farm.Needs and farm.Options. A program sends it as JSON, so it has no field for a kind, an attachment
 // or a grant.
 type Task struct {
 	ID, Namespace, Source, Call string

@@ -60,6 +60,7 @@ func options(c *scheduler.Submit, farm Farm) *Refusal {
 		kind(o, farm),
 		attachments(o.Attached),
 		requirements(o.Requires, c.Timeout, farm),
+		lossLimit(o.FailAfterLosses, farm),
 		optionalName("queue name", o.Queue),
 		uniqueKey(o.Unique),
 		times(&o.Timing, farm),
@@ -118,6 +119,19 @@ func requirements(r *scheduler.Requirements, timeout int64, farm Farm) *Refusal 
 		return invalid("the duration %v is longer than the timeout of %v: raise the timeout", time.Duration(r.Duration), time.Duration(timeout))
 	}
 	return cmp.Or(amounts("the task asks for", r.Amounts), duration("duration", r.Duration, 0, scheduler.MaxAhead))
+}
+
+func lossLimit(n int32, farm Farm) *Refusal {
+	if n == 0 {
+		return nil
+	}
+	if level, _ := farm(); level < taskopts.LossesLevel {
+		return invalid("%v", taskopts.ErrLossesLevel)
+	}
+	if n < taskopts.NeverFail || n > taskopts.MaxLossLimit {
+		return invalid("the loss limit %d is out of range: use 1 to %d, 0 for the default, or %d for none", n, taskopts.MaxLossLimit, taskopts.NeverFail)
+	}
+	return nil
 }
 
 func amounts(what string, a resources.Amounts) *Refusal {

@@ -12,6 +12,11 @@ type Needs struct {
 	Duration  time.Duration
 }
 
+// Options is the type farm.Options of cells.
+type Options struct {
+	FailAfterLosses int
+}
+
 // Task is the type farm.Task of cells.
 type Task struct {
 	ID         string

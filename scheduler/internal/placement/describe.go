@@ -60,6 +60,8 @@ func (d Describer) WaitsFor(t *Task) string {
 	switch {
 	case text != "":
 		return text
+	case slices.ContainsFunc(sub.needs.group.workers, func(w *Worker) bool { return w.keptFrom(sub.request, p.now) }):
+		text = "a worker, one with free slots is kept for a task that runs alone after lost workers"
 	case sub.request == nil || len(sub.needs.group.workers) == 0:
 		text = sub.needs.missing(p.workers)
 		if sub.needs.served && slices.ContainsFunc(p.asking.Items(), func(o *subqueue) bool { return o.server != nil && sub.needs.group.has(o.server) }) {
@@ -70,6 +72,15 @@ func (d Describer) WaitsFor(t *Task) string {
 	}
 	d.texts[at] = text
 	return text
+}
+
+// keptFrom reports whether the worker has a free slot and is large enough for a request, which can be nil, but has
+// a task that runs alone.
+func (w *Worker) keptFrom(r *request, now int64) bool {
+	if !w.Exclusive || w.capacity.Drain || w.freeSlots() <= 0 {
+		return false
+	}
+	return r == nil || w.offer.Covers(r.Amounts) && w.outlives(r, now)
 }
 
 // reason describes why the limiter is blocked.

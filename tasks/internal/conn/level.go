@@ -58,9 +58,19 @@ func (c *Conn) CheckKind(ctx context.Context, k *kinds.Kind) error {
 
 // CheckResources returns an error unless all nodes know the options CPUs, Memory, Resources and Duration.
 func (c *Conn) CheckResources(ctx context.Context) error {
-	ok, err := c.AtLevel(ctx, taskopts.ResourcesLevel)
+	return c.requireLevel(ctx, taskopts.ResourcesLevel, taskopts.ErrResourcesLevel)
+}
+
+// CheckLossLimit returns an error unless all nodes know the option FailAfterLosses.
+func (c *Conn) CheckLossLimit(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.LossesLevel, taskopts.ErrLossesLevel)
+}
+
+// requireLevel returns ErrInvalid with the given reason if the farm is below a feature level.
+func (c *Conn) requireLevel(ctx context.Context, level uint64, reason error) error {
+	ok, err := c.AtLevel(ctx, level)
 	if err == nil && !ok {
-		err = fmt.Errorf("%w: %w", ErrInvalid, taskopts.ErrResourcesLevel)
+		err = fmt.Errorf("%w: %w", ErrInvalid, reason)
 	}
 	return err
 }
@@ -69,6 +79,11 @@ func (c *Conn) CheckResources(ctx context.Context) error {
 func (c *Conn) CheckLevel(ctx context.Context, s *api.Submit) error {
 	if taskopts.AsksForResources(s) {
 		if err := c.CheckResources(ctx); err != nil {
+			return err
+		}
+	}
+	if s.GetFailAfterLosses() != 0 {
+		if err := c.CheckLossLimit(ctx); err != nil {
 			return err
 		}
 	}

@@ -63,7 +63,7 @@ func (x *execution) start(p *process) (err error) {
 		return err
 	}
 	processors := cmp.Or(min(p.identity.cpus, runtime.NumCPU()), runtime.GOMAXPROCS(0))
-	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.cfg.Limits.StackBytes}
+	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.cfg.Limits.StackBytes, ReadsOptions: true}
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,

@@ -229,6 +229,17 @@ func TestResultOfAnotherTask(t *testing.T) {
 	}
 }
 
+func TestSubtaskWithOptions(t *testing.T) {
+	u := use(t, sample)
+	parent := u.run(tasks.Task{Call: "SubmitOnce"})
+	u.must(parent.Err())
+	child, err := u.Get(t.Context(), parent.ID+"/1")
+	u.must(err)
+	if child.Options.FailAfterLosses != 1 {
+		t.Errorf("the subtask has the options %+v", child.Options)
+	}
+}
+
 func TestSubtasks(t *testing.T) {
 	u := use(t, sample)
 	submit := func(task string) *tasks.Info {

@@ -32,18 +32,19 @@ func (a *actions) workerListCommand() *cli.Command {
 		Description: "The list has the workers of nodes, worker machines, and programs that serve handlers. A worker leaves it when it ends or is lost. " +
 			"CPUS, MEMORY and RESOURCES show for how much its attempts have asked, and how much it offers. USED is what they use at present. " +
 			"AWAITED counts the attempts of a silent worker for which the farm still waits. ALLOWS has the kinds of work besides cells, and the grants. " +
+			"RUNS ALONE names a task that has lost several workers, and beside which the worker gets no others. " +
 			"A narrow terminal leaves out some columns.",
 		Action: a.farm.Action(0, 0, func(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
 			s, err := conn.Status(ctx)
 			if err != nil {
 				return err
 			}
-			table := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "TOKEN", "HAS", "CPUS", "MEMORY", "RESOURCES", "USED", "ENDS IN", "AWAITED", "ALLOWS").
+			table := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "TOKEN", "HAS", "CPUS", "MEMORY", "RESOURCES", "USED", "ENDS IN", "AWAITED", "ALLOWS", "RUNS ALONE").
 				KeepReadable("USED", "NODE", "TOKEN", "ISOLATION", "AWAITED", "ALLOWS", "HAS", "RESOURCES", "ENDS IN", "MEMORY", "CPUS")
 			for _, w := range s.Workers {
 				if err := a.io.PrintObject(c, view.Worker(w), func() {
 					table.Row(slices.Concat([]any{w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, w.By, view.LabelsAndHandlers(w.Labels, w.Handlers)},
-						resourceCells(w, time.Now()), []any{allows(w)})...)
+						resourceCells(w, time.Now()), []any{allows(w), w.LoneTask})...)
 				}); err != nil {
 					return err
 				}

@@ -77,7 +77,7 @@ func OptionFlags(task any) (flags []cli.Flag) {
 			}
 			flags = append(flags, f)
 		case *int:
-			flags = append(flags, &cli.IntFlag{Name: o.Flag, Usage: o.Help, Destination: to})
+			flags = append(flags, numberFlag(o, to))
 		case *string:
 			flags = append(flags, &cli.StringFlag{Name: o.Flag, Usage: o.Help, Destination: to})
 		case *map[string]string:
@@ -96,6 +96,17 @@ func OptionFlags(task any) (flags []cli.Flag) {
 		}
 	}
 	return flags
+}
+
+// numberFlag returns the flag of an option that is a number.
+func numberFlag(o taskopts.Option, to *int) cli.Flag {
+	if o.Name != "FailAfterLosses" {
+		return &cli.IntFlag{Name: o.Flag, Usage: o.Help, Destination: to}
+	}
+	return &cli.GenericFlag{Name: o.Flag, Usage: o.Help, Value: Setter(func(text string) (err error) {
+		*to, err = taskopts.ParseLossLimit(text)
+		return notValid(err)
+	})}
 }
 
 // Reword replaces a part of the help of the flag with this name, for a verb in which it has another meaning.

@@ -203,6 +203,9 @@ func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection,
 	if first.Retries != o.Retries {
 		kept = append(kept, "--retries")
 	}
+	if first.FailAfterLosses != o.FailAfterLosses {
+		kept = append(kept, "--fail-after-losses")
+	}
 	if len(kept) > 0 {
 		a.io.Message("job %s exists already, and its tasks keep their earlier %s; a change needs a new --id", o.ID, strings.Join(kept, " and "))
 	}

@@ -96,6 +96,9 @@ func (a *actions) resultText(i *tasks.Info) string {
 	if i.Waiting != "" {
 		return "waits for " + i.Waiting
 	}
+	if i.Alone {
+		return "runs alone after lost workers"
+	}
 	if r := []rune(s); len(r) > most {
 		return string(r[:most]) + "…"
 	}
@@ -153,6 +156,9 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON) {
 	}
 	if i.Waiting != "" {
 		a.io.PrintField(0, "waiting for:", i.Waiting)
+	}
+	if i.Alone {
+		a.io.PrintField(0, "runs alone", "workers were lost with it, so its worker gets no other tasks; with a higher --fail-after-losses this begins later")
 	}
 	for _, l := range taskopts.Of(i.Options).Lines() {
 		line(l.Name, l.Text)

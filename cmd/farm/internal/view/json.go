@@ -49,6 +49,7 @@ type TaskJSON struct {
 	NotBefore string            `json:"not_before,omitempty" about:"time until which a queued task waits, because of its delay or a failed attempt"`
 	Awaits    []string          `json:"awaits,omitempty" about:"those of after that have not finished"`
 	Waiting   string            `json:"waiting,omitempty" about:"reason why a queued task waits, or that the worker of a running one is silent"`
+	Alone     bool              `json:"alone,omitempty" about:"whether the unfinished task runs alone on a worker, because workers were lost with it"`
 	taskopts.JSON
 
 	CheckpointBytes int64  `json:"checkpoint_bytes,omitempty" about:"size of its checkpoint, or of those of all its inputs; only in task show"`
@@ -84,7 +85,7 @@ var optionsOfInfo = taskopts.NewCopier[taskopts.Values, tasks.Info]()
 func Task(i *tasks.Info) TaskJSON {
 	t := TaskJSON{ID: i.ID, Namespace: i.Namespace, Job: i.Job, Parent: i.Parent, By: i.By, Kind: i.Kind, Handler: i.Handler, State: i.State, Attempt: i.Attempt, Worker: i.Worker, Value: i.Value, Type: i.Type,
 		Results: i.Results, Causes: i.Causes, Submitted: Time(i.Submitted), Started: Time(i.Started), Finished: Time(i.Finished),
-		Waiting: i.Waiting, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked, NotBefore: Time(i.NotBefore), Awaits: i.Awaits}
+		Waiting: i.Waiting, Alone: i.Alone, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked, NotBefore: Time(i.NotBefore), Awaits: i.Awaits}
 	t.CheckpointBytes, t.CheckpointSaved = i.CheckpointBytes, Time(i.CheckpointSaved)
 	t.UsageJSON, t.Uses, t.CreatedBytes, t.Discarded = usageJSON(i.Usage), i.Grants, i.CreatedBytes, i.Discarded
 	for _, e := range EarlierUsage(i) {
@@ -280,6 +281,7 @@ type WorkerJSON struct {
 	UsedMemory int64          `json:"used_memory,omitempty" about:"bytes of memory that its attempts use at present"`
 	Ends       string         `json:"ends,omitempty" about:"end of its lifetime; none if it has no limit"`
 	Awaited    int            `json:"awaited,omitempty" about:"number of attempts for which the farm waits, although the worker is silent"`
+	LoneTask   string         `json:"lone_task,omitempty" about:"task that runs alone after lost workers, so that this worker gets no others"`
 }
 
 // CountsJSON has the numbers of tasks in each state.
@@ -321,7 +323,7 @@ func Node(n tasks.NodeStatus, labels map[string]string) NodeJSON {
 func Worker(w tasks.WorkerStatus) WorkerJSON {
 	out := WorkerJSON{ID: w.ID, Node: w.Node, Slots: w.Slots, Busy: w.Busy, Assigned: w.Assigned, State: w.State, Isolation: w.Isolation, Labels: nilIfEmpty(w.Labels),
 		Handlers: w.Handlers, By: w.By, UsedCPUs: w.UsedCPUs, UsedMemory: w.UsedMemory, Ends: Time(w.Ends), Awaited: w.Awaited,
-		Allows: w.Allows, Arch: w.Arch, Grants: w.Grants}
+		Allows: w.Allows, Arch: w.Arch, Grants: w.Grants, LoneTask: w.LoneTask}
 	if w.Offers.CPUs > 0 || w.Offers.Memory > 0 || len(w.Offers.Counted) > 0 {
 		out.Offers, out.Booked = new(ResourcesJSON(w.Offers)), new(ResourcesJSON(w.Booked))
 	}

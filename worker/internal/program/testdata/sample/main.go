@@ -166,6 +166,10 @@ func Split(n int) (ids []string) {
 // Submit submits its input, and then tries to save a checkpoint.
 func Submit(t farm.Task) (string, string) { return farm.Submit(t), fmt.Sprint(farm.SaveCheckpoint(1)) }
 
+func SubmitOnce() string {
+	return farm.SubmitWithOptions(farm.Task{Source: "1"}, farm.Needs{}, farm.Options{FailAfterLosses: 1})
+}
+
 func After(id string) (n int, err error) { return n, farm.Result(id, &n) }
 
 // Forge writes a frame to the worker, and then returns.

@@ -1,0 +1,32 @@
+package taskopts
+
+import (
+	"errors"
+	"strconv"
+)
+
+// Values of the option FailAfterLosses.
+const (
+	NeverFail    = -1 // no number of lost workers fails the task
+	MaxLossLimit = 1_000_000
+)
+
+// LossesLevel is the feature level from which tasks can have the option FailAfterLosses. Nodes of earlier
+// releases would ignore it.
+const LossesLevel = 4
+
+// ErrLossesLevel is the error for this option in a farm below LossesLevel.
+var ErrLossesLevel = errors.New("--fail-after-losses (FailAfterLosses) needs feature level 4: upgrade all nodes")
+
+// ParseLossLimit returns the value of FailAfterLosses for the text of its flag. It refuses 0, which would
+// select the default although it reads like the strictest limit.
+func ParseLossLimit(text string) (int, error) {
+	if text == "never" {
+		return NeverFail, nil
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil || n < 1 {
+		return 0, errors.New(`use a number from 1, or "never"`)
+	}
+	return n, nil
+}
