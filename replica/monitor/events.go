@@ -177,7 +177,7 @@ const otherCause = "other"
 
 // causeOf returns the kind of a task's newest error.
 func causeOf(t *scheduler.TaskRecord) string {
-	if t.Losses > scheduler.MaxLosses {
+	if t.LostTooOften() {
 		return lost
 	}
 	return causeKind(wording.LastCause(t.Causes))
