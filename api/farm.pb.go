@@ -364,6 +364,7 @@ type Call struct {
 	//	*Call_ListSchedules
 	//	*Call_ChangeSchedule
 	//	*Call_DrainWorker
+	//	*Call_StopWorker
 	//	*Call_ChangeTasks
 	//	*Call_CreateToken
 	//	*Call_ListTokens
@@ -811,6 +812,15 @@ func (x *Call) GetDrainWorker() *DrainWorker {
 	return nil
 }
 
+func (x *Call) GetStopWorker() *StopWorker {
+	if x != nil {
+		if x, ok := x.Op.(*Call_StopWorker); ok {
+			return x.StopWorker
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetChangeTasks() *ChangeTasks {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ChangeTasks); ok {
@@ -1065,6 +1075,10 @@ type Call_DrainWorker struct {
 	DrainWorker *DrainWorker `protobuf:"bytes,120,opt,name=drain_worker,json=drainWorker,proto3,oneof"`
 }
 
+type Call_StopWorker struct {
+	StopWorker *StopWorker `protobuf:"bytes,610,opt,name=stop_worker,json=stopWorker,proto3,oneof"`
+}
+
 type Call_ChangeTasks struct {
 	ChangeTasks *ChangeTasks `protobuf:"bytes,170,opt,name=change_tasks,json=changeTasks,proto3,oneof"`
 }
@@ -1184,6 +1198,8 @@ func (*Call_ListSchedules) isCall_Op() {}
 func (*Call_ChangeSchedule) isCall_Op() {}
 
 func (*Call_DrainWorker) isCall_Op() {}
+
+func (*Call_StopWorker) isCall_Op() {}
 
 func (*Call_ChangeTasks) isCall_Op() {}
 
@@ -4878,6 +4894,52 @@ func (x *DrainWorker) GetUndo() bool {
 	return false
 }
 
+// StopWorker ends a worker, and gives its tasks to others. It needs feature level 4, and its reply is empty. The leader
+// ends the worker's stream with the code PERMISSION_DENIED and this message as a detail.
+type StopWorker struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Worker        string                 `protobuf:"bytes,1,opt,name=worker,proto3" json:"worker,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StopWorker) Reset() {
+	*x = StopWorker{}
+	mi := &file_farm_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StopWorker) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StopWorker) ProtoMessage() {}
+
+func (x *StopWorker) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
+func (*StopWorker) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *StopWorker) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
 type Task struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4953,7 +5015,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4965,7 +5027,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4978,7 +5040,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Task) GetId() string {
@@ -5387,7 +5449,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5399,7 +5461,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5412,7 +5474,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -5470,7 +5532,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5482,7 +5544,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5495,7 +5557,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *TaskError) GetKind() string {
@@ -5557,7 +5619,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5569,7 +5631,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5582,7 +5644,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -5729,7 +5791,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5741,7 +5803,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5754,7 +5816,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -5782,7 +5844,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5794,7 +5856,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5807,7 +5869,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -5844,7 +5906,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5856,7 +5918,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5869,7 +5931,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Failure) GetTask() string {
@@ -5922,7 +5984,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5934,7 +5996,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5947,7 +6009,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -6005,7 +6067,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6017,7 +6079,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6030,7 +6092,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -6097,7 +6159,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6109,7 +6171,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6122,7 +6184,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 type Overview struct {
@@ -6143,7 +6205,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6155,7 +6217,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6168,7 +6230,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -6259,7 +6321,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6271,7 +6333,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6284,7 +6346,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -6370,7 +6432,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6382,7 +6444,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6395,7 +6457,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -6448,7 +6510,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6460,7 +6522,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6473,7 +6535,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -6540,7 +6602,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6552,7 +6614,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6565,7 +6627,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -6622,7 +6684,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6634,7 +6696,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6647,7 +6709,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -6699,7 +6761,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6711,7 +6773,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6724,7 +6786,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -6827,7 +6889,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6839,7 +6901,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6852,7 +6914,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GetWork) GetTask() string {
@@ -6874,7 +6936,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6886,7 +6948,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6899,7 +6961,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -6939,7 +7001,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6951,7 +7013,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6964,7 +7026,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -6983,7 +7045,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6995,7 +7057,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7008,7 +7070,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -7030,7 +7092,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7042,7 +7104,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7055,7 +7117,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -7097,7 +7159,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7109,7 +7171,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7122,7 +7184,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ItemChange) GetName() string {
@@ -7158,7 +7220,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7170,7 +7232,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7183,7 +7245,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -7226,7 +7288,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7238,7 +7300,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7251,7 +7313,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -7320,7 +7382,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7332,7 +7394,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7345,7 +7407,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -7383,7 +7445,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7395,7 +7457,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7408,7 +7470,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Namespace) GetName() string {
@@ -7512,7 +7574,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7524,7 +7586,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7537,7 +7599,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -7560,7 +7622,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7572,7 +7634,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7585,7 +7647,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -7635,7 +7697,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7647,7 +7709,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7660,7 +7722,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -7702,7 +7764,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7714,7 +7776,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7727,7 +7789,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Declaration) GetName() string {
@@ -7785,7 +7847,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7797,7 +7859,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7810,7 +7872,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Job) GetId() string {
@@ -7990,7 +8052,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8002,7 +8064,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8015,7 +8077,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -8054,7 +8116,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8066,7 +8128,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8079,7 +8141,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Status) GetLeader() string {
@@ -8237,7 +8299,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8249,7 +8311,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8262,7 +8324,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Problem) GetKind() string {
@@ -8319,7 +8381,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8331,7 +8393,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8344,7 +8406,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -8385,7 +8447,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8397,7 +8459,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8410,7 +8472,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -8461,7 +8523,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8473,7 +8535,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8486,7 +8548,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -8704,7 +8766,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8716,7 +8778,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8729,7 +8791,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -8773,7 +8835,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8785,7 +8847,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8798,7 +8860,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -8926,7 +8988,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8938,7 +9000,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8951,7 +9013,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SetAside) GetWork() string {
@@ -8993,7 +9055,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9005,7 +9067,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9018,7 +9080,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -9057,7 +9119,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9069,7 +9131,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9082,7 +9144,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -9169,7 +9231,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9181,7 +9243,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9194,7 +9256,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Output) GetTask() string {
@@ -9245,7 +9307,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9257,7 +9319,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9270,7 +9332,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Progress) GetTask() string {
@@ -9331,7 +9393,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9343,7 +9405,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9356,7 +9418,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -9470,7 +9532,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9482,7 +9544,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9495,7 +9557,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -9567,7 +9629,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9579,7 +9641,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9592,7 +9654,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -9634,7 +9696,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9646,7 +9708,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9659,7 +9721,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -9685,7 +9747,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9697,7 +9759,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9710,7 +9772,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -9735,18 +9797,21 @@ type Hello struct {
 	// handlers.
 	Has []string `protobuf:"bytes,10,rep,name=has,proto3" json:"has,omitempty"`
 	// Send an empty message in each interval beat, so that the worker notices the loss of the leader.
-	Echo          bool       `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
-	Level         uint64     `protobuf:"varint,400,opt,name=level,proto3" json:"level,omitempty"`       // highest feature level that a worker machine supports; 0 for other workers
-	Paced         bool       `protobuf:"varint,420,opt,name=paced,proto3" json:"paced,omitempty"`       // the worker follows Instruction.pace
-	Offers        *Resources `protobuf:"bytes,460,opt,name=offers,proto3" json:"offers,omitempty"`      // what the worker has; nil if it does not say
-	Lifetime      int64      `protobuf:"varint,461,opt,name=lifetime,proto3" json:"lifetime,omitempty"` // time from now until the worker ends; 0: no limit
+	Echo     bool       `protobuf:"varint,31,opt,name=echo,proto3" json:"echo,omitempty"`
+	Level    uint64     `protobuf:"varint,400,opt,name=level,proto3" json:"level,omitempty"`       // highest feature level that a worker machine supports; 0 for other workers
+	Paced    bool       `protobuf:"varint,420,opt,name=paced,proto3" json:"paced,omitempty"`       // the worker follows Instruction.pace
+	Offers   *Resources `protobuf:"bytes,460,opt,name=offers,proto3" json:"offers,omitempty"`      // what the worker has; nil if it does not say
+	Lifetime int64      `protobuf:"varint,461,opt,name=lifetime,proto3" json:"lifetime,omitempty"` // time from now until the worker ends; 0: no limit
+	// The ends of this connection as the worker sees them, or empty. They reveal a tunnel or proxy to the leader.
+	LocalAddress  string `protobuf:"bytes,610,opt,name=local_address,json=localAddress,proto3" json:"local_address,omitempty"`
+	RemoteAddress string `protobuf:"bytes,611,opt,name=remote_address,json=remoteAddress,proto3" json:"remote_address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9758,7 +9823,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9771,7 +9836,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Hello) GetWorker() string {
@@ -9865,6 +9930,20 @@ func (x *Hello) GetLifetime() int64 {
 	return 0
 }
 
+func (x *Hello) GetLocalAddress() string {
+	if x != nil {
+		return x.LocalAddress
+	}
+	return ""
+}
+
+func (x *Hello) GetRemoteAddress() string {
+	if x != nil {
+		return x.RemoteAddress
+	}
+	return ""
+}
+
 // Resources are amounts of what a worker has, or of what attempts need.
 type Resources struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9877,7 +9956,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9889,7 +9968,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9902,7 +9981,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -9937,7 +10016,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9949,7 +10028,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9962,7 +10041,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -9987,7 +10066,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9999,7 +10078,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10012,7 +10091,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 type Location struct {
@@ -10028,7 +10107,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10040,7 +10119,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10053,7 +10132,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Location) GetCluster() string {
@@ -10105,7 +10184,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10117,7 +10196,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10130,7 +10209,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -10183,7 +10262,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10195,7 +10274,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10208,7 +10287,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Complete) GetTask() string {
@@ -10352,7 +10431,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10364,7 +10443,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10377,7 +10456,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -10434,7 +10513,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10446,7 +10525,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10459,7 +10538,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Item) GetKey() string {
@@ -10501,7 +10580,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10513,7 +10592,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10526,7 +10605,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -10557,7 +10636,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10569,7 +10648,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10582,7 +10661,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -10617,7 +10696,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10629,7 +10708,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10642,7 +10721,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Executable) GetArch() string {
@@ -10669,7 +10748,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10681,7 +10760,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10694,7 +10773,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -10721,7 +10800,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10733,7 +10812,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10746,7 +10825,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -10774,7 +10853,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10786,7 +10865,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10799,7 +10878,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -10832,7 +10911,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10844,7 +10923,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10857,7 +10936,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -10877,7 +10956,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10889,7 +10968,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10902,7 +10981,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -10929,7 +11008,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10941,7 +11020,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10954,7 +11033,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -10981,7 +11060,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10993,7 +11072,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11006,7 +11085,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -11037,7 +11116,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11049,7 +11128,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11062,7 +11141,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -11238,7 +11317,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11250,7 +11329,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11263,7 +11342,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -11317,7 +11396,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11329,7 +11408,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11342,7 +11421,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Assign) GetTask() string {
@@ -11562,7 +11641,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11574,7 +11653,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11587,7 +11666,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Dependency) GetTask() string {
@@ -11639,7 +11718,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11651,7 +11730,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11664,7 +11743,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -11704,7 +11783,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11716,7 +11795,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11729,7 +11808,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Shared) GetOwn() string {
@@ -11778,7 +11857,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11790,7 +11869,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11803,7 +11882,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -11832,7 +11911,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11844,7 +11923,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11857,7 +11936,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -11893,7 +11972,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11905,7 +11984,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11918,7 +11997,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -11954,7 +12033,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11966,7 +12045,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11979,7 +12058,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -12019,7 +12098,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12031,7 +12110,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12044,7 +12123,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Commit) GetId() string {
@@ -12085,7 +12164,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12097,7 +12176,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12110,7 +12189,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -12154,7 +12233,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12166,7 +12245,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12179,7 +12258,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -12221,7 +12300,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12233,7 +12312,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12246,7 +12325,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -12274,7 +12353,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12286,7 +12365,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12299,7 +12378,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -12332,7 +12411,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12344,7 +12423,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12357,7 +12436,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -12416,7 +12495,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12428,7 +12507,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12441,7 +12520,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -12495,7 +12574,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12507,7 +12586,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12520,7 +12599,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 type RemoveRequest struct {
@@ -12532,7 +12611,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12544,7 +12623,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12557,7 +12636,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -12578,7 +12657,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12590,7 +12669,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12603,7 +12682,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -12635,7 +12714,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12647,7 +12726,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12660,7 +12739,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 type TrustReply struct {
@@ -12672,7 +12751,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12684,7 +12763,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12697,7 +12776,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -12721,7 +12800,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12733,7 +12812,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12746,7 +12825,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Security) GetMode() string {
@@ -12799,7 +12878,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12811,7 +12890,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12824,7 +12903,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Token) GetId() string {
@@ -12930,7 +13009,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12942,7 +13021,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12955,7 +13034,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -12989,7 +13068,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13001,7 +13080,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13014,7 +13093,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -13033,7 +13112,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13045,7 +13124,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13058,7 +13137,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -13077,7 +13156,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13089,7 +13168,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13102,7 +13181,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -13122,7 +13201,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13134,7 +13213,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13147,7 +13226,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -13166,7 +13245,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13178,7 +13257,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13191,7 +13270,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -13215,7 +13294,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13227,7 +13306,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13240,7 +13319,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -13295,7 +13374,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13307,7 +13386,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13320,7 +13399,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -13339,7 +13418,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13351,7 +13430,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13364,7 +13443,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -13377,7 +13456,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13389,7 +13468,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13402,7 +13481,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -13424,7 +13503,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13436,7 +13515,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13449,7 +13528,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Enroll) GetNode() string {
@@ -13482,7 +13561,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13494,7 +13573,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13507,7 +13586,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -13520,7 +13599,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13532,7 +13611,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13545,7 +13624,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -13564,7 +13643,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x93\x16\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xcc\x16\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -13616,7 +13695,9 @@ const file_farm_proto_rawDesc = "" +
 	"\fget_schedule\x18q \x01(\v2\x14.farm.v1.GetScheduleH\x00R\vgetSchedule\x12?\n" +
 	"\x0elist_schedules\x18r \x01(\v2\x16.farm.v1.ListSchedulesH\x00R\rlistSchedules\x12B\n" +
 	"\x0fchange_schedule\x18s \x01(\v2\x17.farm.v1.ChangeScheduleH\x00R\x0echangeSchedule\x129\n" +
-	"\fdrain_worker\x18x \x01(\v2\x14.farm.v1.DrainWorkerH\x00R\vdrainWorker\x12:\n" +
+	"\fdrain_worker\x18x \x01(\v2\x14.farm.v1.DrainWorkerH\x00R\vdrainWorker\x127\n" +
+	"\vstop_worker\x18\xe2\x04 \x01(\v2\x13.farm.v1.StopWorkerH\x00R\n" +
+	"stopWorker\x12:\n" +
 	"\fchange_tasks\x18\xaa\x01 \x01(\v2\x14.farm.v1.ChangeTasksH\x00R\vchangeTasks\x12:\n" +
 	"\fcreate_token\x18\xb4\x01 \x01(\v2\x14.farm.v1.CreateTokenH\x00R\vcreateToken\x127\n" +
 	"\vlist_tokens\x18\xb5\x01 \x01(\v2\x13.farm.v1.ListTokensH\x00R\n" +
@@ -13930,7 +14011,10 @@ const file_farm_proto_rawDesc = "" +
 	"\amembers\x18\xa6\x03 \x01(\bR\amembers\"9\n" +
 	"\vDrainWorker\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
-	"\x04undo\x18\x02 \x01(\bR\x04undo\"\xf9\f\n" +
+	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
+	"\n" +
+	"StopWorker\x12\x16\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xf9\f\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -14404,7 +14488,7 @@ const file_farm_proto_rawDesc = "" +
 	"\tmillicpus\x18\x01 \x01(\rR\tmillicpus\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\x03R\x06memory\"\x1d\n" +
 	"\x05Slots\x12\x14\n" +
-	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xfc\x02\n" +
+	"\x05slots\x18\x01 \x01(\rR\x05slots\"\xca\x03\n" +
 	"\x05Hello\x12\x16\n" +
 	"\x06worker\x18\x01 \x01(\tR\x06worker\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\x12\x12\n" +
@@ -14419,7 +14503,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x05level\x18\x90\x03 \x01(\x04R\x05level\x12\x15\n" +
 	"\x05paced\x18\xa4\x03 \x01(\bR\x05paced\x12+\n" +
 	"\x06offers\x18\xcc\x03 \x01(\v2\x12.farm.v1.ResourcesR\x06offers\x12\x1b\n" +
-	"\blifetime\x18\xcd\x03 \x01(\x03R\blifetime\"\xae\x01\n" +
+	"\blifetime\x18\xcd\x03 \x01(\x03R\blifetime\x12$\n" +
+	"\rlocal_address\x18\xe2\x04 \x01(\tR\flocalAddress\x12&\n" +
+	"\x0eremote_address\x18\xe3\x04 \x01(\tR\rremoteAddress\"\xae\x01\n" +
 	"\tResources\x12\x12\n" +
 	"\x04cpus\x18\x01 \x01(\rR\x04cpus\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\x03R\x06memory\x129\n" +
@@ -14766,7 +14852,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 162)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 163)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -14820,119 +14906,120 @@ var file_farm_proto_goTypes = []any{
 	(*ListJobs)(nil),          // 49: farm.v1.ListJobs
 	(*GetStatus)(nil),         // 50: farm.v1.GetStatus
 	(*DrainWorker)(nil),       // 51: farm.v1.DrainWorker
-	(*Task)(nil),              // 52: farm.v1.Task
-	(*AttemptLog)(nil),        // 53: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 54: farm.v1.TaskError
-	(*Outcome)(nil),           // 55: farm.v1.Outcome
-	(*InputError)(nil),        // 56: farm.v1.InputError
-	(*FailureList)(nil),       // 57: farm.v1.FailureList
-	(*Failure)(nil),           // 58: farm.v1.Failure
-	(*TaskList)(nil),          // 59: farm.v1.TaskList
-	(*SearchTasks)(nil),       // 60: farm.v1.SearchTasks
-	(*GetOverview)(nil),       // 61: farm.v1.GetOverview
-	(*Overview)(nil),          // 62: farm.v1.Overview
-	(*QueueActivity)(nil),     // 63: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 64: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 65: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 66: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 67: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 68: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 69: farm.v1.GetWork
-	(*TaskWork)(nil),          // 70: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 71: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 72: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 73: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 74: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 75: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 76: farm.v1.Variable
-	(*NamespaceList)(nil),     // 77: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 78: farm.v1.Namespace
-	(*History)(nil),           // 79: farm.v1.History
-	(*Version)(nil),           // 80: farm.v1.Version
-	(*VariableInfo)(nil),      // 81: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 82: farm.v1.Declaration
-	(*Job)(nil),               // 83: farm.v1.Job
-	(*JobList)(nil),           // 84: farm.v1.JobList
-	(*Status)(nil),            // 85: farm.v1.Status
-	(*Problem)(nil),           // 86: farm.v1.Problem
-	(*LimitUsage)(nil),        // 87: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 88: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 89: farm.v1.NodeInfo
-	(*Mark)(nil),              // 90: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 91: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 92: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 93: farm.v1.WatchRequest
-	(*Event)(nil),             // 94: farm.v1.Event
-	(*Output)(nil),            // 95: farm.v1.Output
-	(*Progress)(nil),          // 96: farm.v1.Progress
-	(*FromWorker)(nil),        // 97: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 98: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 99: farm.v1.CheckpointReply
-	(*Use)(nil),               // 100: farm.v1.Use
-	(*Slots)(nil),             // 101: farm.v1.Slots
-	(*Hello)(nil),             // 102: farm.v1.Hello
-	(*Resources)(nil),         // 103: farm.v1.Resources
-	(*Usage)(nil),             // 104: farm.v1.Usage
-	(*LocateRequest)(nil),     // 105: farm.v1.LocateRequest
-	(*Location)(nil),          // 106: farm.v1.Location
-	(*AttemptRef)(nil),        // 107: farm.v1.AttemptRef
-	(*Complete)(nil),          // 108: farm.v1.Complete
-	(*Condition)(nil),         // 109: farm.v1.Condition
-	(*Item)(nil),              // 110: farm.v1.Item
-	(*Manifest)(nil),          // 111: farm.v1.Manifest
-	(*Attachments)(nil),       // 112: farm.v1.Attachments
-	(*Executable)(nil),        // 113: farm.v1.Executable
-	(*OfferParts)(nil),        // 114: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 115: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 116: farm.v1.PutParts
-	(*PartsKept)(nil),         // 117: farm.v1.PartsKept
-	(*GetParts)(nil),          // 118: farm.v1.GetParts
-	(*PartsFound)(nil),        // 119: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 120: farm.v1.ToWorker
-	(*Instruction)(nil),       // 121: farm.v1.Instruction
-	(*Welcome)(nil),           // 122: farm.v1.Welcome
-	(*Assign)(nil),            // 123: farm.v1.Assign
-	(*Dependency)(nil),        // 124: farm.v1.Dependency
-	(*Load)(nil),              // 125: farm.v1.Load
-	(*Shared)(nil),            // 126: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 127: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 128: farm.v1.Stamp
-	(*Access)(nil),            // 129: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 130: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 131: farm.v1.Commit
-	(*ReadVariables)(nil),     // 132: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 133: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 134: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 135: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 136: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 137: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 138: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 139: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 140: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 141: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 142: farm.v1.TrustReply
-	(*Security)(nil),          // 143: farm.v1.Security
-	(*Token)(nil),             // 144: farm.v1.Token
-	(*CreateToken)(nil),       // 145: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 146: farm.v1.ListTokens
-	(*TokenList)(nil),         // 147: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 148: farm.v1.RemoveToken
-	(*ReadAudit)(nil),         // 149: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 150: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 151: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 152: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 153: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 154: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 155: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 156: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 157: farm.v1.BackupData
-	nil,                       // 158: farm.v1.Work.ArgsEntry
-	nil,                       // 159: farm.v1.Work.FilesEntry
-	nil,                       // 160: farm.v1.Submit.ResourcesEntry
-	nil,                       // 161: farm.v1.JobSpec.FilesEntry
-	nil,                       // 162: farm.v1.Overview.TasksEntry
-	nil,                       // 163: farm.v1.TaskWork.FilesEntry
-	nil,                       // 164: farm.v1.Resources.CountedEntry
+	(*StopWorker)(nil),        // 52: farm.v1.StopWorker
+	(*Task)(nil),              // 53: farm.v1.Task
+	(*AttemptLog)(nil),        // 54: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 55: farm.v1.TaskError
+	(*Outcome)(nil),           // 56: farm.v1.Outcome
+	(*InputError)(nil),        // 57: farm.v1.InputError
+	(*FailureList)(nil),       // 58: farm.v1.FailureList
+	(*Failure)(nil),           // 59: farm.v1.Failure
+	(*TaskList)(nil),          // 60: farm.v1.TaskList
+	(*SearchTasks)(nil),       // 61: farm.v1.SearchTasks
+	(*GetOverview)(nil),       // 62: farm.v1.GetOverview
+	(*Overview)(nil),          // 63: farm.v1.Overview
+	(*QueueActivity)(nil),     // 64: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 65: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 66: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 67: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 68: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 69: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 70: farm.v1.GetWork
+	(*TaskWork)(nil),          // 71: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 72: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 73: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 74: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 75: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 76: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 77: farm.v1.Variable
+	(*NamespaceList)(nil),     // 78: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 79: farm.v1.Namespace
+	(*History)(nil),           // 80: farm.v1.History
+	(*Version)(nil),           // 81: farm.v1.Version
+	(*VariableInfo)(nil),      // 82: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 83: farm.v1.Declaration
+	(*Job)(nil),               // 84: farm.v1.Job
+	(*JobList)(nil),           // 85: farm.v1.JobList
+	(*Status)(nil),            // 86: farm.v1.Status
+	(*Problem)(nil),           // 87: farm.v1.Problem
+	(*LimitUsage)(nil),        // 88: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 89: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 90: farm.v1.NodeInfo
+	(*Mark)(nil),              // 91: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 92: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 93: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 94: farm.v1.WatchRequest
+	(*Event)(nil),             // 95: farm.v1.Event
+	(*Output)(nil),            // 96: farm.v1.Output
+	(*Progress)(nil),          // 97: farm.v1.Progress
+	(*FromWorker)(nil),        // 98: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 99: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 100: farm.v1.CheckpointReply
+	(*Use)(nil),               // 101: farm.v1.Use
+	(*Slots)(nil),             // 102: farm.v1.Slots
+	(*Hello)(nil),             // 103: farm.v1.Hello
+	(*Resources)(nil),         // 104: farm.v1.Resources
+	(*Usage)(nil),             // 105: farm.v1.Usage
+	(*LocateRequest)(nil),     // 106: farm.v1.LocateRequest
+	(*Location)(nil),          // 107: farm.v1.Location
+	(*AttemptRef)(nil),        // 108: farm.v1.AttemptRef
+	(*Complete)(nil),          // 109: farm.v1.Complete
+	(*Condition)(nil),         // 110: farm.v1.Condition
+	(*Item)(nil),              // 111: farm.v1.Item
+	(*Manifest)(nil),          // 112: farm.v1.Manifest
+	(*Attachments)(nil),       // 113: farm.v1.Attachments
+	(*Executable)(nil),        // 114: farm.v1.Executable
+	(*OfferParts)(nil),        // 115: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 116: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 117: farm.v1.PutParts
+	(*PartsKept)(nil),         // 118: farm.v1.PartsKept
+	(*GetParts)(nil),          // 119: farm.v1.GetParts
+	(*PartsFound)(nil),        // 120: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 121: farm.v1.ToWorker
+	(*Instruction)(nil),       // 122: farm.v1.Instruction
+	(*Welcome)(nil),           // 123: farm.v1.Welcome
+	(*Assign)(nil),            // 124: farm.v1.Assign
+	(*Dependency)(nil),        // 125: farm.v1.Dependency
+	(*Load)(nil),              // 126: farm.v1.Load
+	(*Shared)(nil),            // 127: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 128: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 129: farm.v1.Stamp
+	(*Access)(nil),            // 130: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 131: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 132: farm.v1.Commit
+	(*ReadVariables)(nil),     // 133: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 134: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 135: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 136: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 137: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 138: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 139: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 140: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 141: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 142: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 143: farm.v1.TrustReply
+	(*Security)(nil),          // 144: farm.v1.Security
+	(*Token)(nil),             // 145: farm.v1.Token
+	(*CreateToken)(nil),       // 146: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 147: farm.v1.ListTokens
+	(*TokenList)(nil),         // 148: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 149: farm.v1.RemoveToken
+	(*ReadAudit)(nil),         // 150: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 151: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 152: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 153: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 154: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 155: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 156: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 157: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 158: farm.v1.BackupData
+	nil,                       // 159: farm.v1.Work.ArgsEntry
+	nil,                       // 160: farm.v1.Work.FilesEntry
+	nil,                       // 161: farm.v1.Submit.ResourcesEntry
+	nil,                       // 162: farm.v1.JobSpec.FilesEntry
+	nil,                       // 163: farm.v1.Overview.TasksEntry
+	nil,                       // 164: farm.v1.TaskWork.FilesEntry
+	nil,                       // 165: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -14942,12 +15029,12 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	30,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	31,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	60,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	61,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	66,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	69,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	71,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	75,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	61,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	62,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	67,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	70,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	72,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	76,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	32,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	33,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	34,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -14958,8 +15045,8 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	40,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	41,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	132, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	131, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	133, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	132, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	42,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	44,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	45,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
@@ -14977,223 +15064,224 @@ var file_farm_proto_depIdxs = []int32{
 	19,  // 39: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
 	20,  // 40: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
 	51,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	12,  // 42: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	145, // 43: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	146, // 44: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	148, // 45: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	149, // 46: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	152, // 47: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	153, // 48: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	154, // 49: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	155, // 50: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	88,  // 51: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	7,   // 52: farm.v1.Reply.error:type_name -> farm.v1.Error
-	52,  // 53: farm.v1.Reply.task:type_name -> farm.v1.Task
-	59,  // 54: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	62,  // 55: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	67,  // 56: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	70,  // 57: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	72,  // 58: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	76,  // 59: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	133, // 60: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	77,  // 61: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	78,  // 62: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	79,  // 63: farm.v1.Reply.history:type_name -> farm.v1.History
-	83,  // 64: farm.v1.Reply.job:type_name -> farm.v1.Job
-	84,  // 65: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	57,  // 66: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	85,  // 67: farm.v1.Reply.status:type_name -> farm.v1.Status
-	25,  // 68: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	15,  // 69: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	16,  // 70: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	91,  // 71: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	13,  // 72: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	143, // 73: farm.v1.Reply.security:type_name -> farm.v1.Security
-	147, // 74: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	150, // 75: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 76: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 77: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	158, // 78: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	33,  // 79: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	159, // 80: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	8,   // 81: farm.v1.Submit.work:type_name -> farm.v1.Work
-	21,  // 82: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	160, // 83: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	112, // 84: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	14,  // 85: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	7,   // 86: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	9,   // 87: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	15,  // 88: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	15,  // 89: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	24,  // 90: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	24,  // 91: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	26,  // 92: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	24,  // 93: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	24,  // 94: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	27,  // 95: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	111, // 96: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	110, // 97: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	43,  // 98: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	161, // 99: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	112, // 100: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	54,  // 101: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	56,  // 102: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	56,  // 103: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	111, // 104: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	111, // 105: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	96,  // 106: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	53,  // 107: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	9,   // 108: farm.v1.Task.options:type_name -> farm.v1.Submit
-	111, // 109: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	54,  // 110: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	104, // 111: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	54,  // 112: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	56,  // 113: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	56,  // 114: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	111, // 115: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	54,  // 116: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	58,  // 117: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	54,  // 118: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	52,  // 119: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	31,  // 120: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	162, // 121: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	63,  // 122: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	64,  // 123: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	65,  // 124: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	64,  // 125: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	68,  // 126: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	104, // 127: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	8,   // 128: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	163, // 129: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	112, // 130: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	73,  // 131: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	74,  // 132: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	111, // 133: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	78,  // 134: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	81,  // 135: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	82,  // 136: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	110, // 137: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	80,  // 138: farm.v1.History.versions:type_name -> farm.v1.Version
-	43,  // 139: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	83,  // 140: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	89,  // 141: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	91,  // 142: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	26,  // 143: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	143, // 144: farm.v1.Status.security:type_name -> farm.v1.Security
-	86,  // 145: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	90,  // 146: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	135, // 147: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	87,  // 148: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	103, // 149: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	103, // 150: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	92,  // 151: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	95,  // 152: farm.v1.Event.output:type_name -> farm.v1.Output
-	96,  // 153: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	52,  // 154: farm.v1.Event.task:type_name -> farm.v1.Task
-	102, // 155: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	108, // 156: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	107, // 157: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	107, // 158: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	95,  // 159: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	96,  // 160: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	101, // 161: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	98,  // 162: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	100, // 163: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	7,   // 164: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	107, // 165: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	107, // 166: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	103, // 167: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	164, // 168: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 169: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	110, // 170: farm.v1.Complete.put:type_name -> farm.v1.Item
-	55,  // 171: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 172: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	129, // 173: farm.v1.Complete.access:type_name -> farm.v1.Access
-	109, // 174: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	111, // 175: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	104, // 176: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	111, // 177: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	111, // 178: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	113, // 179: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	111, // 180: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	111, // 181: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	111, // 182: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 183: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 184: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 185: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	121, // 186: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	122, // 187: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	123, // 188: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	107, // 189: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	107, // 190: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	107, // 191: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	107, // 192: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	99,  // 193: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	122, // 194: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 195: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	125, // 196: farm.v1.Assign.load:type_name -> farm.v1.Load
-	126, // 197: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	111, // 198: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	124, // 199: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	103, // 200: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	112, // 201: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	111, // 202: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	110, // 203: farm.v1.Load.items:type_name -> farm.v1.Item
-	127, // 204: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	107, // 205: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	128, // 206: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	110, // 207: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	128, // 208: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	130, // 209: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 210: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	110, // 211: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	129, // 212: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 213: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	128, // 214: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	128, // 215: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	134, // 216: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	76,  // 217: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 218: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	135, // 219: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	135, // 220: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 221: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	144, // 222: farm.v1.Security.token:type_name -> farm.v1.Token
-	144, // 223: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	144, // 224: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	151, // 225: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 226: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 227: farm.v1.Farm.One:input_type -> farm.v1.Call
-	93,  // 228: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	156, // 229: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	97,  // 230: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	105, // 231: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	114, // 232: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	116, // 233: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	118, // 234: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	136, // 235: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	137, // 236: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	139, // 237: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	138, // 238: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	141, // 239: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 240: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 241: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	94,  // 242: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	157, // 243: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	120, // 244: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	106, // 245: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	115, // 246: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	117, // 247: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	119, // 248: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	89,  // 249: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	140, // 250: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	140, // 251: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	140, // 252: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	142, // 253: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	240, // [240:254] is the sub-list for method output_type
-	226, // [226:240] is the sub-list for method input_type
-	226, // [226:226] is the sub-list for extension type_name
-	226, // [226:226] is the sub-list for extension extendee
-	0,   // [0:226] is the sub-list for field type_name
+	52,  // 42: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	12,  // 43: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	146, // 44: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	147, // 45: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	149, // 46: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	150, // 47: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	153, // 48: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	154, // 49: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	155, // 50: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	156, // 51: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	89,  // 52: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	7,   // 53: farm.v1.Reply.error:type_name -> farm.v1.Error
+	53,  // 54: farm.v1.Reply.task:type_name -> farm.v1.Task
+	60,  // 55: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	63,  // 56: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	68,  // 57: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	71,  // 58: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	73,  // 59: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	77,  // 60: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	134, // 61: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	78,  // 62: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	79,  // 63: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	80,  // 64: farm.v1.Reply.history:type_name -> farm.v1.History
+	84,  // 65: farm.v1.Reply.job:type_name -> farm.v1.Job
+	85,  // 66: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	58,  // 67: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	86,  // 68: farm.v1.Reply.status:type_name -> farm.v1.Status
+	25,  // 69: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	15,  // 70: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	16,  // 71: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	92,  // 72: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	13,  // 73: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	144, // 74: farm.v1.Reply.security:type_name -> farm.v1.Security
+	148, // 75: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	151, // 76: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 77: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 78: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	159, // 79: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	33,  // 80: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	160, // 81: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	8,   // 82: farm.v1.Submit.work:type_name -> farm.v1.Work
+	21,  // 83: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	161, // 84: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	113, // 85: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	14,  // 86: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	7,   // 87: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	9,   // 88: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	15,  // 89: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	15,  // 90: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	24,  // 91: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	24,  // 92: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	26,  // 93: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	24,  // 94: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	24,  // 95: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	27,  // 96: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	112, // 97: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	111, // 98: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	43,  // 99: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	162, // 100: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	113, // 101: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	55,  // 102: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	57,  // 103: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	57,  // 104: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	112, // 105: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	112, // 106: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	97,  // 107: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	54,  // 108: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	9,   // 109: farm.v1.Task.options:type_name -> farm.v1.Submit
+	112, // 110: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	55,  // 111: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	105, // 112: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	55,  // 113: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	57,  // 114: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	57,  // 115: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	112, // 116: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	55,  // 117: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	59,  // 118: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	55,  // 119: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	53,  // 120: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	31,  // 121: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	163, // 122: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	64,  // 123: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	65,  // 124: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	66,  // 125: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	65,  // 126: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	69,  // 127: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	105, // 128: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	8,   // 129: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	164, // 130: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	113, // 131: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	74,  // 132: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	75,  // 133: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	112, // 134: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	79,  // 135: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	82,  // 136: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	83,  // 137: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	111, // 138: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	81,  // 139: farm.v1.History.versions:type_name -> farm.v1.Version
+	43,  // 140: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	84,  // 141: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	90,  // 142: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	92,  // 143: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	26,  // 144: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	144, // 145: farm.v1.Status.security:type_name -> farm.v1.Security
+	87,  // 146: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	91,  // 147: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	136, // 148: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	88,  // 149: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	104, // 150: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	104, // 151: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	93,  // 152: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	96,  // 153: farm.v1.Event.output:type_name -> farm.v1.Output
+	97,  // 154: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	53,  // 155: farm.v1.Event.task:type_name -> farm.v1.Task
+	103, // 156: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	109, // 157: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	108, // 158: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	108, // 159: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	96,  // 160: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	97,  // 161: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	102, // 162: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	99,  // 163: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	101, // 164: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	7,   // 165: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	108, // 166: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	108, // 167: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	104, // 168: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	165, // 169: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 170: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	111, // 171: farm.v1.Complete.put:type_name -> farm.v1.Item
+	56,  // 172: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 173: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	130, // 174: farm.v1.Complete.access:type_name -> farm.v1.Access
+	110, // 175: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	112, // 176: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	105, // 177: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	112, // 178: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	112, // 179: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	114, // 180: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	112, // 181: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	112, // 182: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	112, // 183: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 184: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 185: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 186: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	122, // 187: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	123, // 188: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	124, // 189: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	108, // 190: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	108, // 191: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	108, // 192: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	108, // 193: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	100, // 194: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	123, // 195: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 196: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	126, // 197: farm.v1.Assign.load:type_name -> farm.v1.Load
+	127, // 198: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	112, // 199: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	125, // 200: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	104, // 201: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	113, // 202: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	112, // 203: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	111, // 204: farm.v1.Load.items:type_name -> farm.v1.Item
+	128, // 205: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	108, // 206: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	129, // 207: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	111, // 208: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	129, // 209: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	131, // 210: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 211: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	111, // 212: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	130, // 213: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 214: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	129, // 215: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	129, // 216: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	135, // 217: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	77,  // 218: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 219: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	136, // 220: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	136, // 221: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 222: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	145, // 223: farm.v1.Security.token:type_name -> farm.v1.Token
+	145, // 224: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	145, // 225: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	152, // 226: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 227: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 228: farm.v1.Farm.One:input_type -> farm.v1.Call
+	94,  // 229: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	157, // 230: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	98,  // 231: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	106, // 232: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	115, // 233: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	117, // 234: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	119, // 235: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	137, // 236: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	138, // 237: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	140, // 238: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	139, // 239: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	142, // 240: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 241: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 242: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	95,  // 243: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	158, // 244: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	121, // 245: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	107, // 246: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	116, // 247: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	118, // 248: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	120, // 249: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	90,  // 250: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	141, // 251: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	141, // 252: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	141, // 253: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	143, // 254: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	241, // [241:255] is the sub-list for method output_type
+	227, // [227:241] is the sub-list for method input_type
+	227, // [227:227] is the sub-list for extension type_name
+	227, // [227:227] is the sub-list for extension extendee
+	0,   // [0:227] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -15242,6 +15330,7 @@ func file_farm_proto_init() {
 		(*Call_ListSchedules)(nil),
 		(*Call_ChangeSchedule)(nil),
 		(*Call_DrainWorker)(nil),
+		(*Call_StopWorker)(nil),
 		(*Call_ChangeTasks)(nil),
 		(*Call_CreateToken)(nil),
 		(*Call_ListTokens)(nil),
@@ -15280,13 +15369,13 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[91].OneofWrappers = []any{
+	file_farm_proto_msgTypes[92].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[118].OneofWrappers = []any{
+	file_farm_proto_msgTypes[119].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -15298,14 +15387,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[133].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[134].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   162,
+			NumMessages:   163,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -132,6 +132,12 @@ func (a *accessControl) auditCommand(c Command, at moment) {
 		a.audit(at, userEvents, "schedule."+[...]string{Pause: "pause", Resume: "resume", Remove: "remove", RunNow: "run"}[c.Change], c.Name, "")
 	case *CancelJob:
 		a.audit(at, userEvents, "job.cancel", c.ID, "")
+	case *OrderWorker:
+		if c.Order == OrderStop {
+			a.audit(at, adminEvents, "worker.stop", c.Worker, "")
+		} else {
+			a.audit(at, adminEvents, "node.drain", c.Worker, fmt.Sprintf("draining=%t", c.Order == OrderDrain))
+		}
 	case *DrainWorker:
 		if a.actor != "" { // otherwise a worker stops by itself
 			a.audit(at, adminEvents, "node.drain", c.Worker, fmt.Sprintf("draining=%t", c.Drain))

@@ -69,7 +69,9 @@ const (
 	cmdJobWork         = 80 // kind and attachments, then the OpenJob to which they belong
 	cmdOutputFiles     = 81 // manifest, then a Complete of the type 3, 15, 30, 35 or 78
 	cmdCreateAllowed   = 82 // CreateToken with Grant.Allow
-	cmdNewest          = cmdCreateAllowed
+	cmdHeld            = 83 // attempts, then the WorkerUp to which they belong
+	cmdOrderWorker     = 84
+	cmdNewest          = cmdOrderWorker
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -182,6 +184,9 @@ type WorkerUp struct {
 	Slots       uint32
 	Has         []string // labels and handlers in the form of TaskOptions.Needs, sorted
 	Offer       Offer    // needs the level Resources, unless it is zero
+	// Held has the attempts that the worker has begun and still has. Lost ones continue, see worker_return.go. It needs the
+	// level ReturningWorkers, unless it is empty.
+	Held []AttemptRef
 }
 
 // WorkerLost removes an incarnation of a worker, because the leader no longer considers it
@@ -210,7 +215,8 @@ func (c *WorkerSlots) AppendTo(b []byte) []byte {
 	return wire.AppendUint(b, uint64(c.Slots))
 }
 
-// DrainWorker drains a worker or ends the draining.
+// DrainWorker drains a worker until it is lost or starts again, or ends the draining. From the level ReturningWorkers on,
+// operators use OrderWorker instead.
 type DrainWorker struct {
 	Worker string
 	Drain  bool
@@ -357,6 +363,9 @@ func (c *Return) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *WorkerUp) AppendTo(b []byte) []byte {
+	if len(c.Held) > 0 {
+		b = appendAttempts(append(b, cmdHeld), c.Held)
+	}
 	if !c.Offer.none() {
 		b = c.Offer.append(append(b, cmdOffering))
 	}
@@ -523,6 +532,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeJobWork(r)
 	case cmdOffering:
 		return decodeOffering(r)
+	case cmdHeld:
+		return decodeHeld(r)
 	case cmdLargeResult:
 		return decodeLargeResult(r)
 	case cmdAccessed:
@@ -563,6 +574,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &WorkerOffers{Worker: r.String(), Incarnation: r.Uint(), Offer: readOffer(r)}
 	case cmdWorkerIdle:
 		return &DrainWorker{Worker: r.String(), Drain: r.Bool()}
+	case cmdOrderWorker:
+		return &OrderWorker{Worker: r.String(), Order: WorkerOrder(r.Byte())}
 	case cmdOpenJob, cmdOpenOrdered:
 		return &OpenJob{ID: r.String(), Body: r.Bytes(), Fold: r.String(), Ordered: t == cmdOpenOrdered}
 	case cmdSealJob:

@@ -112,6 +112,10 @@ const (
 	// manyWorkers is the level from which a farm can have MaxWorkers instead of firstMaxWorkers.
 	manyWorkers = 3
 
+	// ReturningWorkers is the level from which the attempts of a lost worker continue when it returns, and from which
+	// operators can give orders to workers, see worker_return.go and worker_order.go.
+	ReturningWorkers = 4
+
 	// SickWorkers is the level from which an attempt can end with a fault of its worker, and from which tasks
 	// avoid the workers on which they fail, see worker_health.go.
 	SickWorkers = 4

@@ -138,7 +138,7 @@ func Load(rec Records) (*State, error) {
 		kept:         keptTasks{rec: rec, byID: map[string]*kept{}},
 		parked:       parkedTasks{rec: rec, byQueue: map[string]uint64{}},
 		unfinished:   unfinishedTasks{rec},
-		workers:      workerList{rec: rec, placement: p},
+		workers:      workerList{rec: rec, placement: p, orders: map[string]standingOrder{}},
 		queues:       queueList{p},
 		placement:    p,
 		tasks:        map[string]*TaskRecord{},
@@ -180,6 +180,7 @@ func Load(rec Records) (*State, error) {
 	each("Q/", s.queues.loadQueue)
 	each("K/", s.queues.loadKey)
 	each("w/", s.workers.load)
+	each(standingPrefix, s.workers.loadOrder)
 	s.access.tokens.equip(s.workers.list)
 	s.workers.loaded()
 	each("n/", s.namespaces.load)

@@ -54,6 +54,8 @@ const (
 	NamespaceRemoved                       // the namespace Space was removed: tell the workers
 	JobEnded                               // Job became final: answer its waiting clients
 	WorkerDismissed                        // the token of Worker has ended, so the worker was removed: end its session
+	Resumed                                // Task's lost attempt continues on Worker, which has returned
+	WorkerStopped                          // an operator has stopped Worker, so it was removed: tell it to end
 )
 
 // Effect is an action that the leader must take. The pointers refer to the state. Read them
@@ -168,7 +170,7 @@ func (s *State) Step(c Command) Result {
 	case *Return:
 		s.correctEnd(c)
 		r = s.returnAttempts(c)
-	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *WorkerOffers, *DrainWorker, *WorkerSlots:
+	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *WorkerOffers, *DrainWorker, *OrderWorker, *WorkerSlots:
 		r = s.stepWorker(c)
 	case *OpenJob:
 		r = s.openJob(c)

@@ -58,6 +58,7 @@ import (
 //	enqueue     puts a task into its lines, or makes it a candidate if it has none. dequeue ends any wait.
 //	assign      makes a task Running, as a new attempt on a worker. unassign frees that worker.
 //	requeue     makes a running task Queued again, with its old Order. The caller begins its next wait.
+//	resume      makes a task Running again with a lost attempt, whose worker has returned (worker_return.go).
 //	finish      makes a live task final, stores it, and tells its job and the tasks that wait for it.
 //
 // An attempt that does not finish its task counts against it in only two cases. A failure uses one of the
@@ -221,6 +222,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	t.Attempt++
 	t.Worker, t.Incarnation = w.ID, w.Incarnation
 	t.setStarted(s.Clock)
+	t.dropResumable()
 	t.Usage = AttemptUsage{}
 	if t.Home() != "" {
 		t.Epoch = s.namespaces.get(t.Namespace).Epoch
@@ -277,6 +279,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	if t.State == Running {
 		s.unassign(t)
 	}
+	t.dropResumable()
 	s.blocked.dropCondition(t)
 	s.dequeue(t)
 	s.deadlines.remove(t)

@@ -42,23 +42,26 @@ type TaskOptions struct {
 
 	released bool            // the task no longer holds Attached
 	files    *chunk.Manifest // see OutputFiles
+
+	resumable *resumable // see worker_return.go
 }
 
 // Tags of options. A tag is never used again for another option.
 const (
-	optNeeds    = 1
-	optQueue    = 2
-	optKey      = 3
-	optUnique   = 4
-	optSpan     = 40
-	optSharing  = 50
-	optTrace    = 60
-	optWork     = 70
-	optRequires = 80
-	optAttached = 100
-	optReleased = 101
-	optFiles    = 102
-	optNewest   = optFiles
+	optNeeds     = 1
+	optQueue     = 2
+	optKey       = 3
+	optUnique    = 4
+	optSpan      = 40
+	optSharing   = 50
+	optTrace     = 60
+	optWork      = 70
+	optRequires  = 80
+	optAttached  = 100
+	optReleased  = 101
+	optFiles     = 102
+	optResumable = 120
+	optNewest    = optResumable
 )
 
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
@@ -125,6 +128,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.files != nil {
 		w.put(optFiles, o.files.AppendTo(nil))
 	}
+	if o.resumable != nil {
+		w.put(optResumable, o.resumable.append(w.room[:0]))
+	}
 }
 
 // set decodes the option with a tag.
@@ -154,6 +160,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.released = true
 	case optFiles:
 		o.files = new(chunk.ReadManifest(r))
+	case optResumable:
+		o.resumable = readResumable(r)
 	default:
 		if !o.Timing.set(tag, r) {
 			return &VersionError{What: "task option", Got: byte(min(tag, 255)), Want: optNewest}
@@ -171,7 +179,7 @@ func (o *TaskOptions) None() bool {
 		return false
 	}
 	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none() &&
-		o.Attached == nil && !o.released && o.files == nil
+		o.Attached == nil && !o.released && o.files == nil && o.resumable == nil
 }
 
 func (o *TaskOptions) append(b []byte) []byte {

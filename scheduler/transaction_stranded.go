@@ -13,7 +13,7 @@ func (s *State) reviewPlacesAfter(c Command) {
 	switch c.(type) {
 	case *RaiseLevel:
 		s.reviewPlaces()
-	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *WorkerOffers, *DrainWorker, *WorkerSlots, *Return:
+	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *WorkerOffers, *DrainWorker, *OrderWorker, *WorkerSlots, *Return:
 		if s.placement.UpdateServed() {
 			s.reviewPlaces()
 		}

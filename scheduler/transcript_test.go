@@ -21,7 +21,8 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //
 //	at SECONDS                          set the clock
 //	up WORKER [inc=N] [slots=N] [has=THING,THING]   add a worker, or a new incarnation of it
-//	       [cpus=N] [gib=N] [gpu=N] [ends=SECONDS]
+//	       [cpus=N] [gib=N] [gpu=N] [ends=SECONDS] [held=ID/ATTEMPT,ID/ATTEMPT]
+//	order WORKER drain|use|stop
 //	offer WORKER [inc=N] [cpus=N] [gib=N] [gpu=N] [ends=SECONDS]
 //	lost WORKER [inc=N] [began=ID,ID] [guess]
 //	drain WORKER / undrain WORKER
@@ -239,7 +240,9 @@ func (p *player) command() Command {
 	inc = uint64(f.number("inc", int64(inc)))
 	switch f.words[0] {
 	case "up":
-		return &WorkerUp{Worker: name, Incarnation: inc, Slots: uint32(f.number("slots", 1)), Has: f.list("has"), Offer: f.offer()}
+		return &WorkerUp{Worker: name, Incarnation: inc, Slots: uint32(f.number("slots", 1)), Has: f.list("has"), Offer: f.offer(), Held: p.attempts(f.list("held"))}
+	case "order":
+		return &OrderWorker{Worker: name, Order: map[string]WorkerOrder{"drain": OrderDrain, "use": OrderUse, "stop": OrderStop}[f.words[2]]}
 	case "offer":
 		return &WorkerOffers{Worker: name, Incarnation: inc, Offer: f.offer()}
 	case "lost":

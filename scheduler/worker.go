@@ -22,6 +22,7 @@ type Worker struct {
 	Offer    Offer
 
 	awaited []AwaitedAttempt // see Silent; can have attempts that have ended
+	order   standingOrder    // as in workerList.orders
 
 	tasks []*TaskRecord    // assigned tasks in no particular order
 	place placement.Worker // see equip and workerList.changed
@@ -81,15 +82,21 @@ func (w *Worker) capacity() placement.Capacity {
 func (s *State) stepWorker(c Command) Result {
 	switch c := c.(type) {
 	case *WorkerUp:
-		return s.workerUp(c)
+		r := s.workerUp(c)
+		if (r.Code == OK || r.Code == Duplicate) && resumeHeld(s, c) {
+			r.Code = OK
+		}
+		return r
 	case *WorkerLost:
-		return s.workerLost(c)
+		return loseResumably(s, c.Worker, func() Result { return s.workerLost(c) })
 	case *WorkerSilent:
-		return s.workerSilent(c)
+		return loseResumably(s, c.Worker, func() Result { return s.workerSilent(c) })
 	case *WorkerHeard:
 		return s.workerHeard(c)
 	case *WorkerOffers:
 		return s.workers.replaceOffer(c, s.Level)
+	case *OrderWorker:
+		return orderWorker(s, c)
 	case *DrainWorker:
 		return s.workers.drain(c)
 	}
@@ -105,6 +112,8 @@ func (s *State) workerUp(c *WorkerUp) Result {
 	}
 	w := s.workers.get(c.Worker)
 	switch {
+	case s.workers.isStopped(c):
+		return refuse(Conflict, "an operator has stopped worker %s", c.Worker)
 	case w == nil && len(s.workers.list) >= maxWorkers(s.Level):
 		return refuse(Limit, "there are %d workers, which is the limit", len(s.workers.list))
 	case w == nil:
@@ -118,7 +127,8 @@ func (s *State) workerUp(c *WorkerUp) Result {
 		s.loseWorker(w, nil, true, "the worker was started again")
 		w.Patience, w.awaited = 0, nil
 	}
-	w.Incarnation, w.Node, w.Slots, w.Drain = c.Incarnation, c.Node, c.Slots, false
+	w.Incarnation, w.Node, w.Slots = c.Incarnation, c.Node, c.Slots
+	s.workers.applyOrder(w)
 	w.equip(c.Has)
 	s.access.bindToToken(w, s.Level)
 	s.workers.changed(w)

@@ -13,7 +13,8 @@ import (
 type workerList struct {
 	rec       Records
 	placement *placement.Placement
-	list      []*Worker // by ID
+	list      []*Worker                // by ID
+	orders    map[string]standingOrder // by name, also of absent workers
 	dirty     []*Worker
 	running   int           // tasks of all workers
 	lost      []LostAttempt // see TakeLost

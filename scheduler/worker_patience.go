@@ -132,6 +132,9 @@ func (s *State) workerSilent(c *WorkerSilent) Result {
 	if w == nil {
 		return r
 	}
+	if !w.Silent() {
+		s.workers.beginSilence(w)
+	}
 	kept := map[*TaskRecord]bool{}
 	w.awaited = nil
 	for _, a := range c.Awaited {

@@ -8,7 +8,8 @@ import (
 )
 
 // DrainWorker stops the assignment of new attempts to a worker. The worker finishes the attempts
-// that it has. With undo, it receives attempts again; so does a worker that is restarted.
+// that it has. With undo, it receives attempts again. Until then the drain also applies to a worker
+// that returns or starts again under this name, unless the farm is below feature level 4.
 // DrainWorker returns the worker's new status. The worker is idle when Assigned is 0. Errors
 // include ErrNotFound.
 func (c *Client) DrainWorker(ctx context.Context, id string, undo bool) (*WorkerStatus, error) {
@@ -18,4 +19,25 @@ func (c *Client) DrainWorker(ctx context.Context, id string, undo bool) (*Worker
 	}
 	w := newWorker(r.GetWorker())
 	return &w, nil
+}
+
+// stopLevel is the feature level from which workers can be stopped.
+const stopLevel = 4
+
+// StopWorker ends a worker at once. Its tasks start again on other workers, which uses no retry. A worker that is silent
+// ends when it connects again, and the farm no longer waits for it. Errors include ErrNotFound, ErrConflict for the
+// worker of a node, and ErrInvalid below feature level 4.
+func (c *Client) StopWorker(ctx context.Context, id string) error {
+	ok, err := c.conn.AtLevel(ctx, stopLevel)
+	switch {
+	case err != nil:
+	case !ok:
+		err = fmt.Errorf("%w: this needs feature level %d: upgrade all nodes, or send the worker SIGTERM", ErrInvalid, stopLevel)
+	default:
+		_, err = c.conn.Do(ctx, &api.Call{Op: &api.Call_StopWorker{StopWorker: &api.StopWorker{Worker: id}}}, false)
+	}
+	if err != nil {
+		return fmt.Errorf("stop worker %s: %w", id, err)
+	}
+	return nil
 }

@@ -43,7 +43,8 @@ var (
 	// also returns it if handlers have not returned when it ends.
 	ErrStuck = errors.New("the handler is stuck")
 	// ErrLost is the cause if another worker may have the attempt, because this one had no contact
-	// with the farm for too long. Then farm ignores the handler's result.
+	// with the farm for too long, or was stopped. If the handler then returns an error, it costs no retry.
+	// A result counts only if no other attempt has started.
 	ErrLost = errors.New("the farm has given the attempt to another worker")
 	// ErrDraining is the cause if Serve is ending and DrainTimeout is over. If the handler then
 	// returns an error, another worker repeats the attempt, and it costs no retry.
@@ -151,7 +152,8 @@ func workerName() string {
 //
 // When ctx ends, the worker gives attempts that have not started back to the farm, and waits up to
 // DrainTimeout for the running ones. Then it ends their contexts, and Serve returns nil. The worker
-// continues when nodes fail or another node becomes the leader.
+// continues when nodes fail or another node becomes the leader. After [Client.StopWorker], it ends the
+// contexts at once with ErrLost, and Serve returns nil too.
 //
 // Handlers run concurrently. Their contexts have the values of ctx, and end when the task is
 // cancelled, the time of the attempt is over, or the farm has given the attempt to another worker;
@@ -172,7 +174,9 @@ func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
 	if n := len(r.handlers); n == 0 || n > MaxHandlers {
 		return fmt.Errorf("serve: %w: there are %d handlers; a worker has 1 to %d", ErrInvalid, n, MaxHandlers)
 	}
-	if err := r.agent.Run(ctx); err != nil {
+	err := r.agent.Run(ctx)
+	stopped := leaderstream.Stopped(err)
+	if err != nil && !stopped {
 		return fmt.Errorf("serve: %w", fatalError(err))
 	}
 	r.agent.Lock()
@@ -181,7 +185,7 @@ func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
 	if stuck := left.Running + left.Withheld; stuck > 0 {
 		return fmt.Errorf("serve: %w: %d handlers have not returned", ErrStuck, stuck)
 	}
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && !stopped {
 		return fmt.Errorf("serve: %w", ErrClosed)
 	}
 	return nil

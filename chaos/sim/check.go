@@ -40,6 +40,7 @@ type checker struct {
 	changes         []namespaceChange // namespaces that must be compared
 	bank            bank
 	waits           expectedWaits
+	returns         expectedReturns
 	checkpoints     expectedCheckpoints
 	asking          []*expectedTask    // tasks with requirements
 	oldAttempts     map[attemptID]bool // attempts that were assigned before the feature level rose
@@ -113,7 +114,7 @@ type expectedJob struct {
 
 func newChecker(w *world) *checker {
 	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
-		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), checkpoints: newExpectedCheckpoints()}
+		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), returns: newExpectedReturns(), checkpoints: newExpectedCheckpoints()}
 	var err error
 	if c.state, err = scheduler.Load(c.records); err != nil {
 		panic(err)
@@ -219,7 +220,9 @@ func describe(cmd scheduler.Command, r scheduler.Result) string {
 	case *scheduler.Return:
 		text += fmt.Sprintf(" of %s/%d: %v", x.Worker, x.Incarnation, x.Attempts)
 	case *scheduler.WorkerUp:
-		text += fmt.Sprintf(" %s/%d", x.Worker, x.Incarnation)
+		text += fmt.Sprintf(" %s/%d held %v", x.Worker, x.Incarnation, x.Held)
+	case *scheduler.OrderWorker:
+		text += fmt.Sprintf(" %s: %d", x.Worker, x.Order)
 	case *scheduler.WorkerLost:
 		text += fmt.Sprintf(" %s/%d began %v guess %v", x.Worker, x.Incarnation, x.Began, x.Guess)
 	case *scheduler.WorkerSilent:
@@ -307,6 +310,8 @@ func (c *checker) priorState(cmd scheduler.Command) (b priorState) {
 		hold(x.Worker)
 	case *scheduler.WorkerUp:
 		hold(x.Worker)
+	case *scheduler.OrderWorker:
+		hold(x.Worker)
 	case *scheduler.Complete:
 		k := c.tasks[x.Task]
 		if t := c.state.Task(x.Task); t != nil {
@@ -350,6 +355,11 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 		} else if x.Status == scheduler.Snoozed && c.state.Task(x.Task).State == scheduler.Queued {
 			c.checkSnooze(c.tasks[x.Task], x.Wait, b.failed)
 		}
+	case *scheduler.WorkerUp:
+		c.checkReturn(x, r)
+		if ok {
+			c.followCommand(cmd, b)
+		}
 	case *scheduler.Retry:
 		if ok {
 			c.taskRetried(x.ID)
@@ -384,9 +394,14 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 		c.followSilence(x, b)
 	case *scheduler.WorkerHeard:
 		c.followReturn(x)
+	case *scheduler.OrderWorker:
+		c.followOrder(x, b)
 	case *scheduler.WorkerUp:
-		c.workers[x.Worker] = x.Incarnation
 		delete(c.waits.silent, x.Worker)
+		if c.workers[x.Worker] == x.Incarnation { // it has only returned with lost attempts
+			return
+		}
+		c.workers[x.Worker] = x.Incarnation
 		delete(c.waits.limits, workerLife{x.Worker, x.Incarnation})
 		c.updateWorker(cmd)
 		c.checkLosses(b, true, "worker "+x.Worker+" started again")
@@ -465,6 +480,7 @@ func (c *checker) checkLosses(b priorState, guess bool, what string) {
 		}
 		if k := c.tasks[a.task]; k.current == a {
 			k.current = nil
+			c.noteLost(a, b)
 		}
 	}
 	if suspects > 0 && suspects != charged {
@@ -561,6 +577,8 @@ func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effec
 		switch e.Kind {
 		case scheduler.Assigned:
 			c.checkAssignment(e)
+		case scheduler.Resumed:
+			c.checkResumed(e)
 		case scheduler.Revoked, scheduler.ReportAccepted:
 			c.tasks[e.Task.ID].current = nil
 			if stale && e.Kind == scheduler.ReportAccepted {
@@ -603,6 +621,8 @@ func (c *checker) checkAssignment(e *scheduler.Effect) {
 	case c.clock < k.due:
 		c.w.fail("delay", "task %s starts %d ns too early", k.id, k.due-c.clock)
 	}
+	delete(c.returns.lost, k.id)
+	c.returns.assigned[e.Worker]++
 	c.checkStart(k)
 	c.joinSeries(k, e)
 	c.checkTurn(k)
@@ -659,6 +679,7 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 		c.w.fail("delay", "task %s ended before its time", t.ID)
 	}
 	k.final, k.current, k.result, k.blocked = t.State, nil, resultText(t), false
+	delete(c.returns.lost, k.id)
 	c.unfinishedTasks--
 	c.lastEnd = c.w.now
 	c.w.stats.Tasks++
@@ -883,7 +904,7 @@ func (c *checker) cleanUp() {
 			if x := c.w.calls[name]; x != nil && x.answered {
 				delete(c.w.calls, name) // so that this is a new request
 			}
-			c.w.request(name, func() scheduler.Command { return &scheduler.DrainWorker{Worker: w.ID} })
+			c.w.request(name, func() scheduler.Command { return c.w.drainCommand(w.ID, false) })
 		}
 	}
 }

@@ -62,9 +62,11 @@ func (w *world) inject(e *Event) {
 	case doRead:
 		w.read(e.ID, 0)
 	case doDrain:
-		w.request("drain "+e.Who, func() scheduler.Command { return &scheduler.DrainWorker{Worker: e.Who, Drain: true} })
+		w.request("drain "+e.Who, func() scheduler.Command { return w.drainCommand(e.Who, true) })
 	case doUse:
-		w.request("use "+e.Who, func() scheduler.Command { return &scheduler.DrainWorker{Worker: e.Who} })
+		w.request("use "+e.Who, func() scheduler.Command { return w.drainCommand(e.Who, false) })
+	case doStop:
+		w.request("stop "+e.Who, func() scheduler.Command { return &scheduler.OrderWorker{Worker: e.Who, Order: scheduler.OrderStop} })
 	case doDepose:
 		if n := w.leader; n != nil {
 			w.depose(n)

@@ -56,13 +56,15 @@
 //	patience  farm waits for a long attempt of a silent worker about as long as it has run,
 //	          counting only time with a leader, and for no other attempt; a silent worker
 //	          receives no tasks
+//	kept      the lost attempt of a worker that returns continues if nothing has replaced it, and the
+//	          worker is never told to abandon it
 //	limit     attempts obey the limits of their queue and key, and none starts in a paused
 //	          queue
 //	unique    one task at a time holds a unique key, and a duplicate names that task
 //	job       each result is folded once, and a job ends when all its tasks have ended
 //	slots     no worker has more attempts than its slots allow, and farm counts the busy
 //	          slots correctly
-//	drain     a draining worker receives no tasks
+//	drain     a draining worker receives no tasks, also after a restart; a stopped one never returns
 //	labels    a worker has all labels and handlers that its tasks need, and workers with
 //	          handlers receive no cells
 //	snooze    postponing a task does not count as a failure

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"time"
 
 	"farm/api"
@@ -15,6 +16,7 @@ type link struct {
 	worker      *worker
 	incarnation uint64
 	life        int // node.life when the stream was opened
+	opened      time.Time
 
 	session *leases.Session
 	out     []*api.Instruction
@@ -30,8 +32,11 @@ type link struct {
 func (l *link) Push(i *api.Instruction) { l.out = append(l.out, i) }
 
 // End implements leases.Link.
-func (l *link) End(error) {
+func (l *link) End(why error) {
 	l.ended = true
+	if errors.Is(why, leases.ErrStopped) {
+		l.node.w.after(0, func() { l.worker.do(l.obeyStop) })
+	}
 	l.node.w.after(l.node.messageDelay(), func() { l.worker.do(func() { l.worker.unlink(l) }) })
 }
 
@@ -151,8 +156,13 @@ func (n *node) admitWorker(l *link, h *api.Hello) {
 	}
 	n.links = append(n.links, l)
 	offer := n.offerIn(h)
+	var held []scheduler.AttemptRef
+	n.machine.View(func(s *scheduler.State) { held = leases.Held(h, s.Level) })
 	up := func() {
-		n.propose(&scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has, Offer: offer}, func(r scheduler.Result, err error) {
+		n.propose(&scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has, Offer: offer, Held: held}, func(r scheduler.Result, err error) {
+			if r.Code == scheduler.Conflict {
+				err = leases.ErrStopped
+			}
 			if err != nil || r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
 				l.End(err)
 				return

@@ -132,7 +132,7 @@ type expectedWorker struct {
 func (c *checker) updateWorker(cmd scheduler.Command) {
 	switch x := cmd.(type) {
 	case *scheduler.WorkerUp:
-		c.expectedWorkers[x.Worker] = &expectedWorker{slots: x.Slots, has: x.Has, offer: x.Offer}
+		c.expectedWorkers[x.Worker] = &expectedWorker{slots: x.Slots, has: x.Has, offer: x.Offer, drain: c.returns.drained[x.Worker]}
 	case *scheduler.WorkerOffers:
 		c.expectedWorkers[x.Worker].offer = x.Offer
 	case *scheduler.WorkerSlots:

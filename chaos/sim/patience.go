@@ -144,7 +144,7 @@ func (n *node) checkWaits(c *scheduler.WorkerLost, awaited []scheduler.AwaitedAt
 		most := min(time.Duration(n.logTime()-e.since[id])-(n.w.now-max(n.heard[c.Worker], n.leadingSince))+ageError, limit)
 		switch silence := e.led - sign.led; {
 		case e.follower[id] || t.Cancelling:
-		case i < 0 && known && least > leaseTime && silence < least-ageError && !w.Drain && k.runs(id):
+		case i < 0 && known && least > leaseTime && silence < least-ageError && !n.w.checker.drainEndsWait(w) && k.runs(id):
 			n.w.fail("patience", "task %s had run for %v on %s, but farm gives it up after %v of silence", t.ID, least, c.Worker, silence)
 		case i >= 0 && !w.Silent() && (most <= leaseTime || time.Duration(awaited[i].Left) > most+extra):
 			n.w.fail("patience", "farm waits %v for task %s on %s, which deserves at most %v", time.Duration(awaited[i].Left), t.ID, c.Worker, most)
@@ -201,6 +201,7 @@ func (c *checker) followSilence(x *scheduler.WorkerSilent, b priorState) {
 	} else if c.waits.silent[x.Worker] == nil {
 		c.waits.silent[x.Worker] = &expectedSilence{left, c.waits.worked, c.w.stats.Leaders}
 		c.w.stats.Awaited += len(left)
+		delete(c.returns.endsWait, x.Worker)
 	}
 }
 

@@ -70,6 +70,7 @@ const (
 	doForge     = "forge"      // worker Who reports its attempts with N added to their numbers
 	doDrain     = "drain"      // drain worker Who
 	doUse       = "use"        // end the drain of worker Who
+	doStop      = "stop"       // stop worker Who from afar
 	doCrash     = "crash"      // node Who loses unsynced data and restarts after For; with N=1 during a write
 	doLag       = "lag"        // node Who applies no entries for For
 	doFlush     = "flush"      // node Who writes its state to disk
@@ -131,6 +132,7 @@ func Draw(seed uint64) *Plan {
 	d.addLevel()
 	d.addSharing()
 	d.addLongTasks()
+	d.addLateReturns()
 	d.addResources()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan

@@ -167,7 +167,7 @@ func (k *worker) dial() {
 		k.after(k.w.randomDuration(k.rnd, 50*time.Millisecond, 300*time.Millisecond), k.dial)
 		return
 	}
-	l := &link{node: n, worker: k, incarnation: k.incarnation, life: n.life, started: map[string]uint32{}}
+	l := &link{node: n, worker: k, incarnation: k.incarnation, life: n.life, opened: k.now(), started: map[string]uint32{}}
 	k.link, k.ready, k.out = l, false, &api.FromWorker{}
 	h := &api.Hello{Worker: k.id, Incarnation: k.incarnation, Slots: uint32(k.initialSlots), Has: k.capabilities(), Patience: int64(k.patience())}
 	k.tracker.FillHello(h)
@@ -269,6 +269,7 @@ func (k *worker) receive(l *link, instructions []*api.Instruction) {
 	if k.link != l || !k.up {
 		return
 	}
+	k.checkVoided(l, instructions)
 	ok := true
 	for _, i := range instructions {
 		if i.GetWelcome() != nil {

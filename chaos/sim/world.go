@@ -52,6 +52,7 @@ type EventCounts struct {
 	Woken     int // wake-ups of blocked tasks
 	Awaited   int // attempts of silent workers for which farm waited
 	Saved     int // those whose worker returned in time
+	Continued int // lost attempts that continued when their worker returned
 	Booked    int // attempts with requirements
 	Passed    int // steps in which tasks passed a large request
 }
@@ -77,6 +78,7 @@ func (s *EventCounts) add(o EventCounts) {
 	s.Woken += o.Woken
 	s.Awaited += o.Awaited
 	s.Saved += o.Saved
+	s.Continued += o.Continued
 	s.Booked += o.Booked
 	s.Passed += o.Passed
 	s.Snapshots += o.Snapshots

@@ -155,7 +155,13 @@ func (g *Agent) Run(ctx context.Context) error {
 	connection := leaderstream.New(g.cfg.Dial, session{g, inner}, g.outbox, g.cfg.Log)
 	connection.Echo, connection.Fatal = g.cfg.Echo, g.cfg.Fatal
 	disconnected := make(chan error, 1)
-	g.loops.Go(func() { disconnected <- connection.Run(inner) })
+	g.loops.Go(func() {
+		err := connection.Run(inner)
+		if leaderstream.Stopped(err) { // the attempts have moved, so a drain is over too
+			g.EndBy(time.Now())
+		}
+		disconnected <- err
+	})
 	select {
 	case err := <-disconnected:
 		g.beginDrain()

@@ -77,6 +77,9 @@ func OperationOf(c *api.Call) *Operation {
 	case *api.Call_ListFailures:
 		return &Operation{Reply: listFailures(op.ListFailures)}
 
+	case *api.Call_StopWorker:
+		return stopWorker(op.StopWorker)
+
 	case *api.Call_SetQueue:
 		return Change(setQueue(op.SetQueue), listQueues(op.SetQueue.Name))
 	case *api.Call_ListQueues:

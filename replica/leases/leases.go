@@ -31,8 +31,8 @@ import (
 	"farm/scheduler"
 )
 
-// Reasons for the end of a session, which Link.End receives. Open also returns ErrNotLeader and
-// ErrReplaced.
+// Reasons for the end of a session, which Link.End receives. Open also returns ErrNotLeader,
+// ErrReplaced and ErrGivenUp.
 var (
 	ErrNotLeader = errors.New("this node is no longer the leader")
 	ErrReplaced  = errors.New("the worker has connected again")
@@ -90,6 +90,9 @@ func (r *Roster) WatchNodes(silent func(node string) bool) { r.nodeSilent = sile
 // as silence of the workers.
 func (r *Roster) AddSuspension(d time.Duration) {
 	r.leadingSince = r.leadingSince.Add(d)
+	if d > r.times.Lease {
+		r.patience.awakeAt = r.patience.now + r.pace.firstTime
+	}
 	for _, x := range r.sessions { // the order does not matter
 		x.lastMessage = x.lastMessage.Add(d)
 		if !x.brokenSince.IsZero() {
@@ -129,16 +132,19 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 			continue
 		}
 		switch e.Kind {
-		case scheduler.Assigned:
+		case scheduler.Assigned, scheduler.Resumed: // the Hello that has resumed an attempt can be older than this session
 			if e.Task.State == scheduler.Running && e.Task.Attempt == e.Attempt { // the same entry may have revoked the task
 				x.assign(s, e.Task)
 			}
 		case scheduler.ReportAccepted:
 			x.settle(e)
 		case scheduler.Revoked:
-			x.revoke(e.Task.ID, e.Attempt, e.Namespace)
+			x.followRevocation(e)
 		case scheduler.StopTask:
 			x.stop(e.Task.ID, e.Attempt)
+		case scheduler.WorkerStopped:
+			x.link.End(ErrStopped)
+			delete(r.sessions, e.Worker)
 		case scheduler.WorkerDismissed:
 			x.link.End(errDismissed)
 			delete(r.sessions, e.Worker)
@@ -194,7 +200,7 @@ func (r *Roster) HandleOutcome(c *scheduler.WorkerLost, err error) {
 		x.reportedLost = false
 		return
 	}
-	x.link.End(ErrGivenUp)
+	x.giveUp()
 	delete(r.sessions, c.Worker)
 }
 
@@ -218,7 +224,7 @@ func (r *Roster) EndPreviousSession(h *api.Hello) *scheduler.WorkerLost {
 
 // Open creates the session of a worker that is in the state, and sends the instructions that
 // the worker has missed. Between the reading of s and the next call of SendEffects, no log entry may be
-// applied. The error is ErrNotLeader or ErrReplaced.
+// applied. The error is ErrNotLeader, ErrReplaced or ErrGivenUp.
 func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time) (*Session, error) {
 	w := s.Worker(h.Worker)
 	switch {
@@ -226,6 +232,8 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 		return nil, ErrNotLeader
 	case w == nil || w.Incarnation != h.Incarnation:
 		return nil, ErrReplaced
+	case lostSinceHello(s, h):
+		return nil, ErrGivenUp
 	}
 	if old := r.sessions[h.Worker]; old != nil {
 		old.link.End(ErrReplaced)
@@ -275,6 +283,7 @@ type Session struct {
 	lastMessage    time.Time         // time of the worker's last message
 	brokenSince    time.Time         // time when the stream ended; zero while it is open
 	reportedLost   bool              // LostWorkers has returned the command that reports the worker as lost
+	givenUp        bool              // see giveUp
 	isolation      string
 	usedMilliCPUs  uint32
 	usedMemory     int64
@@ -413,8 +422,13 @@ func FailedReport(c *api.Complete, kind string, why error) *api.Complete {
 		Outcome: o, Took: c.Took, Usage: c.Usage}
 }
 
-// RefuseReport tells the worker that its report belongs to a superseded attempt.
-func (x *Session) RefuseReport(c *scheduler.Complete) { x.revoke(c.Task, c.Attempt, "") }
+// RefuseReport tells the worker that its report belongs to a superseded attempt. A worker that was given up repeats the
+// report on its next stream instead, where it may count.
+func (x *Session) RefuseReport(c *scheduler.Complete) {
+	if !x.givenUp {
+		x.revoke(c.Task, c.Attempt, "")
+	}
+}
 
 // RequestChunks tells the worker that the farm does not have all chunks of its report. The worker then
 // sends the chunks and the report again.

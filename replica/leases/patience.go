@@ -38,6 +38,7 @@ type patience struct {
 	inherited int64                    // log time of the last entry before this leadership
 	now       time.Duration            // time of the last review
 	workers   map[incarnation]*contact // only workers about which there is something to know
+	awakeAt   time.Duration            // see justWoke
 	ticking   bool                     // a Tick is on its way
 	searchAt  int64                    // log time of the next search for an attempt that needs one
 }
@@ -162,14 +163,14 @@ func limitOf(w *scheduler.Worker) time.Duration {
 // leaseEnded proposes that a worker is silent or, if no attempt is worth a wait, that it is lost.
 func (v *review) leaseEnded(w *scheduler.Worker, lost *scheduler.WorkerLost) {
 	x, k := v.sessionOf(w), v.patience.contact(incarnation{w.ID, w.Incarnation})
-	if k.proposed || x == nil && v.connecting(k) { // a later review decides
+	if k.proposed || x == nil && v.connecting(k) || v.justWoke() { // a later review decides
 		if x != nil {
 			x.reportedLost = false
 		}
 		return
 	}
 	var awaited []scheduler.AwaitedAttempt
-	if v.s.Level >= scheduler.Patience && !w.Drain && !v.dead(w, x) {
+	if v.s.Level >= scheduler.Patience && !w.EndsWait() && !v.dead(w, x) {
 		for _, t := range v.s.Assigned(w.ID) {
 			if left := v.timeLeft(w, x, k, t); left > 0 {
 				awaited = append(awaited, scheduler.AwaitedAttempt{AttemptRef: scheduler.AttemptRef{Task: t.ID, Number: t.Attempt}, Left: int64(left)})
@@ -231,7 +232,7 @@ func (v *review) stillSilent(w *scheduler.Worker, x *Session) {
 		return
 	}
 	if x != nil {
-		x.link.End(ErrGivenUp)
+		x.giveUp()
 		delete(v.sessions, w.ID)
 	}
 	c := &scheduler.WorkerSilent{WorkerLost: scheduler.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation, Guess: true}}
@@ -239,9 +240,9 @@ func (v *review) stillSilent(w *scheduler.Worker, x *Session) {
 	switch {
 	case v.dead(w, x):
 		c.Cause = "its process has ended"
-	case w.Drain:
+	case w.EndsWait():
 		c.Cause = "it was drained while it was silent"
-	case v.patience.now <= v.timesOf(w, nil).Lease: // the worker could not know this leader
+	case v.patience.now <= v.timesOf(w, nil).Lease || v.justWoke(): // the worker could not know this leader
 		return
 	default:
 		c.Cause = "it was silent for too long"

@@ -1,6 +1,7 @@
 package leases
 
 import (
+	"errors"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -229,5 +230,63 @@ func TestNoWaitForDeadWorkers(t *testing.T) {
 			c.event(w)
 			w.wantWait(c.want, c.want)
 		})
+	}
+}
+
+func TestWaitForDrainedWorkers(t *testing.T) {
+	const age = time.Minute
+	drain := &scheduler.OrderWorker{Worker: "w", Order: scheduler.OrderDrain}
+	for name, c := range map[string]struct {
+		event func(*waiting)
+		want  time.Duration
+	}{
+		"by an operator": {func(w *waiting) { w.commit(drain) }, age},
+		"by itself":      {func(w *waiting) { w.commit(&scheduler.DrainWorker{Worker: "w", Drain: true}) }, times.Lease},
+		"again while silent": {func(w *waiting) {
+			w.commit(drain)
+			w.pass(age/2, false)
+			w.commit(drain)
+		}, 0},
+		"during an earlier silence": {func(w *waiting) {
+			w.pass(age/2, false)
+			w.commit(drain)
+			_, w.session = w.attach(w.hello)
+			w.pass(age/2, true)
+		}, 2 * age},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := startWaiting(t, scheduler.ReturningWorkers, &api.Hello{}, 0)
+			w.pass(age, true)
+			c.event(w)
+			w.wantWait(c.want, c.want)
+		})
+	}
+}
+
+// The timeout of the attempt is long over, but the worker may have its result.
+func TestWorkersHaveALeaseAfterASuspension(t *testing.T) {
+	w := startWaiting(t, scheduler.ReturningWorkers, &api.Hello{}, 10*time.Minute)
+	w.pass(time.Minute, true)
+	w.now = w.now.Add(time.Hour)
+	w.r.AddSuspension(time.Hour)
+	w.session.StreamBroke(w.now)
+	w.wantWait(times.Lease, times.Lease)
+}
+
+// The next WorkerUp resumes the attempt, which this session would have voided.
+func TestLossBetweenRegistrationAndSession(t *testing.T) {
+	w := startWaiting(t, scheduler.ReturningWorkers, &api.Hello{}, 0)
+	w.r.EndPreviousSession(w.hello)
+	up := &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2}
+	w.commit(&scheduler.WorkerLost{Worker: "w", Incarnation: 1})
+	w.commit(&scheduler.SetQueue{Name: scheduler.DefaultQueue, Paused: new(true)})
+	w.commit(up)
+	if _, err := w.r.Open(w.s, w.hello, nil, w.now); !errors.Is(err, ErrGivenUp) {
+		t.Errorf("the session opens with %v", err)
+	}
+	up.Held = Held(w.hello, w.s.Level)
+	w.commit(up)
+	if _, x := w.attach(w.hello); !w.runs() || x.RevokedAtStart() > 0 {
+		t.Error("the attempt does not continue")
 	}
 }

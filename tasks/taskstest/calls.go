@@ -121,8 +121,7 @@ func (n *fakeNode) handle(c *api.Call, reply func(*api.Reply)) {
 	case *api.Call_GetJob:
 		n.getJob(op.GetJob, reply)
 	case *api.Call_DrainWorker:
-		q := op.DrainWorker
-		reply(n.operate(apiconv.Change(&scheduler.DrainWorker{Worker: q.Worker, Drain: !q.Undo}, n.worker(q.Worker))))
+		reply(n.operate(apiconv.DrainWorker(op.DrainWorker, n.worker(op.DrainWorker.Worker))))
 	case *api.Call_ListJobs:
 		reply(n.jobs(op.ListJobs))
 	case *api.Call_RetryJob:

@@ -2,12 +2,14 @@ package taskstest
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/leaderstream"
 	"farm/internal/work/validate"
 	"farm/replica/apiconv"
 	"farm/replica/leases"
@@ -59,8 +61,10 @@ func (n *fakeNode) openSession(x *workerSession, h *api.Hello) (err error) {
 		n.step(lost)
 	}
 	r := n.step(&scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has,
-		Offer: apiconv.Offer(h, n.state.Level, n.clock())})
+		Offer: apiconv.Offer(h, n.state.Level, n.clock()), Held: leases.Held(h, n.state.Level)})
 	switch {
+	case r.Code == scheduler.Conflict:
+		return leaderstream.StopError(h.Worker)
 	case r.Code == scheduler.Stale:
 		return status.Error(codes.Aborted, r.Detail)
 	case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
@@ -84,6 +88,9 @@ func (n *fakeNode) sendInstructions(ctx context.Context, x *workerSession, g api
 	for {
 		select {
 		case <-ctx.Done():
+			if errors.Is(context.Cause(ctx), leases.ErrStopped) {
+				return leaderstream.StopError(x.Worker())
+			}
 			return status.Error(codes.FailedPrecondition, context.Cause(ctx).Error())
 		case err := <-received:
 			return err

@@ -60,7 +60,7 @@ var places = []place{
 	{pkg: "replica/internal/dispatch", uses: nodePart("store", "security", "values", "watch")},
 	{pkg: "replica/internal/route", uses: append(nodePart("store", "peers", "security", "values"), "worker")},
 	{pkg: "replica/internal/service", uses: append(nodePart("store", "peers", "security", "folder", "values", "watch", "dispatch", "route"), "namespace")},
-	{pkg: "replica/...", uses: shared("replica/...", "fsm", "scheduler", "worker", "namespace"), tests: []string{"tasks", "internal/leaderstream/..."}},
+	{pkg: "replica/...", uses: shared("replica/...", "fsm", "scheduler", "worker", "namespace", "internal/leaderstream"), tests: []string{"tasks", "internal/agent/...", "internal/leaderstream/..."}},
 	{pkg: "engine/internal/gosrc"},
 	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo"}},
 	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/sys/watchdog"}, tests: []string{"namespace", "namespace/live", "internal/sys/gcpace"}},
@@ -86,7 +86,7 @@ var places = []place{
 	{pkg: "cmd/farm/internal/lineedit"},
 	{pkg: "cmd/farm/internal/data/...", uses: []string{"cmd/farm/internal/data/...", "cmd/farm/internal/cmdline", "cmd/farm/internal/console", "tasks", "internal/text/..."}},
 	{pkg: "cmd/...", uses: shared("cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "replica", "replica/monitor", "worker", "namespace", "tasks",
-		"internal/agent", "internal/leaderstream/uplink", "internal/program/gobuild", "internal/dev/released"), tests: []string{"tasks/taskstest/conform", "internal/sandbox"}},
+		"internal/agent", "internal/leaderstream/...", "internal/program/gobuild", "internal/dev/released"), tests: []string{"tasks/taskstest/conform", "internal/sandbox"}},
 }
 
 // nodePart returns what a part of a node can import: the named other parts, and the packages that all

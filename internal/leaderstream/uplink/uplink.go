@@ -89,7 +89,7 @@ func (l *Link) outgoing(ctx context.Context, cluster string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, api.WorkerKey, l.cfg.Worker)
 }
 
-// stream adds the worker's feature level to its first message, and reports the leader's first answer.
+// stream adds the worker's feature level and addresses to its first message, and reports the leader's first answer.
 type stream struct {
 	api.Workers_AttachClient
 	*slowlink.Probe
@@ -100,7 +100,8 @@ type stream struct {
 
 func (s *stream) Send(m *api.FromWorker) error {
 	if m.Hello != nil {
-		m.Hello.Level = s.link.cfg.Level
+		ends := slowlink.EndsOf(s.Context())
+		m.Hello.Level, m.Hello.LocalAddress, m.Hello.RemoteAddress = s.link.cfg.Level, ends.Local, ends.Remote
 	}
 	return s.Workers_AttachClient.Send(m)
 }

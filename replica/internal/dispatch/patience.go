@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"farm/api"
 	"farm/internal/net/hosts"
 	"farm/internal/net/slowlink"
 	"farm/replica/consensus"
@@ -34,9 +35,12 @@ func (d *Dispatcher) reviewWorkers(c *leaseClock) {
 	}
 }
 
-// noteHangUp tells a session if its stream has ended because the other side closed the connection.
-func (d *Dispatcher) noteHangUp(stream context.Context, x *session) {
-	if slowlink.NewProbe(stream).HungUp() {
+// noteHangUp tells a session if its stream has ended because the worker's machine closed the connection. A tunnel
+// or proxy also closes the connection of a worker that lives.
+func (d *Dispatcher) noteHangUp(stream context.Context, x *session, h *api.Hello) {
+	relayed := d.store.Level() >= scheduler.ReturningWorkers &&
+		slowlink.Relayed(slowlink.EndsOf(stream), slowlink.Ends{Local: h.LocalAddress, Remote: h.RemoteAddress})
+	if slowlink.NewProbe(stream).HungUp() && !relayed {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		x.HungUp(time.Now())

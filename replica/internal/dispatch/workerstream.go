@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/leaderstream"
 	"farm/internal/net/slowlink"
 	"farm/internal/sys/failpoint"
 	"farm/internal/work/names"
@@ -59,8 +60,11 @@ func (d *Dispatcher) Attach(g api.Workers_AttachServer) error {
 	received := make(chan error, 1)
 	go func() { received <- x.receiveMessages(g) }() // the goroutine ends with the stream
 	err = x.sendInstructions(ctx, g, received, hello.Echo)
-	d.noteHangUp(g.Context(), x)
+	d.noteHangUp(g.Context(), x, hello)
 	d.streamBroke(x)
+	if errors.Is(context.Cause(ctx), leases.ErrStopped) {
+		return leaderstream.StopError(hello.Worker)
+	}
 	if cause := context.Cause(ctx); cause != nil && g.Context().Err() == nil {
 		return status.Error(codes.FailedPrecondition, cause.Error())
 	}
@@ -102,6 +106,7 @@ func receiveHello(ctx context.Context, g api.Workers_AttachServer) (*api.Hello, 
 func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string) error {
 	up := &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has}
 	up.Offer = apiconv.Offer(h, d.store.Level(), d.store.Clock.LogTime())
+	up.Held = leases.Held(h, d.store.Level())
 	if denied := d.guard.CheckWorker(ctx, token, up); denied != nil { // it must not end the session of another worker
 		return denied
 	}
@@ -117,6 +122,8 @@ func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string
 		return status.Error(codes.Unavailable, err.Error())
 	case r.Code == scheduler.Denied:
 		return security.DeniedError(r)
+	case r.Code == scheduler.Conflict:
+		return leaderstream.StopError(h.Worker)
 	case r.Code == scheduler.Stale:
 		return status.Error(codes.Aborted, r.Detail)
 	case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:

@@ -30,8 +30,7 @@ func (n *Service) Write(c *route.Call) {
 	case *api.Call_Import:
 		n.importItems(c, op.Import)
 	case *api.Call_DrainWorker:
-		q := op.DrainWorker
-		n.operate(c, apiconv.Change(&scheduler.DrainWorker{Worker: q.GetWorker(), Drain: !q.GetUndo()}, n.showWorker(q.GetWorker())))
+		n.operate(c, apiconv.DrainWorker(op.DrainWorker, n.showWorker(op.DrainWorker.GetWorker())))
 	case *api.Call_CancelJob:
 		n.life.Go(func() { n.cancelJob(c, op.CancelJob.GetId()) })
 	case *api.Call_ChangeTasks:

@@ -181,7 +181,7 @@ func (h *Hub) SendStates(a fsm.Applied) {
 
 func returnsTasks(c scheduler.Command) bool {
 	switch scheduler.WithoutToken(c).(type) {
-	case *scheduler.WorkerLost, *scheduler.WorkerUp, *scheduler.Return:
+	case *scheduler.WorkerLost, *scheduler.WorkerUp, *scheduler.OrderWorker, *scheduler.Return:
 		return true
 	}
 	return false

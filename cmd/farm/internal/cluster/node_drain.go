@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -20,7 +21,7 @@ const drainPoll = 100 * time.Millisecond
 
 func (a *actions) nodeDrainCommand() *cli.Command {
 	return a.drainCommand("node", "NAME is a node, or a worker of your own in \"farm status\". Running attempts finish, and namespaces move to other "+
-		"workers. The node remains a member. The drain ends with --undo, or when the node or worker starts again.")
+		"workers. The node remains a member. The drain lasts until --undo, also if the node or worker starts again.")
 }
 
 // drainCommand returns the verb drain of "farm node" or "farm worker".
@@ -42,6 +43,15 @@ func (a *actions) runDrain(ctx context.Context, conn *connect.Connection, noun, 
 	workers, isNode, err := workersNamed(ctx, conn, name)
 	if err != nil {
 		return err
+	}
+	if len(workers) == 0 && undo {
+		_, err := conn.DrainWorker(ctx, name, undo)
+		if err == nil {
+			a.io.Message("worker %s receives new tasks again when it returns", name)
+		}
+		if !errors.Is(err, tasks.ErrNotFound) {
+			return err
+		}
 	}
 	if len(workers) == 0 && !isNode {
 		return fmt.Errorf("drain: %w: there is no node or worker %s", tasks.ErrNotFound, name)

@@ -23,7 +23,8 @@ import (
 func WorkerCommands(streams *console.Streams, farm *connect.Connector) []*cli.Command {
 	a := &actions{streams, farm}
 	return []*cli.Command{a.workerListCommand(), a.drainCommand("worker", "NAME is a name from \"farm worker list\". Running attempts finish, and "+
-		"namespaces move to other workers. The worker keeps running. The drain ends with --undo, or when the worker starts again or was lost.")}
+		"namespaces move to other workers. The worker keeps running. The drain lasts until --undo, also if the worker starts again under its name. "+
+		"For a worker that is already silent, it ends the wait."), a.workerStopCommand()}
 }
 
 func (a *actions) workerListCommand() *cli.Command {

@@ -150,7 +150,7 @@ var argKinds = map[string][]string{
 	"cron show": {"cron"}, "cron pause": {"cron"}, "cron resume": {"cron"}, "cron remove": {"cron"}, "cron run-now": {"cron"}, "cron hand-over": {"cron"},
 	"job show": {"job"}, "job wait": {"job"}, "job results": {"job"}, "job failures": {"job"}, "job retry": {"job"}, "job cancel": {"job"},
 	"queue show": {"queue"}, "queue pause": {"queue"}, "queue resume": {"queue"}, "queue set": {"queue"},
-	"node remove": {"node"}, "node drain": {"node"}, "worker drain": {"worker"}, "completion": {"shell"}, "help": {"verb"}, "example": {"example"},
+	"node remove": {"node"}, "node drain": {"node"}, "worker drain": {"worker"}, "worker stop": {"worker"}, "completion": {"shell"}, "help": {"verb"}, "example": {"example"},
 }
 
 // flagKinds has the kinds of flag values. Where verbs differ, the key begins with the verb.

@@ -79,6 +79,7 @@ var Examples = map[string][]string{
 	"node recover": {"farm node recover --data /var/lib/farm --lost n2,n3"},
 	"worker list":  {"farm worker list", "farm worker list -o '{{.id}} {{.busy}}'"},
 	"worker drain": {"farm worker drain n1", "farm worker drain --undo n1"},
+	"worker stop":  {"farm worker stop lab7-k3x9q2m4ab lab8-b6pd5tne2r"},
 	"status":       {"farm status", "farm status -o '{{.tasks.queued}} queued'"},
 	"bench":        {"farm bench", "farm bench --only cell,set --seconds 5 --json"},
 	"chaos":        {"farm chaos", "farm chaos --scenario nodes,pauses --minutes 5", "farm chaos --list"},

@@ -13,6 +13,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
 	"farm/internal/agent"
+	"farm/internal/leaderstream"
 	"farm/internal/leaderstream/uplink"
 	"farm/tasks"
 	"farm/worker"
@@ -131,6 +132,10 @@ func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, str
 			continue
 		case <-exit:
 		case err := <-ended:
+			if leaderstream.Stopped(err) {
+				o.log.Info("this worker has ended", "reason", "an operator has stopped it")
+				return nil
+			}
 			if err != nil {
 				return fmt.Errorf("worker: %w: %w", tasks.ErrDenied, uplink.Refusal(err))
 			}

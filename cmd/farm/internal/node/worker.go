@@ -59,7 +59,7 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 	var o workerOptions
 	return &cli.Command{
 		Name:        "worker",
-		Usage:       "run tasks on this machine, or list and drain workers",
+		Usage:       "run tasks on this machine, or list, drain and stop workers",
 		UsageText:   "farm worker --join HOST:PORT [--token TOKEN] [flags]\nfarm worker --config FILE [--check]\nfarm worker VERB [flags] [args]",
 		Subcommands: verbs,
 		Description: "A worker runs the cells of a farm, and with --allow also programs and commands. It keeps no state, opens no port and needs no root. It waits until the farm can be " +

@@ -24,13 +24,23 @@ func Proxy(t testing.TB, target string, rate int) string {
 // proxy calls delay before it passes on a connection, bytes, or the end of a connection.
 func proxy(t testing.TB, target string, delay func(bytes int)) string {
 	t.Helper()
-	l, err := hosts.Listen("127.0.0.1:0")
+	addr, _ := proxyAt(t, anyPort, target, delay)
+	return addr
+}
+
+const anyPort = "127.0.0.1:0"
+
+// proxyAt is proxy with an address to listen on. stop ends the proxy and its connections.
+func proxyAt(t testing.TB, listen, target string, delay func(bytes int)) (addr string, stop func()) {
+	t.Helper()
+	l, err := hosts.Listen(listen)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	t.Cleanup(func() { cancel(); l.Close(); running.Wait() })
+	stop = sync.OnceFunc(func() { cancel(); l.Close(); running.Wait() })
+	t.Cleanup(stop)
 	running.Go(func() {
 		for {
 			in, err := l.Accept()
@@ -48,7 +58,7 @@ func proxy(t testing.TB, target string, delay func(bytes int)) string {
 			running.Go(func() { forward(in, out, delay) })
 		}
 	})
-	return l.Addr().String()
+	return l.Addr().String(), stop
 }
 
 func forward(to, from net.Conn, delay func(bytes int)) {
