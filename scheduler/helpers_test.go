@@ -55,7 +55,7 @@ func (s *State) settled() plainRecords {
 
 // describe returns an effect as text.
 func (e Effect) describe() string {
-	names := [...]string{"", "assigned", "ended", "stop", "voided", "settled", "forgotten", "job ended", "dismissed"}
+	names := [...]string{"", "assigned", "ended", "stop", "voided", "settled", "forgotten", "job ended", "dismissed", "resumed", "stopped"}
 	var b strings.Builder
 	b.WriteString(names[e.Kind])
 	if t := e.Task; t != nil {
@@ -199,6 +199,8 @@ func (g *traffic) plainCommand() Command {
 		return g.lost()
 	case k < 36 && g.one(3):
 		return g.slots()
+	case k < 36 && g.s.Level >= ReturningWorkers && g.one(2):
+		return &OrderWorker{Worker: g.worker(), Order: WorkerOrder(g.rnd.IntN(5))}
 	case k < 36:
 		return &DrainWorker{Worker: g.worker(), Drain: g.one(3)}
 	case k < 39:
@@ -472,7 +474,15 @@ func (g *traffic) workerUp() Command {
 	if w := g.s.Worker(id); w != nil {
 		inc = w.Incarnation + uint64(g.rnd.IntN(3)) - 1
 	}
-	return &WorkerUp{Worker: id, Incarnation: inc, Slots: 1 + g.rnd.Uint32N(3), Has: g.has()}
+	return &WorkerUp{Worker: id, Incarnation: inc, Slots: 1 + g.rnd.Uint32N(3), Has: g.has(), Held: g.held(id)}
+}
+
+// held returns the last attempts of the live tasks that a worker has had.
+func (g *traffic) held(worker string) (list []AttemptRef) {
+	for _, t := range g.s.live.where(func(t *TaskRecord) bool { return g.s.Level >= ReturningWorkers && t.Worker == worker }) {
+		list = append(list, AttemptRef{t.ID, t.Attempt})
+	}
+	return list
 }
 
 func (g *traffic) has() []string {

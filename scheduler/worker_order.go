@@ -1,11 +1,6 @@
 package scheduler
 
-import (
-	"cmp"
-	"strings"
-
-	"farm/internal/wire"
-)
+import "farm/internal/wire"
 
 // The order of an operator belongs to the name of a worker, so it outlasts the worker's record. A drain applies to each
 // later worker of that name. A stop applies to one incarnation, which learns of it when it connects again.
@@ -133,12 +128,12 @@ func (l *workerList) setOrder(name string, o standingOrder) {
 
 // oldestAbsent returns the name with the oldest order among those without a worker.
 func (l *workerList) oldestAbsent() (oldest string) {
-	var given int64
-	for name, o := range l.orders { // the order does not matter
-		if (oldest == "" || cmp.Or(cmp.Compare(o.given, given), strings.Compare(name, oldest)) < 0) && l.get(name) == nil {
-			oldest, given = name, o.given
+	l.rec.Scan(standingPrefix, "", func(key string, _ []byte) bool {
+		if name := key[len(standingPrefix):]; (oldest == "" || l.orders[name].given < l.orders[oldest].given) && l.get(name) == nil {
+			oldest = name
 		}
-	}
+		return true
+	})
 	return oldest
 }
 

@@ -208,6 +208,7 @@ var limitTables = []struct {
 		{"memory of a cell whose task does not ask for memory", "worker.DefaultMemoryBytes", "bytes"},
 		{"stack of a goroutine in a cell", "worker.DefaultStackBytes", "bytes"},
 		{"workers", "scheduler.MaxWorkers", "number"},
+		{"names of drained or stopped workers that farm remembers", "scheduler.maxOrders", "number"},
 		{"slots of a worker", "scheduler.MaxSlots", "number"},
 		{"labels of a worker machine", "cmd/farm/internal/node.maxWorkerLabels", "number"},
 		{"longest lifetime and idle time of a worker machine", "cmd/farm/internal/node.maxWorkerTime", "time"},

@@ -97,6 +97,13 @@ func TestWorkerMachine(t *testing.T) {
 	admin.want(0, "again", "worker", "drain", "--undo", w.name)
 	admin.want(0, "49", "task", "wait", id)
 
+	spare := startWorker(t, "FARM_WORKER_TOKEN="+token, "--join", ports[0])
+	admin.want(0, "receives no new tasks", "worker", "drain", spare.name)
+	admin.want(0, "is stopped", "worker", "stop", spare.name)
+	spare.wantExit(t, 0, "an operator has stopped it")
+	admin.want(0, "when it returns", "worker", "drain", "--undo", spare.name)
+	admin.want(0, "worker.stop", "audit")
+
 	admin.want(0, "worker "+w.name+" stops", "token", "remove", "lab")
 	w.wantExit(t, exitRefused, "revoked")
 	if list := admin.want(0, "", "worker", "list"); list != "" {
