@@ -33,6 +33,9 @@ func (l *link) Push(i *api.Instruction) { l.out = append(l.out, i) }
 
 // End implements leases.Link.
 func (l *link) End(why error) {
+	if errors.Is(why, leases.ErrGivenUp) && len(l.out) > 0 && l.node.w.checker.state.Level >= returnLevel {
+		l.send() // a real stream can send earlier instructions before it ends
+	}
 	l.ended = true
 	if errors.Is(why, leases.ErrStopped) {
 		l.node.w.after(0, func() { l.worker.do(l.obeyStop) })
