@@ -267,7 +267,8 @@ func cutMachine(ctx context.Context, x *run, r *rand.Rand, m *marathon, meanwhil
 const patientSteps = quickSteps + 14
 
 // interruptMachine disconnects a machine only until the farm waits for its marathon, which must then go on in
-// the same attempt. It finally kills the machine, because this attempt never ends.
+// the same attempt. It finally stops the machine, because this attempt never ends. After a kill, the farm would wait
+// again, since the connection leads through a proxy.
 func interruptMachine(ctx context.Context, x *run, r *rand.Rand, m *marathon, meanwhile func() error) (string, error) {
 	passes := func(steps int) error {
 		return x.waitUntil(ctx, "the long task goes on", func() bool { return m.observe(ctx) && (m.moved() || len(m.saved) >= steps) })
@@ -293,6 +294,6 @@ func interruptMachine(ctx context.Context, x *run, r *rand.Rand, m *marathon, me
 	if m.moved() {
 		x.violate(promiseWork, "task %s lost its attempt in a short interruption of %s: %q", m.info.ID, m.machine.name, m.info.Causes)
 	}
-	evidence, err := endBy(syscall.SIGKILL)(ctx, x, r, m, func() error { return nil })
+	evidence, err := endBy(syscall.SIGTERM)(ctx, x, r, m, func() error { return nil })
 	return "the farm waited for " + m.machine.name + "; then " + evidence, err
 }

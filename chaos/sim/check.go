@@ -397,11 +397,12 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 	case *scheduler.OrderWorker:
 		c.followOrder(x, b)
 	case *scheduler.WorkerUp:
-		delete(c.waits.silent, x.Worker)
 		if c.workers[x.Worker] == x.Incarnation { // it has only returned with lost attempts
+			c.endSilence(x.Worker)
 			return
 		}
 		c.workers[x.Worker] = x.Incarnation
+		delete(c.waits.silent, x.Worker)
 		delete(c.waits.limits, workerLife{x.Worker, x.Incarnation})
 		c.updateWorker(cmd)
 		c.checkLosses(b, true, "worker "+x.Worker+" started again")

@@ -205,12 +205,17 @@ func (c *checker) followSilence(x *scheduler.WorkerSilent, b priorState) {
 	}
 }
 
+// endSilence follows the return of a worker that is still in the state.
+func (c *checker) endSilence(worker string) {
+	if c.waits.silent[worker] != nil {
+		c.w.stats.Saved += c.state.Worker(worker).Assigned()
+	}
+	delete(c.waits.silent, worker)
+}
+
 // followReturn follows an accepted WorkerHeard.
 func (c *checker) followReturn(x *scheduler.WorkerHeard) {
-	if c.waits.silent[x.Worker] != nil {
-		c.w.stats.Saved += c.state.Worker(x.Worker).Assigned()
-	}
-	delete(c.waits.silent, x.Worker)
+	c.endSilence(x.Worker)
 	c.waits.limits[workerLife{x.Worker, x.Incarnation}] = time.Duration(x.Patience)
 	for _, a := range x.Resent {
 		c.waits.since[attemptID{x.Worker, x.Incarnation, a.Task, a.Number}] = c.clock

@@ -23,7 +23,10 @@ func (d *planner) addLateReturns() {
 		return
 	}
 	between := func(lo, hi time.Duration) time.Duration { return lo + time.Duration(rnd.Int64N(int64(hi-lo))) }
-	at, away := between(time.Second, span/2), between(leaseTime+time.Second, 2*leaseTime)
+	at, away := between(time.Second, span), between(leaseTime+time.Second, 2*leaseTime)
+	if at > away+time.Second { // farm waits for this one, and gives up the younger ones of its worker
+		d.add(Event{At: at - away - time.Second, Do: doSubmit, ID: "awaited", Op: opLong, N: 10})
+	}
 	for i := range 2 + rnd.IntN(4) {
 		e := Event{At: at - between(0, time.Second), Do: doSubmit, ID: fmt.Sprint("late", i), NS: []string{"", "", "a", "b"}[rnd.IntN(4)], Op: opLong, N: 1 + rnd.Int64N(6)}
 		d.add(e)
