@@ -139,7 +139,7 @@ func Load(rec Records) (*State, error) {
 		kept:         keptTasks{rec: rec, byID: map[string]*kept{}},
 		parked:       parkedTasks{rec: rec, byQueue: map[string]uint64{}},
 		unfinished:   unfinishedTasks{rec},
-		workers:      workerList{rec: rec, placement: p},
+		workers:      workerList{rec: rec, placement: p, orders: map[string]standingOrder{}},
 		health:       workerHealth{rec: rec, placement: p, byWorker: map[*Worker][]*doubt{}},
 		queues:       queueList{p},
 		placement:    p,
@@ -185,6 +185,7 @@ func Load(rec Records) (*State, error) {
 	each("Q/", s.queues.loadQueue)
 	each("K/", s.queues.loadKey)
 	each("w/", s.workers.load)
+	each(standingPrefix, s.workers.loadOrder)
 	s.access.tokens.equip(s.workers.list)
 	s.workers.loaded()
 	each(doubtsPrefix, func(b []byte) error { return s.health.loadDoubts(b, &s.workers) })

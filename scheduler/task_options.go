@@ -47,24 +47,25 @@ type TaskOptions struct {
 	released   bool            // the task no longer holds Attached
 	files      *chunk.Manifest // see OutputFiles
 	setbacks   *setbacks       // nil unless attempts of the live task have failed
+	resumable  *resumable      // see worker_return.go
 }
 
 // Tags of options. A tag is never used again for another option.
 const (
-	optNeeds    = 1
-	optQueue    = 2
-	optKey      = 3
-	optUnique   = 4
-	optSpan     = 40
-	optSharing  = 50
-	optTrace    = 60
-	optWork     = 70
-	optRequires = 80
-	optAttached = 100
-	optReleased = 101
-	optFiles    = 102
-	optSetbacks = 110
-
+	optNeeds      = 1
+	optQueue      = 2
+	optKey        = 3
+	optUnique     = 4
+	optSpan       = 40
+	optSharing    = 50
+	optTrace      = 60
+	optWork       = 70
+	optRequires   = 80
+	optAttached   = 100
+	optReleased   = 101
+	optFiles      = 102
+	optSetbacks   = 110
+	optResumable  = 120
 	optLossLimit  = 130
 	optSingledOut = 131
 	optNewest     = optSingledOut
@@ -137,6 +138,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.setbacks != nil {
 		w.put(optSetbacks, o.setbacks.append(w.room[:0]))
 	}
+	if o.resumable != nil {
+		w.put(optResumable, o.resumable.append(w.room[:0]))
+	}
 	if o.FailAfterLosses != 0 {
 		w.put(optLossLimit, wire.AppendInt(w.room[:0], int64(o.FailAfterLosses)))
 	}
@@ -178,6 +182,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.files = new(chunk.ReadManifest(r))
 	case optSetbacks:
 		o.setbacks = readSetbacks(r)
+	case optResumable:
+		o.resumable = readResumable(r)
 	default:
 		if !o.Timing.set(tag, r) {
 			return &VersionError{What: "task option", Got: byte(min(tag, 255)), Want: optNewest}
@@ -197,7 +203,7 @@ func (o *TaskOptions) None() bool {
 		return false
 	}
 	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none() &&
-		o.Attached == nil && !o.released && o.files == nil && o.setbacks == nil
+		o.Attached == nil && !o.released && o.files == nil && o.setbacks == nil && o.resumable == nil
 }
 
 func (o *TaskOptions) append(b []byte) []byte {

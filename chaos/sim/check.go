@@ -40,6 +40,7 @@ type checker struct {
 	changes         []namespaceChange // namespaces that must be compared
 	bank            bank
 	waits           expectedWaits
+	returns         expectedReturns
 	checkpoints     expectedCheckpoints
 	asking          []*expectedTask            // tasks with requirements
 	oldAttempts     map[attemptID]bool         // attempts that were assigned before the feature level rose
@@ -117,7 +118,7 @@ type expectedJob struct {
 func newChecker(w *world) *checker {
 	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
 		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), checkpoints: newExpectedCheckpoints(),
-		health: map[string]*expectedHealth{}}
+		returns: newExpectedReturns(), health: map[string]*expectedHealth{}}
 	var err error
 	if c.state, err = scheduler.Load(c.records); err != nil {
 		panic(err)
@@ -224,7 +225,9 @@ func describe(cmd scheduler.Command, r scheduler.Result) string {
 	case *scheduler.Return:
 		text += fmt.Sprintf(" of %s/%d: %v", x.Worker, x.Incarnation, x.Attempts)
 	case *scheduler.WorkerUp:
-		text += fmt.Sprintf(" %s/%d", x.Worker, x.Incarnation)
+		text += fmt.Sprintf(" %s/%d held %v", x.Worker, x.Incarnation, x.Held)
+	case *scheduler.OrderWorker:
+		text += fmt.Sprintf(" %s: %d", x.Worker, x.Order)
 	case *scheduler.WorkerLost:
 		text += fmt.Sprintf(" %s/%d began %v guess %v", x.Worker, x.Incarnation, x.Began, x.Guess)
 	case *scheduler.WorkerSilent:
@@ -312,6 +315,8 @@ func (c *checker) priorState(cmd scheduler.Command) (b priorState) {
 		hold(x.Worker)
 	case *scheduler.WorkerUp:
 		hold(x.Worker)
+	case *scheduler.OrderWorker:
+		hold(x.Worker)
 	case *scheduler.Complete:
 		k := c.tasks[x.Task]
 		if t := c.state.Task(x.Task); t != nil {
@@ -356,6 +361,11 @@ func (c *checker) checkStep(cmd scheduler.Command, r scheduler.Result, b priorSt
 		} else if x.Status == scheduler.Snoozed && c.state.Task(x.Task).State == scheduler.Queued {
 			c.checkSnooze(c.tasks[x.Task], x.Wait, b.failed)
 		}
+	case *scheduler.WorkerUp:
+		c.checkReturn(x, r)
+		if ok {
+			c.followCommand(cmd, b)
+		}
 	case *scheduler.Retry:
 		if ok {
 			c.taskRetried(x.ID)
@@ -390,7 +400,13 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 		c.followSilence(x, b)
 	case *scheduler.WorkerHeard:
 		c.followReturn(x)
+	case *scheduler.OrderWorker:
+		c.followOrder(x, b)
 	case *scheduler.WorkerUp:
+		if c.workers[x.Worker] == x.Incarnation { // it has only returned with lost attempts
+			c.endSilence(x.Worker)
+			return
+		}
 		c.workers[x.Worker] = x.Incarnation
 		c.resetHealth(x.Worker)
 		delete(c.waits.silent, x.Worker)
@@ -472,6 +488,7 @@ func (c *checker) checkLosses(b priorState, guess bool, what string) {
 		}
 		if k := c.tasks[a.task]; k.current == a {
 			k.current = nil
+			c.noteLost(a, b)
 		}
 	}
 	if suspects > 0 && suspects != charged {
@@ -568,6 +585,8 @@ func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effec
 		switch e.Kind {
 		case scheduler.Assigned:
 			c.checkAssignment(e)
+		case scheduler.Resumed:
+			c.checkResumed(e)
 		case scheduler.Revoked, scheduler.ReportAccepted:
 			c.tasks[e.Task.ID].current = nil
 			if stale && e.Kind == scheduler.ReportAccepted {
@@ -610,6 +629,8 @@ func (c *checker) checkAssignment(e *scheduler.Effect) {
 	case c.clock < k.due:
 		c.w.fail("delay", "task %s starts %d ns too early", k.id, k.due-c.clock)
 	}
+	delete(c.returns.lost, k.id)
+	c.returns.assigned[e.Worker]++
 	c.checkStart(k)
 	c.joinSeries(k, e)
 	c.checkTurn(k)
@@ -668,6 +689,7 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 	}
 	k.final, k.current, k.result, k.blocked = t.State, nil, resultText(t), false
 	k.expectedSetbacks = expectedSetbacks{}
+	delete(c.returns.lost, k.id)
 	c.unfinishedTasks--
 	c.lastEnd = c.w.now
 	c.w.stats.Tasks++
@@ -892,7 +914,7 @@ func (c *checker) cleanUp() {
 			if x := c.w.calls[name]; x != nil && x.answered {
 				delete(c.w.calls, name) // so that this is a new request
 			}
-			c.w.request(name, func() scheduler.Command { return &scheduler.DrainWorker{Worker: w.ID} })
+			c.w.request(name, func() scheduler.Command { return c.w.drainCommand(w.ID, false) })
 		}
 	}
 }

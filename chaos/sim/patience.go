@@ -144,7 +144,7 @@ func (n *node) checkWaits(c *scheduler.WorkerLost, awaited []scheduler.AwaitedAt
 		most := min(time.Duration(n.logTime()-e.since[id])-(n.w.now-max(n.heard[c.Worker], n.leadingSince))+ageError, limit)
 		switch silence := e.led - sign.led; {
 		case e.follower[id] || t.Cancelling:
-		case i < 0 && known && least > leaseTime && silence < least-ageError && !w.Drain && k.runs(id):
+		case i < 0 && known && least > leaseTime && silence < least-ageError && !n.w.checker.drainEndsWait(w) && k.runs(id):
 			n.w.fail("patience", "task %s had run for %v on %s, but farm gives it up after %v of silence", t.ID, least, c.Worker, silence)
 		case i >= 0 && !w.Silent() && (most <= leaseTime || time.Duration(awaited[i].Left) > most+extra):
 			n.w.fail("patience", "farm waits %v for task %s on %s, which deserves at most %v", time.Duration(awaited[i].Left), t.ID, c.Worker, most)
@@ -201,15 +201,21 @@ func (c *checker) followSilence(x *scheduler.WorkerSilent, b priorState) {
 	} else if c.waits.silent[x.Worker] == nil {
 		c.waits.silent[x.Worker] = &expectedSilence{left, c.waits.worked, c.w.stats.Leaders}
 		c.w.stats.Awaited += len(left)
+		delete(c.returns.endsWait, x.Worker)
 	}
+}
+
+// endSilence follows the return of a worker that is still in the state.
+func (c *checker) endSilence(worker string) {
+	if c.waits.silent[worker] != nil {
+		c.w.stats.Saved += c.state.Worker(worker).Assigned()
+	}
+	delete(c.waits.silent, worker)
 }
 
 // followReturn follows an accepted WorkerHeard.
 func (c *checker) followReturn(x *scheduler.WorkerHeard) {
-	if c.waits.silent[x.Worker] != nil {
-		c.w.stats.Saved += c.state.Worker(x.Worker).Assigned()
-	}
-	delete(c.waits.silent, x.Worker)
+	c.endSilence(x.Worker)
 	c.waits.limits[workerLife{x.Worker, x.Incarnation}] = time.Duration(x.Patience)
 	for _, a := range x.Resent {
 		c.waits.since[attemptID{x.Worker, x.Incarnation, a.Task, a.Number}] = c.clock
