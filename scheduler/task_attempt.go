@@ -46,10 +46,9 @@ func (s *State) complete(c *Complete) Result {
 	if r.Code != OK {
 		c = &Complete{Status: Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration}
 	}
-	if !c.Status.faulted() {
-		s.workers.measure(s.workers.get(t.Worker), c.Duration)
-	}
-	if !rerun || r.Code != OK {
+	rerun = rerun && r.Code == OK
+	s.workers.measureReport(c, t.Worker)
+	if !rerun {
 		c = followReport(s, t, c)
 	}
 	e := Effect{Kind: ReportAccepted, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()}
@@ -63,7 +62,7 @@ func (s *State) complete(c *Complete) Result {
 	switch {
 	case s.divides(t, c.Status, parts):
 		s.divide(t, c, parts)
-	case rerun && r.Code == OK:
+	case rerun:
 		s.rerun(t, c, rerunBy)
 	default:
 		s.endAttempt(t, c, children)

@@ -65,6 +65,14 @@ func (l *workerList) measure(w *Worker, took int64) {
 	l.changed(w)
 }
 
+// measureReport calls measure for a report, unless the worker was at fault. Such an attempt is short, and must not
+// earn the worker more tasks in advance.
+func (l *workerList) measureReport(c *Complete, worker string) {
+	if !c.Status.faulted() {
+		l.measure(l.get(worker), c.Duration)
+	}
+}
+
 func (l *workerList) drain(c *DrainWorker) Result {
 	w := l.get(c.Worker)
 	if w == nil {

@@ -60,7 +60,7 @@ func Add(n int) int { total += n; return total }`
 
 const inputs = 28
 
-// solver handles SIGTERM as many do: it stops early, prints what it has, and succeeds. It finishes only on the worker "last".
+// solver stops early at SIGTERM, prints its partial result, and succeeds. It finishes only on the worker "last".
 const solver = `trap 'echo partial; exit 0' TERM
 touch "$0/$1"
 while [ $FARM_WORKER != last ]; do sleep 1; done

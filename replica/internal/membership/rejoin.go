@@ -197,7 +197,7 @@ func (n *Members) isAmong(members []*api.NodeInfo) bool {
 }
 
 // confirmMembers asks a leader for the members after a barrier, because a deposed leader does not know the newest
-// ones. Its results are those of askLeader.
+// ones. It returns the same values as askLeader.
 func (n *Members) confirmMembers(ctx context.Context, leader *api.NodeInfo) (*api.NodeInfo, []*api.NodeInfo) {
 	if n.peers.Barrier(ctx, leader.Api) != nil {
 		return nil, nil

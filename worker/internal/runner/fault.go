@@ -44,19 +44,19 @@ const (
 	lasting
 )
 
-// knownFault is a fault whose course its error does not show.
-type knownFault struct {
+// courseError is a fault whose course its error does not show.
+type courseError struct {
 	error
 	course course
 }
 
-func (e knownFault) Unwrap() error { return e.error }
+func (e courseError) Unwrap() error { return e.error }
 
 // Lasting marks a fault of the worker that would recur in each attempt.
-func Lasting(err error) error { return knownFault{err, lasting} }
+func Lasting(err error) error { return courseError{err, lasting} }
 
 // Passing marks a fault of the worker that will end by itself.
-func Passing(err error) error { return knownFault{err, passing} }
+func Passing(err error) error { return courseError{err, passing} }
 
 // Unfit returns the error for a task that this worker cannot start. Unlike after Lasting, the task fails with f if the leader
 // does not know the faults of workers.
@@ -64,7 +64,7 @@ func Unfit(f *outcome.Failure) error { return Lasting(TaskError{f}) }
 
 // IsFault reports whether the worker is at fault for an error, although Blame may return a failure for it.
 func IsFault(err error) bool {
-	_, known := errors.AsType[knownFault](err)
+	_, known := errors.AsType[courseError](err)
 	_, noRoom := errors.AsType[*workdir.RoomError](err)
 	return known || noRoom || Blame(err) == nil
 }
@@ -79,7 +79,7 @@ func IsShortage(errno syscall.Errno) bool { return slices.Contains(shortages, er
 
 // courseOf returns the course of a fault before the code runs.
 func courseOf(err error) course {
-	known, isKnown := errors.AsType[knownFault](err)
+	known, isKnown := errors.AsType[courseError](err)
 	room, noRoom := errors.AsType[*workdir.RoomError](err)
 	errno, _ := errors.AsType[syscall.Errno](err)
 	switch {
