@@ -31,5 +31,9 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 	case !t.placing.Joined():
 		return ""
 	}
-	return s.placement.Describer().WaitsFor(&t.placing)
+	reason := s.placement.Describer().WaitsFor(&t.placing)
+	if t.Resumable(t.Worker, t.Incarnation, t.Attempt) && t.Options.resumable.blamed && s.workers.get(t.Worker) == nil {
+		reason += "; its attempt continues if the lost worker " + t.Worker + " returns first"
+	}
+	return reason
 }

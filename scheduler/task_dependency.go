@@ -101,7 +101,7 @@ func (s *State) noteEndStates(t *TaskRecord) {
 			ended[i] = isGone
 		}
 	}
-	o.endStates = ended
+	o.endStates = string(ended)
 }
 
 // canWaitAgain checks whether the condition of a retried task can still hold. noteEndStates must
@@ -111,7 +111,7 @@ func (d *dependencies) canWaitAgain(t *TaskRecord) Result {
 	if o.evaluate() == conditionFailed {
 		return refuse(Conflict, "%s", o.failureReason())
 	}
-	for i, e := range o.endStates {
+	for i, e := range []byte(o.endStates) {
 		if id := o.After[i]; e == stillLive && len(d.waiting[id]) >= MaxDependents {
 			return refuse(Limit, "%d tasks wait for task %s, which is the limit", MaxDependents, id)
 		}
@@ -145,7 +145,7 @@ const (
 // evaluate evaluates the condition.
 func (o *Timing) evaluate() condition {
 	live, succeeded := 0, 0
-	for _, e := range o.endStates {
+	for _, e := range []byte(o.endStates) {
 		switch e {
 		case stillLive:
 			live++
@@ -229,7 +229,7 @@ func (o *Timing) failureReason() string {
 	if o.AfterWhen == AnySucceeded {
 		return fmt.Sprintf("none of the %d tasks it was to run after succeeded", len(o.After))
 	}
-	for i, e := range o.endStates {
+	for i, e := range []byte(o.endStates) {
 		switch e {
 		case hasFailed:
 			return fmt.Sprintf("task %s, which it was to run after, failed", o.After[i])
@@ -292,8 +292,9 @@ func (s *State) updateDependents() {
 	x, waiting := s.dependencies.next()
 	for _, t := range waiting {
 		o := t.Options
-		o.endStates = slices.Clone(o.endStates) // the old slice may belong to a record
-		o.endStates[slices.Index(o.After, x.ID)] = endState(x)
+		ended := []byte(o.endStates)
+		ended[slices.Index(o.After, x.ID)] = endState(x)
+		o.endStates = string(ended)
 		s.touch(t)
 		switch o.evaluate() {
 		case conditionHolds:

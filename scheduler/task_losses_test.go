@@ -152,9 +152,9 @@ func TestLoneTaskIsExplained(t *testing.T) {
 	if got := s.Worker("w").LoneTask(); got != "a" || !s.Task("a").RunsAlone(s.Level) || s.Task("new").RunsAlone(s.Level) {
 		t.Errorf("the lone task is %q", got)
 	}
-	const want = "a worker, one with free slots is kept for a task that runs alone after lost workers"
+	const want = "a worker; the free slots are on one whose task runs alone after lost workers"
 	for _, id := range []string{"b", "new"} {
-		if got, reason := s.WaitsFor(s.Task(id)), s.WaitReasons().Of(s.Task(id)); got != want || reason != (WaitReason{Text: want}) {
+		if got, reason := s.WaitsFor(s.Task(id)), s.WaitReasons().Of(s.Task(id)); !strings.HasPrefix(got, want) || reason != (WaitReason{Text: want}) {
 			t.Errorf("%s waits for %q, %+v", id, got, reason)
 		}
 	}

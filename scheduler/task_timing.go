@@ -29,10 +29,10 @@ type Timing struct {
 
 	// The fields below are part of the state. Commands do not have them.
 
-	endStates []byte // state of each task in After when it ended, see task_dependency.go
-	request   string // ID of the last request that retried the task
-	cutShort  cutShort
-	resent    int64 // time from TaskRecord.Started until the worker received the attempt, if it was sent again
+	cutShort  cutShort // beside AfterWhen, so that the options take less memory
+	endStates string   // a byte with the state of each task in After when it ended, see task_dependency.go
+	request   string   // ID of the last request that retried the task
+	resent    int64    // time from TaskRecord.Started until the worker received the attempt, if it was sent again
 }
 
 // Tags of the options in Timing. They must differ from the other tags of Options.
@@ -60,7 +60,7 @@ const (
 // none reports whether no option is set.
 func (o *Timing) none() bool {
 	return o.Backoff == 0 && o.BackoffMax == 0 && o.Deadline == 0 && o.Within == 0 && o.At == 0 && o.Keep == 0 &&
-		len(o.After) == 0 && len(o.endStates) == 0 && o.request == "" && o.cutShort.all == 0 && o.resent == 0
+		len(o.After) == 0 && o.endStates == "" && o.request == "" && o.cutShort.all == 0 && o.resent == 0
 }
 
 func (o *Timing) write(w *optionWriter) {
@@ -79,8 +79,8 @@ func (o *Timing) write(w *optionWriter) {
 	if len(o.After) > 0 {
 		w.put(optAfter, appendStrings(append(w.room[:0], byte(o.AfterWhen)), o.After))
 	}
-	if len(o.endStates) > 0 {
-		w.put(optEnded, o.endStates)
+	if o.endStates != "" {
+		w.put(optEnded, append(w.room[:0], o.endStates...))
 	}
 	if o.request != "" {
 		w.put(optRequest, append(w.room[:0], o.request...))
@@ -107,7 +107,7 @@ func (o *Timing) set(tag uint64, r *wire.Reader) bool {
 	case optAfter:
 		o.AfterWhen, o.After = When(r.Byte()), readStrings(r)
 	case optEnded:
-		o.endStates = r.Fixed(len(r.Rest()))
+		o.endStates = string(r.Fixed(len(r.Rest())))
 	case optRequest:
 		o.request = string(r.Fixed(len(r.Rest())))
 	case optCutShort:
@@ -138,7 +138,7 @@ func (o *Timing) allowed() Result {
 		return refuse(Invalid, "the time at which a task is to start is out of range")
 	case o.Keep != 0 && (o.Keep < MinKeep || o.Keep > MaxKeep):
 		return refuse(Invalid, "a finished task is kept for %d seconds to %d days", MinKeep/second, MaxKeep/second/24/3600)
-	case o.endStates != nil || o.request != "" || o.cutShort != cutShort{} || o.resent != 0:
+	case o.endStates != "" || o.request != "" || o.cutShort != cutShort{} || o.resent != 0:
 		return refuse(Invalid, "the task comes with options that are not its client's")
 	}
 	return o.checkAfter()

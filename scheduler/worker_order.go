@@ -71,6 +71,7 @@ func orderWorker(s *State, c *OrderWorker) Result {
 	if c.Order == OrderStop {
 		o.stopped, o.number = true, w.Incarnation
 		s.emit(Effect{Kind: WorkerStopped, Worker: w.ID, Incarnation: w.Incarnation})
+		returnAll(s, w)
 		s.workerLost(&WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
 	} else {
 		o.drained = c.Order == OrderDrain
@@ -84,6 +85,20 @@ func orderWorker(s *State, c *OrderWorker) Result {
 	}
 	l.setOrder(c.Worker, o)
 	return Result{Code: OK}
+}
+
+// returnAll returns the attempts of a worker that must end, as the worker itself would. A silent one may go on with
+// them, so they are lost instead.
+func returnAll(s *State, w *Worker) {
+	if w.Silent() {
+		return
+	}
+	s.workers.drain(&DrainWorker{Worker: w.ID, Drain: true})
+	c := &Return{Worker: w.ID, Incarnation: w.Incarnation}
+	for _, t := range w.assigned() {
+		c.Attempts = append(c.Attempts, AttemptRef{t.ID, t.Attempt})
+	}
+	s.returnAttempts(c)
 }
 
 // isStopped reports whether an operator has stopped the incarnation of a worker.

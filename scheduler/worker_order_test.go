@@ -53,3 +53,31 @@ func TestRestartOfANodeEndsItsDrain(t *testing.T) {
 		}
 	}
 }
+
+// A stop moves even a task that no loss may repeat, unless its worker is silent and may go on with it.
+func TestStopUnderTheStrictestLossLimit(t *testing.T) {
+	for silent, want := range map[bool]TaskState{false: Queued, true: Failed} {
+		s := mustLoad(plainRecords{})
+		s.Step(&RaiseLevel{Level: NewestLevel})
+		s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+		s.Step(&Submit{ID: "a", Kind: Run, Options: &TaskOptions{FailAfterLosses: 1}})
+		if silent {
+			s.Step(&WorkerSilent{WorkerLost{Worker: "w", Incarnation: 1}, []AwaitedAttempt{{AttemptRef{"a", 1}, second}}})
+		}
+		s.Step(&OrderWorker{Worker: "w", Order: OrderStop})
+		if got := s.Task("a").State; got != want {
+			t.Errorf("silent %v: the task is %v", silent, got)
+		}
+	}
+}
+
+func TestTaskNamesItsLostWorker(t *testing.T) {
+	s := mustLoad(plainRecords{})
+	s.Step(&RaiseLevel{Level: NewestLevel})
+	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+	s.Step(&Submit{ID: "a", Kind: Run})
+	s.Step(&WorkerLost{Worker: "w", Incarnation: 1, Guess: true})
+	if got, want := s.WaitsFor(s.Task("a")), "a worker, there is none; its attempt continues if the lost worker w returns first"; got != want {
+		t.Errorf("the task waits for %q", got)
+	}
+}

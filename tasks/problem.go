@@ -15,7 +15,7 @@ type Problem struct {
 	Message string
 	Remedy  string
 	Task    string // ID of one affected task, or empty
-	Error   string // first line of the error of that task, or empty
+	Error   string // the error of that task in one line, or empty
 }
 
 func newProblems(s *api.Status) (out []Problem) {

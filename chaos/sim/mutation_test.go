@@ -414,8 +414,9 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`o.stopped && o.number == c.Incarnation`,
 		`o.stopped && false`}}, []string{"drain"}, "drained-worker-returns.txt"},
 	{"a stop counts as a loss", false, []edit{{"scheduler/worker_order.go",
-		`&WorkerLost{Worker: w.ID, Incarnation: w.Incarnation}`,
-		`&WorkerLost{Worker: w.ID, Incarnation: w.Incarnation, Guess: true}`}}, []string{"blame"}, "drained-worker-returns.txt"},
+		`returnAll(s, w)
+		s.workerLost(&WorkerLost{`,
+		`s.workerLost(&WorkerLost{Guess: true, `}}, []string{"blame"}, "drained-worker-returns.txt"},
 	{"a commit does not validate its reads", true, []edit{{"scheduler/transaction_access.go",
 		`	return d.outdated(a.Reads)
 `,

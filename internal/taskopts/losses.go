@@ -2,6 +2,7 @@ package taskopts
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 )
 
@@ -25,8 +26,8 @@ func ParseLossLimit(text string) (int, error) {
 		return NeverFail, nil
 	}
 	n, err := strconv.Atoi(text)
-	if err != nil || n < 1 {
-		return 0, errors.New(`use a number from 1, or "never"`)
+	if err != nil || n < 1 || n > MaxLossLimit {
+		return 0, fmt.Errorf(`use a number from 1 to %d, or "never"`, MaxLossLimit)
 	}
 	return n, nil
 }

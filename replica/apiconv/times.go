@@ -28,6 +28,12 @@ func ShiftTimes(r *api.Reply, shift int64) {
 			t.Error.Message = strings.Replace(t.Error.Message, before, deadlineText(t.Deadline), 1)
 		}
 	}
+	moveWorker := func(w *api.WorkerInfo) {
+		move(&w.Ends)
+		for _, a := range w.SetAside {
+			move(&a.Until)
+		}
+	}
 	switch x := r.Result.(type) {
 	case *api.Reply_Task:
 		task(x.Task)
@@ -48,13 +54,10 @@ func ShiftTimes(r *api.Reply, shift int64) {
 		}
 	case *api.Reply_Status:
 		for _, w := range x.Status.Workers {
-			move(&w.Ends)
-			for _, a := range w.SetAside {
-				move(&a.Until)
-			}
+			moveWorker(w)
 		}
 	case *api.Reply_Worker:
-		move(&x.Worker.Ends)
+		moveWorker(x.Worker)
 	case *api.Reply_Attempts:
 		move(&x.Attempts.Time, &x.Attempts.Complete)
 		for _, a := range x.Attempts.Spans {

@@ -7,8 +7,6 @@ package trouble
 import (
 	"cmp"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"farm/api"
@@ -177,29 +175,28 @@ func (f *finder) silentWorkers() {
 	f.add(Silent, "workers", `restore the connection, or stop waiting with "farm worker drain `+first+`"`, "%s silent, and %s for %s", who, tasksThat(attempts, "waits", "wait"), whom)
 }
 
-// asideWorkers adds one problem for each work for which workers are set aside.
+// maxAsideProblems is the number of problems about workers that are set aside, because a whole rack can be broken.
+const maxAsideProblems = 10
+
+// asideWorkers adds a problem for each worker that is set aside. The last one stands for all that exceed the limit.
 func (f *finder) asideWorkers() {
-	var works []*api.SetAside
-	workers := map[string][]string{}
+	var aside []*api.WorkerInfo
 	for _, w := range f.Status.GetWorkers() {
-		for _, a := range w.SetAside {
-			if workers[a.Work] == nil {
-				works = append(works, a)
-			}
-			if !slices.Contains(workers[a.Work], w.Id) {
-				workers[a.Work] = append(workers[a.Work], w.Id)
-			}
+		if len(w.SetAside) > 0 {
+			aside = append(aside, w)
 		}
 	}
-	for _, a := range works {
-		ids := workers[a.Work]
-		who := "worker " + ids[0] + " is"
-		if len(ids) > 1 {
-			who = fmt.Sprintf("%d workers, such as %s, are", len(ids), ids[0])
+	for i, w := range aside[:min(len(aside), maxAsideProblems)] {
+		who := "worker " + w.Id + " is"
+		if i == maxAsideProblems-1 && len(aside) > maxAsideProblems {
+			who = fmt.Sprintf("%d further workers, such as %s, are", len(aside)-i, w.Id)
 		}
-		p := f.add(Aside, a.Work, `repair the machine, or end its worker with "farm worker stop `+ids[0]+`"`,
-			"%s set aside for %s, because tasks that failed there have succeeded elsewhere", who, a.Work)
-		p.Task = a.Task
-		p.Error, _, _ = strings.Cut(a.Reason, "\n")
+		remedy := `repair the machine, or end its worker with "farm worker stop ` + w.Id + `"`
+		if w.Node != "" {
+			remedy = `repair the machine, or give it no work with "farm node drain ` + w.Node + `"`
+		}
+		last := w.SetAside[len(w.SetAside)-1]
+		p := f.add(Aside, w.Id, remedy, "%s set aside for %s, because tasks that failed there have succeeded elsewhere", who, last.Work)
+		p.Task, p.Error = last.Task, last.Reason
 	}
 }

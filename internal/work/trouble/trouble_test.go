@@ -1,6 +1,7 @@
 package trouble
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -51,13 +52,8 @@ func TestFind(t *testing.T) {
 		"silent: worker w1 is silent, and 1 task waits for it":         func(f *Facts) { f.Status.Workers[1].Awaited = 1 },
 		"silent: 2 workers, such as n1, are silent, and 5 tasks wait":  func(f *Facts) { f.Status.Workers[0].Awaited, f.Status.Workers[2].Awaited = 2, 3 },
 		"aside: worker w1 is set aside for job a, because":             func(f *Facts) { f.Status.Workers[1].SetAside = []*api.SetAside{{Work: "job a"}} },
-		"aside: 3 workers, such as n1, are set aside for cells": func(f *Facts) {
-			for _, w := range f.Status.Workers {
-				w.SetAside = []*api.SetAside{{Work: "cells", By: "ann"}, {Work: "cells", By: "bob"}}
-			}
-		},
-		"retrying: 3 tasks try again": func(f *Facts) { f.Overview.RetryingTasks = 3 },
-		"failed: 1 task has failed":   func(f *Facts) { f.Overview.Tasks = map[string]uint64{"failed": 1} },
+		"retrying: 3 tasks try again":                                  func(f *Facts) { f.Overview.RetryingTasks = 3 },
+		"failed: 1 task has failed":                                    func(f *Facts) { f.Overview.Tasks = map[string]uint64{"failed": 1} },
 	} {
 		f := healthy()
 		change(&f)
@@ -76,6 +72,29 @@ func TestRemedyForSilentNodes(t *testing.T) {
 		}
 		if found := Find(f); len(found) != silent || !strings.Contains(found[0].Remedy, want) {
 			t.Errorf("%d silent nodes: %v, want the remedy %s", silent, found, want)
+		}
+	}
+}
+
+func TestManyWorkersAreSetAside(t *testing.T) {
+	f := Facts{Status: &api.Status{}}
+	for i := range 25 {
+		f.Status.Workers = append(f.Status.Workers, &api.WorkerInfo{Id: fmt.Sprint("w", i), SetAside: []*api.SetAside{{Work: "cells", Reason: fmt.Sprint("reason ", i)}}})
+	}
+	found := Find(f)
+	if len(found) != maxAsideProblems || found[1].Error != "reason 1" || !strings.HasPrefix(found[9].Message, "16 further workers, such as w9, are") {
+		t.Errorf("%v", found)
+	}
+}
+
+func TestOneLine(t *testing.T) {
+	for message, want := range map[string]string{
+		"panic: no\ngoroutine 1:\nmain":                         "panic: no",
+		"exit code 1; standard error:\nloading\n  no liblzma\n": "exit code 1; standard error: no liblzma",
+		"nothing follows:\n":                                    "nothing follows:",
+	} {
+		if got := OneLine(message); got != want {
+			t.Errorf("%q gives %q, want %q", message, got, want)
 		}
 	}
 }

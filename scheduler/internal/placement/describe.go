@@ -61,7 +61,7 @@ func (d Describer) WaitsFor(t *Task) string {
 	case text != "":
 		return text
 	case slices.ContainsFunc(sub.needs.group.workers, func(w *Worker) bool { return w.keptFrom(sub.request, p.now) }):
-		text = "a worker, one with free slots is kept for a task that runs alone after lost workers"
+		text = "a worker; the free slots are on one whose task runs alone after lost workers"
 	case sub.request == nil || len(sub.needs.group.workers) == 0:
 		text = sub.needs.missing(p.workers)
 		if sub.needs.served && slices.ContainsFunc(p.asking.Items(), func(o *subqueue) bool { return o.server != nil && sub.needs.group.has(o.server) }) {

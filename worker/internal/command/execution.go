@@ -301,7 +301,7 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 		case strings.ContainsAny(name, " |;<>"):
 			advice = "there is no such program: write each argument as a word of its own, or use --shell"
 		default:
-			advice = "there is no such program: install it there, choose workers with --label, or send it with a relative path such as ./" + filepath.Base(name)
+			advice = "there is no such program: check its name, install it there, choose workers with --label, or send it with a relative path such as ./" + filepath.Base(name)
 		}
 	default:
 		advice = e.Err.Error()

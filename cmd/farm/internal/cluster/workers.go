@@ -34,18 +34,18 @@ func (a *actions) workerListCommand() *cli.Command {
 			"CPUS, MEMORY and RESOURCES show for how much its attempts have asked, and how much it offers. USED is what they use at present. " +
 			"AWAITED counts the attempts of a silent worker for which the farm still waits. ALLOWS has the kinds of work besides cells, and the grants. " +
 			"RUNS ALONE names a task that has lost several workers, and beside which the worker gets no others. " +
-			"Messages below the table name the work for which a worker is set aside, and the reason. A narrow terminal leaves out some columns.",
+			"SET ASIDE FOR names work that fails there and succeeds elsewhere; the reasons follow the table. A narrow terminal leaves out some columns.",
 		Action: a.farm.Action(0, 0, func(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
 			s, err := conn.Status(ctx)
 			if err != nil {
 				return err
 			}
-			table := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "TOKEN", "HAS", "CPUS", "MEMORY", "RESOURCES", "USED", "ENDS IN", "AWAITED", "ALLOWS", "RUNS ALONE").
+			table := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "TOKEN", "HAS", "CPUS", "MEMORY", "RESOURCES", "USED", "ENDS IN", "AWAITED", "ALLOWS", "RUNS ALONE", "SET ASIDE FOR").
 				KeepReadable("USED", "NODE", "TOKEN", "ISOLATION", "AWAITED", "ALLOWS", "HAS", "RESOURCES", "ENDS IN", "MEMORY", "CPUS")
 			for _, w := range s.Workers {
 				if err := a.io.PrintObject(c, view.Worker(w), func() {
 					table.Row(slices.Concat([]any{w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, w.By, view.LabelsAndHandlers(w.Labels, w.Handlers)},
-						resourceCells(w, time.Now()), []any{allows(w), w.LoneTask})...)
+						resourceCells(w, time.Now()), []any{allows(w), w.LoneTask, asideWorks(w)})...)
 				}); err != nil {
 					return err
 				}
@@ -59,13 +59,21 @@ func (a *actions) workerListCommand() *cli.Command {
 	}
 }
 
+// asideWorks names the works for which a worker is set aside.
+func asideWorks(w tasks.WorkerStatus) string {
+	var works []string
+	for _, x := range w.SetAside {
+		works = append(works, x.Work)
+	}
+	return strings.Join(works, ", ")
+}
+
 // printSetAside prints a line for each work for which a worker is set aside.
 func (a *actions) printSetAside(workers []tasks.WorkerStatus) {
 	for _, w := range workers {
 		for _, x := range w.SetAside {
-			reason, _, _ := strings.Cut(x.Reason, "\n")
 			left := max(time.Until(x.Until), 0).Round(time.Second)
-			a.io.Message("%s is set aside for %s, and is tried again in %v: %s", w.ID, x.Work, left, reason)
+			a.io.Message("%s is set aside for %s, and is tried again in %v: %s", w.ID, x.Work, left, x.Reason)
 		}
 	}
 }

@@ -229,7 +229,7 @@ type ProblemJSON struct {
 	Message string `json:"message" about:"description for people"`
 	Remedy  string `json:"remedy" about:"advice for people"`
 	Task    string `json:"task,omitempty" about:"ID of one affected task"`
-	Error   string `json:"error,omitempty" about:"first line of the error of that task"`
+	Error   string `json:"error,omitempty" about:"the error of that task in one line"`
 }
 
 // NodeJSON is a node.
