@@ -23,7 +23,7 @@ type cellExecutor struct {
 	starting  int       // children that are starting
 	isolation string    // level of the children's confinement; empty before the first child started
 	retryAt   time.Time // no child starts earlier, because the last start failed
-	startErr  error     // of the last start; nil if it has succeeded
+	startErr  error     // nil unless starts keep failing, see startFailed
 	lastUse   uint64
 	stats     Stats // only the counters are used
 }

@@ -134,13 +134,18 @@ func (e *cellExecutor) setIsolation(denied []string) {
 	e.Agent.SetIsolation(e.isolation)
 }
 
-// startFailed delays the next start of a child. If no children are left, it reports the
-// fault for the cells that get a slot, and returns the other waiting attempts.
+// startFailed delays the next start of a child. If a start after that delay fails too and no children are
+// left, it reports the fault for the cells that get a slot, and returns the other waiting attempts. One killed child
+// is not worth moving a namespace.
 func (e *cellExecutor) startFailed(err error) {
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
 	e.starting--
-	e.retryAt, e.startErr = time.Now().Add(restartDelay), err
+	now := time.Now()
+	if !e.retryAt.IsZero() && !now.Before(e.retryAt) {
+		e.startErr = err
+	}
+	e.retryAt = now.Add(restartDelay)
 	if e.runContext.Err() != nil {
 		return
 	}
@@ -149,8 +154,10 @@ func (e *cellExecutor) startFailed(err error) {
 		return
 	}
 	e.Log.Error("cannot start any process for cells, so this worker runs nothing; retrying", "error", err, "retry_in", restartDelay)
-	e.Agent.Dispatch()
-	e.Agent.ReturnWaiting()
+	if e.startErr != nil {
+		e.Agent.Dispatch()
+		e.Agent.ReturnWaiting()
+	}
 }
 
 // serveRequests runs the requests of a child until the child is retired.
