@@ -149,13 +149,16 @@ func (f *watchedFarm) checkMetrics() {
 	documented := f.read(page)
 	rows := regexp.MustCompile("(?m)^\\| `(farm_\\w+)` \\| (\\w+) \\| ?([^|]*) \\|").FindAllStringSubmatch(documented, -1)
 	var all string
-	f.until("the metrics of a leader", func() bool {
+	f.until("the metrics of a leader with a worker that is set aside", func() bool {
+		// The first worker gets each first attempt. The CPU makes these cells a work of their own.
+		_, err := f.client.Run(f.Context(), tasks.Task{Source: `import "farm"; if farm.Attempt() == 1 { panic("not here") }`, Retries: 1, Backoff: time.Millisecond, CPUs: 1})
+		f.must(err)
 		for _, addr := range f.cluster.HTTPAddrs() {
 			text := f.scrape(addr)
 			f.run(text, "promtool", "check", "metrics")
 			all += text
 		}
-		return strings.Contains(all, "farm_raft_member_up")
+		return strings.Contains(all, "farm_raft_member_up") && strings.Contains(all, "farm_worker_set_aside")
 	})
 	for _, row := range rows {
 		name, kind, labels := row[1], row[2], row[3]
