@@ -183,9 +183,13 @@ func followHealth(s *State) {
 	}
 	s.placement.UpdateServed() // no transaction gains or loses its last worker by that
 	if h.worksChanged {
-		for _, t := range s.live.where(func(t *TaskRecord) bool { return t.placing.Joined() }) {
-			s.placement.SetAvoided(&t.placing, h.avoided(t))
+		tasks := make([]*placement.Task, 0, len(s.tasks))
+		for _, e := range s.live.entries {
+			if e.task != nil && e.task.placing.Joined() {
+				tasks = append(tasks, &e.task.placing)
+			}
 		}
+		s.placement.SetAllAvoided(tasks, func(t *placement.Task) []placement.Avoid { return h.avoided(t.Owner.(*TaskRecord)) })
 	}
 	h.marksChanged, h.worksChanged = false, false
 }

@@ -39,14 +39,14 @@ func avoids(s *State, w *Worker, t *TaskRecord) bool {
 // sickFarm runs one job. An attempt takes a second, unless its worker is sick.
 type sickFarm struct {
 	*State
-	t        *testing.T
+	t        testing.TB
 	sickness map[string]Status // by worker
 	bad      map[string]bool   // tasks that fail everywhere
 	attempts int
 	wasAside map[string]bool
 }
 
-func newSickFarm(t *testing.T, level uint64) *sickFarm {
+func newSickFarm(t testing.TB, level uint64) *sickFarm {
 	f := &sickFarm{State: mustLoad(plainRecords{}), t: t, sickness: map[string]Status{}, bad: map[string]bool{}, wasAside: map[string]bool{}}
 	f.Advance(second)
 	f.Step(&RaiseLevel{Level: level})
@@ -266,5 +266,39 @@ func TestOneFailureIdlesNoWorker(t *testing.T) {
 	began := f.Clock
 	if failed := f.run(); failed > 0 || f.Clock-began > 52*second {
 		t.Errorf("%d tasks have failed, and two workers took %d s for 100 tasks", failed, (f.Clock-began)/second)
+	}
+}
+
+// BenchmarkHalfOfAllWorkersFail runs five tasks for each worker of the largest farm.
+func BenchmarkHalfOfAllWorkersFail(b *testing.B) {
+	for b.Loop() {
+		f := newSickFarm(b, NewestLevel)
+		for i := range MaxWorkers {
+			f.addWorker(fmt.Sprint("w", i), 1, []Status{0, Failure}[i%2])
+		}
+		f.endLookahead()
+		f.submit(5*MaxWorkers, 3)
+		if failed := f.run(); failed > 0 {
+			b.Fatalf("%d tasks have failed", failed)
+		}
+	}
+}
+
+// BenchmarkSetAsideInFullQueue measures the command that sets the first worker aside, which moves all tasks of its work.
+func BenchmarkSetAsideInFullQueue(b *testing.B) {
+	for b.Loop() {
+		b.StopTimer()
+		f := newSickFarm(b, NewestLevel)
+		f.addWorker("sick", 1, Unfit)
+		f.addWorker("well", 1, 0)
+		f.endLookahead()
+		f.submit(MaxLive, 0)
+		f.finishOn(f.Worker("sick"))
+		f.finishOn(f.Worker("well"))
+		b.StartTimer()
+		f.finishOn(f.Worker("well"))
+		if len(SetAsideFor(f.State, f.Worker("sick"))) == 0 {
+			b.Fatal("the worker is not set aside")
+		}
 	}
 }

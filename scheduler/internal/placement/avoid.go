@@ -39,7 +39,9 @@ type avoidance struct {
 	rules   []Avoid
 	request *request // of one of the tasks; only its amounts count
 	heeded  []Avoid  // the rules that apply at present
-	stale   bool     // heeded and the group may be out of date
+	// witnesses has a worker for each rule that remains after it, or nil if the rule is ignored. They show quickly
+	// that a change of a worker leaves heeded as it is, and influence no decision.
+	witnesses []*Worker
 }
 
 // newAvoidance returns nil if there are no rules. r can be nil.
@@ -87,22 +89,54 @@ func (w *Worker) suits(needs []string, asked resources.Amounts) bool {
 	return (w.takes() || w.capacity.Away) && w.fits(needs) && (asked.None() || w.offer.Covers(asked))
 }
 
-// heeded returns the rules that leave a task a worker.
-func (p *Placement) heeded(rules []Avoid, needs []string, asked resources.Amounts) (heeded []Avoid) {
-	for _, rule := range rules {
-		remains := func(w *Worker) bool {
-			return !rule.excludes(w) && !w.excludedBy(heeded) && w.suits(needs, asked) && (w.takes() || !rule.Impatient)
-		}
-		if slices.ContainsFunc(p.workers, remains) {
-			heeded = append(heeded, rule)
+// remainsAfter reports whether a worker remains for a task after rule i, if the rules in heeded apply before it.
+func (a *avoidance) remainsAfter(i int, heeded []Avoid, needs []string, w *Worker) bool {
+	rule := a.rules[i]
+	return !rule.excludes(w) && !w.excludedBy(heeded) && w.suits(needs, a.request.Amounts) && (w.takes() || !rule.Impatient)
+}
+
+// heed decides which rules apply.
+func (a *avoidance) heed(needs []string, workers []*Worker) {
+	a.heeded, a.witnesses = nil, make([]*Worker, len(a.rules))
+	for i, rule := range a.rules {
+		if at := slices.IndexFunc(workers, func(w *Worker) bool { return a.remainsAfter(i, a.heeded, needs, w) }); at >= 0 {
+			a.heeded, a.witnesses[i] = append(a.heeded, rule), workers[at]
 		}
 	}
-	return heeded
+}
+
+// heedsSame reports whether heed would choose the same rules after some workers have changed.
+func (a *avoidance) heedsSame(needs []string, workers, changed []*Worker) bool {
+	n := 0 // heeded rules so far
+	for i, witness := range a.witnesses {
+		remains := func(w *Worker) bool { return w.in != nil && a.remainsAfter(i, a.heeded[:n], needs, w) }
+		if witness == nil {
+			if slices.ContainsFunc(changed, remains) {
+				return false
+			}
+			continue
+		}
+		from, _ := indexOf(workers, witness) // the workers before it have mostly been examined
+		if at := slices.IndexFunc(workers[from:], remains); at >= 0 {
+			a.witnesses[i] = workers[from+at]
+		} else if at := slices.IndexFunc(workers[:from], remains); at >= 0 {
+			a.witnesses[i] = workers[at]
+		} else {
+			return false
+		}
+		n++
+	}
+	return true
 }
 
 // WouldAvoid reports whether the rules would keep a task that has joined from a worker.
 func (p *Placement) WouldAvoid(t *Task, rules []Avoid, w *Worker) bool {
-	return w.excludedBy(rules) && w.excludedBy(p.heeded(rules, t.bucket.subqueue.needs.needs, t.request().Amounts))
+	if !w.excludedBy(rules) {
+		return false
+	}
+	a := newAvoidance(rules, t.request())
+	a.heed(t.bucket.subqueue.needs.needs, p.workers)
+	return w.excludedBy(a.heeded)
 }
 
 // HasWorker reports whether accept returns true for a worker that could run a task, now or later. It ignores
@@ -117,52 +151,90 @@ func (p *Placement) AvoidingSets() int { return len(p.avoiding) }
 
 // SetAvoided replaces the rules of a task, unless it has not joined. It stays a candidate or booked if it was.
 func (p *Placement) SetAvoided(t *Task, rules []Avoid) {
-	if t.bucket == nil {
-		return
+	if t.bucket != nil && !slices.Equal(t.bucket.subqueue.needs.rules(), rules) {
+		p.move(t, p.bucketAvoiding(t.bucket, rules))
 	}
-	sub := t.bucket.subqueue
-	if !slices.Equal(sub.needs.rules(), rules) {
-		set := p.openNeedsSet(sub.needs.needs, newAvoidance(rules, sub.request))
-		p.move(t, p.openBucket(sub.queue, set, sub.request, t.bucket.key))
+}
+
+// SetAllAvoided is SetAvoided for many tasks that have joined. It is fastest if the oldest task is the first, because
+// a heap loses its last items and gains later ones without sorting.
+func (p *Placement) SetAllAvoided(tasks []*Task, rulesOf func(*Task) []Avoid) {
+	var from, to *bucket // of the last task that has moved
+	var candidates []*Task
+	for _, t := range slices.Backward(tasks) {
+		rules := rulesOf(t)
+		if slices.Equal(t.bucket.subqueue.needs.rules(), rules) {
+			continue
+		}
+		if t.bucket != from || !slices.Equal(to.subqueue.needs.rules(), rules) {
+			from, to = t.bucket, p.bucketAvoiding(t.bucket, rules)
+		}
+		if t.IsCandidate() {
+			candidates = append(candidates, t)
+			p.Dequeue(t)
+		}
+		p.move(t, to)
 	}
+	for _, t := range slices.Backward(candidates) {
+		p.Enqueue(t, t.priority, t.order)
+	}
+}
+
+// bucketAvoiding returns the bucket that differs from b only in its rules.
+func (p *Placement) bucketAvoiding(b *bucket, rules []Avoid) *bucket {
+	sub := b.subqueue
+	set := p.openNeedsSet(sub.needs.needs, newAvoidance(rules, sub.request))
+	return p.openBucket(sub.queue, set, sub.request, b.key)
 }
 
 // SetMarks replaces the marks of a worker. It reports whether UpdateServed must follow, which applies them.
 func (p *Placement) SetMarks(w *Worker, marks []Mark) (matters bool) {
-	before := Worker{ID: w.ID, marks: w.marks}
+	if slices.Equal(w.marks, marks) {
+		return false
+	}
 	w.marks = marks
-	for _, set := range p.avoiding {
-		if slices.ContainsFunc(set.avoids.rules, func(a Avoid) bool { return a.excludes(w) != a.excludes(&before) }) {
-			set.avoids.stale = true
-			matters = true
-		}
-	}
-	return matters
+	p.noteAvoidance(w)
+	return len(p.avoiding) > 0
 }
 
-// noteAvoidance must follow each change of the result of Worker.suits.
-func (p *Placement) noteAvoidance() {
-	for _, set := range p.avoiding {
-		set.avoids.stale = true
+// noteAvoidance must follow each change of a worker that can change the result of remainsAfter.
+func (p *Placement) noteAvoidance(w *Worker) {
+	if len(p.avoiding) > 0 {
+		p.changedWorkers = append(p.changedWorkers, w)
 	}
 }
 
-// updateAvoidance moves the stale sets to their groups. It reports whether a subqueue has gained or lost its server.
+// updateAvoidance follows the calls of noteAvoidance. It reports whether a subqueue has gained or lost its server.
 func (p *Placement) updateAvoidance() (changed bool) {
+	workers := p.changedWorkers
+	if len(workers) == 0 {
+		return false
+	}
+	for _, w := range workers {
+		if w.in != nil && slices.ContainsFunc(p.avoiding, func(set *needsSet) bool { return set.admits(w) != set.group.has(w) }) {
+			p.AddWorkers(w)
+		}
+	}
+	p.changedWorkers = nil
 	for _, set := range p.avoiding {
-		if !set.avoids.stale {
-			continue
+		if !set.avoids.heedsSame(set.needs, p.workers, workers) {
+			changed = p.regroup(set) || changed
 		}
-		g := p.groupFor(set)
-		if g == set.group {
-			continue
-		}
-		p.moveSet(set, g)
-		for _, sub := range set.subqueues {
-			sub.noRoom = false
-			if sub.request != nil {
-				changed = p.findServer(sub) || changed
-			}
+	}
+	return changed
+}
+
+// regroup moves a set to the group for the rules that apply now. It reports whether a subqueue has gained or lost its server.
+func (p *Placement) regroup(set *needsSet) (changed bool) {
+	g := p.groupFor(set)
+	if g == set.group {
+		return false
+	}
+	p.moveSet(set, g)
+	for _, sub := range set.subqueues {
+		sub.noRoom = false
+		if sub.request != nil {
+			changed = p.findServer(sub) || changed
 		}
 	}
 	return changed
@@ -175,14 +247,22 @@ func (p *Placement) insteadOf(chosen *Worker, t *Task, unwanted []string) *Worke
 		return chosen
 	}
 	best := chosen
-	for _, w := range t.group().workers {
-		hasRoom := w.hasRoom()
-		if r := t.request(); r != nothing {
-			hasRoom = w.canStart(r, p.now)
+	consider := func(w *Worker, hasRoom bool) {
+		if !hasRoom || slices.Contains(unwanted, w.ID) {
+			return
 		}
-		if hasRoom && !slices.Contains(unwanted, w.ID) && (best == chosen || w.freeSlots() > best.freeSlots()) {
+		if best == chosen || w.freeSlots() > best.freeSlots() || w.freeSlots() == best.freeSlots() && w.ID < best.ID {
 			best = w
 		}
+	}
+	if r := t.request(); r != nothing {
+		for _, w := range t.group().workers {
+			consider(w, w.canStart(r, p.now))
+		}
+		return best
+	}
+	for _, m := range t.group().open.Items() {
+		consider(m.Worker, m.hasRoom())
 	}
 	return best
 }

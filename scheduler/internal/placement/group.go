@@ -85,8 +85,8 @@ func (p *Placement) removeEmptyNeedsSet(set *needsSet) {
 
 // groupFor finds or creates the worker group for a set of needs. It first decides which workers the set avoids.
 func (p *Placement) groupFor(set *needsSet) *workerGroup {
-	if a := set.avoids; a != nil {
-		a.heeded, a.stale = p.heeded(a.rules, set.needs, a.request.Amounts), false
+	if set.avoids != nil {
+		set.avoids.heed(set.needs, p.workers)
 	}
 	var fit []*Worker
 	for _, w := range p.workers {

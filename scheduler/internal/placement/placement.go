@@ -28,13 +28,14 @@ type Placement struct {
 	idle   heap.Heap[*key]
 	timers heap.Heap[*limiter] // limiters with waiting tasks that time will unblock
 
-	subqueues     map[subqueueKey]*subqueue
-	buckets       map[bucketKey]*bucket
-	defaultBucket *bucket              // bucket of tasks without needs, queue and key
-	needsSets     map[string]*needsSet // by needsKey
-	needsList     []*needsSet          // the same in the order of creation
-	spareSets     []*needsSet          // sets without tasks, the oldest first; see maxSpareSets
-	avoiding      []*needsSet          // those of needsList whose tasks avoid workers
+	subqueues      map[subqueueKey]*subqueue
+	buckets        map[bucketKey]*bucket
+	defaultBucket  *bucket              // bucket of tasks without needs, queue and key
+	needsSets      map[string]*needsSet // by needsKey
+	needsList      []*needsSet          // the same in the order of creation
+	spareSets      []*needsSet          // sets without tasks, the oldest first; see maxSpareSets
+	avoiding       []*needsSet          // those of needsList whose tasks avoid workers
+	changedWorkers []*Worker            // see noteAvoidance
 
 	dirtyQueues []*Queue
 	dirtyKeys   []*key

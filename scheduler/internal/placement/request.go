@@ -232,7 +232,7 @@ func (p *Placement) findServer(sub *subqueue) bool {
 
 // noteOffer must follow each change of a worker's groups, offer, or result of takes.
 func (p *Placement) noteOffer(w *Worker) {
-	p.noteAvoidance()
+	p.noteAvoidance(w)
 	if len(p.requests) > 0 && len(p.changedOffers) <= maxChangedOffers {
 		p.changedOffers = append(p.changedOffers, w)
 	}

@@ -18,7 +18,7 @@ type Worker struct {
 	// Busy is for the choice of a worker to reserve. A change takes effect like one of Exclusive, or with Book.
 	Busy Busy
 
-	in          *Placement // set by AddWorkers
+	in          *Placement // nil before AddWorkers and after RemoveWorker
 	capacity    Capacity
 	offer       Offer
 	sum         resources.Sum // of the booked slots, and of reserved
@@ -108,6 +108,7 @@ func (p *Placement) RemoveWorker(w *Worker) {
 	if i, found := indexOf(p.workers, w); found {
 		p.workers = slices.Delete(p.workers, i, i+1)
 	}
+	w.in = nil
 	p.leaveGroups(w)
 	p.noteOffer(w)
 	p.reopenGroups()
