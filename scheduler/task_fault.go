@@ -50,7 +50,7 @@ func followReport(s *State, t *TaskRecord, c *Complete) *Complete {
 func followSuccess(s *State, t *TaskRecord) {
 	work, list := t.work(), t.setbacks().list
 	s.health.succeeded(s.workers.list, s.workers.get(t.Worker), work, s.Clock)
-	differs := !slices.ContainsFunc(list, func(f failedOn) bool { return f.worker == t.Worker })
+	differs := !slices.ContainsFunc(list, func(f failedOn) bool { return f.worker == t.Worker && f.at != 0 })
 	for _, f := range list {
 		s.health.confirm(s.workers.get(f.worker), work, f, differs, s.Clock)
 	}
