@@ -76,7 +76,7 @@ func followUnfit(s *State, t *TaskRecord, c *Complete) *Complete {
 		t.setbacks().beginRound()
 		return &Complete{Status: Failure, Cause: c.Cause, Outcome: c.Outcome, Duration: c.Duration}
 	}
-	if again {
+	if again && !t.IsTransaction() { // a transaction would lose its place in its lines
 		t.NotBefore = s.Clock + refaultPause
 	}
 	return c
