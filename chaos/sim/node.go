@@ -226,6 +226,7 @@ func (n *node) installSnapshot(from *node) {
 		}
 		return
 	}
+	n.stepDown() // the sender has a newer term
 	_, err = sink.Write(b)
 	if err == nil {
 		err = sink.Close()
