@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"farm/api"
@@ -113,16 +112,6 @@ func (f *finder) failures() {
 func addExample(p *api.Problem, groups []*api.FailureGroup) {
 	if len(groups) > 0 {
 		p.Task = groups[0].Task
-		p.Error = OneLine(cmp.Or(groups[0].Message, groups[0].Cause))
+		p.Error = wording.OneLine(cmp.Or(groups[0].Message, groups[0].Cause))
 	}
-}
-
-// OneLine returns the first line of an error. If that announces more, as for the standard error of a command, the last
-// line follows.
-func OneLine(message string) string {
-	first, rest, _ := strings.Cut(strings.TrimSpace(message), "\n")
-	if rest == "" || !strings.HasSuffix(first, ":") {
-		return first
-	}
-	return first + " " + strings.TrimSpace(rest[strings.LastIndexByte(rest, '\n')+1:])
 }

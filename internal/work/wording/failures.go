@@ -47,3 +47,13 @@ func MissesFile(failure string) bool {
 	}
 	return strings.Contains(failure, "no such file") || strings.Contains(failure, "permission denied")
 }
+
+// OneLine returns the first line of a failure. If that announces more, as for the standard error of a command, the last
+// line follows.
+func OneLine(message string) string {
+	first, rest, _ := strings.Cut(strings.TrimSpace(message), "\n")
+	if rest == "" || !strings.HasSuffix(first, ":") {
+		return first
+	}
+	return first + " " + strings.TrimSpace(rest[strings.LastIndexByte(rest, '\n')+1:])
+}

@@ -158,3 +158,15 @@ func TestMissesFile(t *testing.T) {
 		}
 	}
 }
+
+func TestOneLine(t *testing.T) {
+	for message, want := range map[string]string{
+		"panic: no\ngoroutine 1:\nmain":                         "panic: no",
+		"exit code 1; standard error:\nloading\n  no liblzma\n": "exit code 1; standard error: no liblzma",
+		"nothing follows:\n":                                    "nothing follows:",
+	} {
+		if got := OneLine(message); got != want {
+			t.Errorf("%q gives %q, want %q", message, got, want)
+		}
+	}
+}
