@@ -118,11 +118,9 @@ func (y *yaegiEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, 
 	run, cut := context.WithCancel(ctx)
 	defer cut()
 	h.beginRun(task, s, cut)
-	end := context.AfterFunc(run, h.stop)
+	returned := h.stopWith(run)
 	err := y.yaegi.Run(run, u.Func)
-	if !end() {
-		h.stopDone()
-	}
+	returned()
 	unfinished := err != nil && run.Err() != nil
 	code, exited := h.exitCode()
 	switch panicked := h.goroutinePanic(); {

@@ -1,6 +1,7 @@
 package live
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"reflect"
@@ -219,11 +220,21 @@ func (h *interpreterHost) endProgram() {
 	}
 }
 
-// stop ends the operations on channels that block in selectCase. Call stopDone after the
-// interpreter has stopped.
-func (h *interpreterHost) stop() { close(h.stopping) }
-
-func (h *interpreterHost) stopDone() { close(h.stopped) }
+// stopWith ends the operations on channels that block in selectCase when run ends. Call returned after the
+// interpreter has returned.
+func (h *interpreterHost) stopWith(run context.Context) (returned func()) {
+	stopping, stopped := h.stopping, h.stopped
+	stop := sync.OnceFunc(func() { close(stopping) })
+	forget := context.AfterFunc(run, stop)
+	return func() {
+		forget()
+		// A context closes its channel before it calls its functions, so forget can prevent a call that is due.
+		if run.Err() != nil {
+			stop()
+			close(stopped)
+		}
+	}
+}
 
 // selectCase executes a select statement. Each case has three operands: a channel, a
 // pointer to the value, and true for a send or a pointer to the second value for a receive.

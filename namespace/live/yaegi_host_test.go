@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"farm/engine/cell"
@@ -25,6 +26,28 @@ func TestExitIsNoSuccess(t *testing.T) {
 	if err := h.checkFinished(); err != nil {
 		t.Error(err)
 	}
+}
+
+// slowContext is a context whose cancellation has closed its channel, but has not reached its functions yet.
+type slowContext struct{ context.Context }
+
+func (slowContext) Value(any) any { return nil } // hides the context below from context.AfterFunc
+
+func (slowContext) AfterFunc(func()) (stop func() bool) { return func() bool { return true } }
+
+// TestStopOutrunsItsContext checks that a blocked select ends if the interpreter notices the end of a run first.
+func TestStopOutrunsItsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		run, cut := context.WithCancel(t.Context())
+		h := newInterpreterHost(LoadOptions{})
+		h.beginRun(&ns.TaskInfo{}, nil, cut)
+		returned := h.stopWith(slowContext{run})
+		cut()
+		returned()
+		if chosen := h.selectCase(true); chosen != -1 {
+			t.Errorf("a select without cases chose case %d", chosen)
+		}
+	})
 }
 
 // TestAbandonedEngineIsSilent checks that code that a failed cell left running cannot write
