@@ -2,6 +2,8 @@ package worker
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -79,6 +81,7 @@ func runBombs(t *testing.T, engine string) {
 		c.Limits.OutputBytes = 1000
 	})
 	l.onReport = settleReport
+	// A stack that grows to its limit needs half of this memory, so either limit can end a recursion.
 	bombs := map[string]struct{ source, kinds string }{
 		"goroutines":     {"for {\n\tgo func() { select {} }()\n}", outcome.Timeout + " " + outcome.Memory},
 		"busy ones":      {"for range 1000 {\n\tgo func() { for {} }()\n}\nselect {}", outcome.Timeout},
@@ -89,8 +92,8 @@ func runBombs(t *testing.T, engine string) {
 		"format":         {"import \"fmt\"\nlen(fmt.Sprintf(\"%1000000d\", 1)) + len(fmt.Sprintf(\"%*d\", 1<<40, 1))", "none"},
 		"big numbers":    {"import \"math/big\"\nx := big.NewInt(3)\nfor {\n\tx.Mul(x, x)\n}", outcome.Timeout + " " + outcome.Memory},
 		"native loop":    {"import \"math/big\"\nx := new(big.Int).Exp(big.NewInt(3), big.NewInt(1<<40), nil)\nx.BitLen()", outcome.Timeout + " " + outcome.Memory},
-		"recursion":      {"func f(n int) int { return f(n+1) + 1 }\nf(0)", outcome.Limit + " " + outcome.Crash + " " + outcome.Memory}, // memory: a used child can have less than 64 MiB left for the stack
-		"template":       {"import (\n\"text/template\"\n\"strings\"\n)\nt := template.Must(template.New(\"t\").Parse(`{{define \"a\"}}{{template \"a\"}}{{end}}{{template \"a\"}}`))\nvar b strings.Builder\nerr := t.Execute(&b, nil)\nif err != nil { panic(err) }", outcome.Panic + " " + outcome.Crash + " " + outcome.Timeout + " " + outcome.Unserializable},
+		"recursion":      {"func f(n int) int { return f(n+1) + 1 }\nf(0)", outcome.Limit + " " + outcome.Crash + " " + outcome.Memory},
+		"template":       {"import (\n\"text/template\"\n\"strings\"\n)\nt := template.Must(template.New(\"t\").Parse(`{{define \"a\"}}{{template \"a\"}}{{end}}{{template \"a\"}}`))\nvar b strings.Builder\nerr := t.Execute(&b, nil)\nif err != nil { panic(err) }", outcome.Panic + " " + outcome.Crash + " " + outcome.Memory + " " + outcome.Timeout + " " + outcome.Unserializable},
 		"flood":          {"import \"fmt\"\nfor {\n\tfmt.Println(\"flood\")\n}", outcome.Timeout},
 		"map race":       {"import \"sync\"\nm := map[int]int{}\nvar wg sync.WaitGroup\nfor range 8 {\n\twg.Add(1)\n\tgo func() { defer wg.Done(); for i := range 100000 { m[i%7] = i } }()\n}\nwg.Wait()", outcome.Panic + " " + outcome.Crash + " " + outcome.Timeout + " none"},
 		"nil":            {"var p *int\n*p", outcome.Panic},
@@ -98,7 +101,8 @@ func runBombs(t *testing.T, engine string) {
 		"sleep":          {"import \"time\"\ntime.Sleep(time.Hour)", outcome.Timeout},
 		"goroutine left": {"go func() { select {} }()", outcome.Goroutine},
 	}
-	for name, tc := range bombs {
+	for _, name := range slices.Sorted(maps.Keys(bombs)) { // each run gives the children the same history
+		tc := bombs[name]
 		a := withEngine(engine, l.inPrivate(name, tc.source))
 		switch {
 		case strings.HasPrefix(tc.kinds, outcome.Timeout):
