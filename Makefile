@@ -71,6 +71,10 @@ test-packages: ## test the packages of this platform, the unit, the manifests an
 test-jupyter: ## test the kernel with Jupyter's own clients; needs jupyter with nbconvert and jupyter_kernel_test on PATH
 	$(GO) test -count=1 -vet=off -v -run '^TestWithJupyter$$' ./cmd/farm/internal/jupyter -jupyter
 
+.PHONY: test-tables
+test-tables: ## exchange Parquet files and workbooks with other programs; needs python3 with pyarrow, pandas, duckdb and openpyxl
+	$(GO) test -count=1 -vet=off -v -run '^TestTablesWithPython$$' ./cmd/farm -tables
+
 .PHONY: test-slurm
 test-slurm: ## run the sbatch script on a private Slurm, for three minutes; needs root and slurm-wlm
 	$(GO) test -count=1 -vet=off -v ./packaging/slurm -slurm

@@ -155,7 +155,7 @@ func (f commandFarm) testTables(t *testing.T) {
 	f.run(t, "", "run --id table --grid n=-1,0.50,007,12e3,a --out table.csv -- echo {n}").check(t, 0, "", "")
 	wantFile(t, filepath.Join(f.dir, "table.csv"), "value\n-1\n0.50\n007\n12e3\na\n")
 	f.run(t, "", "job results --with-inputs --out table.xlsx table").has(t, 0)
-	f.run(t, "", "map --preview --in table.xlsx").printsPart(t, `"result":-1,`, `"result":"007"`, `"result":"12e3"`)
+	f.run(t, "", "map --preview --in table.xlsx").printsPart(t, `"result":"-1",`, `"result":"0.50"`, `"result":"007"`, `"result":"12e3"`)
 	f.run(t, "", "job results --with-inputs table").printsPart(t, `"result":"-1\n"`)
 	f.run(t, "", "run --out lines.parquet -- printf", `a\n\n`).has(t, 0)
 	f.run(t, "", "map --preview --in lines.parquet").prints(t, `"a\n"`+"\n")

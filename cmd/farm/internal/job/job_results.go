@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"go/types"
 	"strings"
 	"time"
 
@@ -64,23 +65,37 @@ func (a *actions) fitResults(ctx context.Context, conn *connect.Connection, id s
 	if j.Kind == string(kinds.Command) {
 		o.display = a.commandDisplay(o.tag)
 	}
-	if o.withInputs {
-		if o.parameters, err = parametersOf(ctx, conn, j); err != nil {
-			return err
-		}
+	if err := a.fitTypes(ctx, conn, j, o); err != nil {
+		return err
 	}
 	return work.CheckOutDir(o.outDir)
 }
 
-// parametersOf returns the names of the parameters of a job's function, or nil if they are unknown.
-func parametersOf(ctx context.Context, conn *connect.Connection, j *tasks.Job) ([]string, error) {
-	if j.Parameters != "" {
-		return strings.Split(j.Parameters, ","), nil
+// fitTypes adds what the output needs to know about the function of a job.
+func (a *actions) fitTypes(ctx context.Context, conn *connect.Connection, j *tasks.Job, o *resultsOptions) (err error) {
+	output, _ := records.OutputOf(o.out) // openResults reports a wrong name
+	isCell := j.Kind == "" || j.Kind == string(kinds.Cell)
+	if isCell && (o.withInputs || output.IsTable()) {
+		if o.signature, err = signatureOf(ctx, conn, j.ID); err != nil {
+			return err
+		}
 	}
-	if j.Kind != "" && j.Kind != string(kinds.Cell) {
-		return nil, nil
+	switch {
+	case j.Parameters != "":
+		o.parameters = strings.Split(j.Parameters, ",")
+	case o.signature != nil && o.signature.Params().Len() > 1: // other inputs stay lists, as they do in "farm map"
+		o.parameters = records.Parameters(o.signature).Names()
 	}
-	first, err := conn.MapOptions(ctx, j.ID)
+	if j.Kind == string(kinds.Program) && (output.Format == records.Parquet || output.Format == records.XLSX) {
+		a.io.Message("the farm does not keep the types of a program, so the columns of %s get the types of their values; "+
+			"for the declared types, repeat the command \"farm map\" with --id %s and --out", o.out, j.ID)
+	}
+	return nil
+}
+
+// signatureOf returns the signature of the function of a job of a cell, or nil if it is unknown.
+func signatureOf(ctx context.Context, conn *connect.Connection, job string) (*types.Signature, error) {
+	first, err := conn.MapOptions(ctx, job)
 	if first == nil {
 		return nil, err
 	}
@@ -88,11 +103,8 @@ func parametersOf(ctx context.Context, conn *connect.Connection, j *tasks.Job) (
 	if err != nil {
 		return nil, err
 	}
-	// The inputs of a function whose types are unknown stay lists, as they do in "farm map".
-	if sig, err := namespace.FunctionSignature("", in.Source, in.Call); err == nil && sig.Params().Len() > 1 {
-		return records.Parameters(sig).Names(), nil
-	}
-	return nil, nil
+	sig, _ := namespace.FunctionSignature("", in.Source, in.Call) // it fails if the types need imported namespaces
+	return sig, nil
 }
 
 func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, id string, o *resultsOptions) error {

@@ -46,6 +46,7 @@ func (a *actions) loadCode(ctx context.Context, o *mapOptions) (work.Source, err
 	if o.Call != "" {
 		// Without a signature the types need imported namespaces, and resultFile reports empty results.
 		if sig, err := namespace.FunctionSignature(src.Engine, src.Text, o.Call); err == nil {
+			o.signature = sig
 			o.explained = a.reportHiddenResult(sig, o.Call)
 		}
 		a.warnOfVariables(o)
@@ -94,6 +95,7 @@ func (a *actions) loadFolder(ctx context.Context, o *mapOptions) (work.Source, e
 	}
 	o.Source = fold.Text
 	o.folder.WarnOfVariables(ctx, a.io, o.Call)
+	o.signature = sig
 	o.explained = a.reportHiddenResult(sig, o.Call)
 	results := sig.Results()
 	o.noValues = results.Len() == 0 || results.Len() == 1 && results.At(0).Type().String() == "error"

@@ -24,6 +24,8 @@ type display struct {
 	text func(io.Writer, tasks.InputResult) error
 	// cell returns a result as a table has it.
 	cell func(json.RawMessage) json.RawMessage
+	// cellSchema is the type of these cells.
+	cellSchema *records.Schema
 	// failure describes a failed input on standard error.
 	failure func(*tasks.InputError)
 	// each is called after the result of a successful input has been written, in whatever way.

@@ -1,10 +1,10 @@
 package job
 
 import (
-	"bufio"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"go/types"
 	"io"
 	"strings"
 
@@ -12,10 +12,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/data/datafile"
 	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/data/tablefile"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/sys/atomicfile"
 	"farm/tasks"
 )
 
@@ -26,6 +26,7 @@ type outOptions struct {
 	json      bool // the user has asked for JSON
 	explained bool // the user knows that the results have no exported field
 	display   display
+	signature *types.Signature // of the function; nil if there is none, or if its types are unknown
 
 	withInputs bool
 	parameters []string // names of the function's parameters, if it has several
@@ -53,17 +54,14 @@ type resultFile struct {
 	io     *console.Streams
 	format records.Format
 	plain  bool      // the display writes the results as text
-	to     io.Writer // receives the results: the table, or content
+	to     io.Writer // receives the results: the table, or the file
 	line   []byte    // buffer for one result
 
 	lines *lineBuffer // before standard output; can be nil
 
-	file       *atomicfile.File // nil if the results go to standard output or nowhere
-	buffered   *bufio.Writer
-	compressor io.WriteCloser  // nil if the file is not compressed
-	content    io.Writer       // the compressor, or buffered
-	table      *records.Table  // nil if the results are lines
-	beside     *records.Beside // has the rows of the table until the end, if they contain the inputs
+	file   *datafile.Output // nil if the results go to standard output or nowhere
+	table  *records.Table   // nil if the results are lines
+	beside *records.Beside  // has the rows of the table until the end, if they contain the inputs
 
 	missedFile    bool // an input has failed for lack of a file
 	cancelled     int  // inputs without a result that were cancelled, and have not failed
@@ -100,43 +98,37 @@ func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
 			return nil, fmt.Errorf("--out %s: %w", o.out, refusedIfLimit(err))
 		}
 	}
-	if r.file, err = atomicfile.Create(o.out, 0o666); err != nil {
+	if r.file, err = datafile.CreateOutput(o.out, output); err != nil {
 		return nil, cmdline.UsageErrorf("%v", err)
 	}
-	r.buffered = bufio.NewWriter(r.file)
-	r.content = r.buffered
-	if r.compressor, err = output.Compress(r.buffered); err != nil {
-		r.discard()
-		return nil, err
-	}
-	if r.compressor != nil {
-		r.content = r.compressor
-	}
-	r.to, r.plain = r.content, o.asText(r.format)
-	switch r.format {
-	case records.CSV, records.TSV, records.XLSX, records.Parquet:
-		if a.io.Template != nil { // it produces the rows itself
-			break
-		}
+	r.to, r.plain = r.file, o.asText(r.format)
+	if output.IsTable() && a.io.Template == nil { // a template produces the rows itself
 		if err := r.openTable(); err != nil {
 			r.discard()
-			return nil, err
+			return nil, refusedIfLimit(err)
 		}
-	default:
 	}
 	return r, nil
 }
 
-// openTable makes r collect the results as rows.
-func (r *resultFile) openTable() error {
+// openTable makes r collect the results as rows, whose columns have the declared types.
+func (r *resultFile) openTable() (err error) {
+	var input *records.Schema
+	result := r.display.cellSchema
+	if r.signature != nil {
+		input, result = records.InputSchema(r.signature), records.ResultSchema(r.signature)
+	}
 	if r.withInputs {
-		beside, err := records.NewBeside()
-		r.beside = beside
+		if r.beside, err = records.NewBeside(); err != nil {
+			return err
+		}
+		return r.beside.Declare(input, result, r.format)
+	}
+	if r.table, err = records.NewTable(); err != nil {
 		return err
 	}
-	table, err := records.NewTable()
-	r.table, r.to = table, table
-	return err
+	r.to = r.table
+	return r.table.Declare(result, r.format)
 }
 
 // outputOf returns what the name of a file promises, or an error if the command cannot keep that
@@ -173,12 +165,9 @@ func (r *resultFile) commit(job string) error {
 	if r.file == nil {
 		return nil
 	}
-	note, err := r.writeTable()
-	if r.compressor != nil {
-		err = errors.Join(err, r.compressor.Close())
-	}
+	notes, err := r.writeTable()
 	if err == nil {
-		err = r.buffered.Flush()
+		err = r.file.Finish()
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w; \"farm job results --out FILE %s\" writes the results again", r.out, refusedIfLimit(err), job)
@@ -186,7 +175,7 @@ func (r *resultFile) commit(job string) error {
 	if err := r.file.Commit(); err != nil {
 		return err
 	}
-	if note != "" {
+	for _, note := range notes {
 		r.io.Message("%s: %s", r.out, note)
 	}
 	r.tellRenamed()
@@ -205,30 +194,17 @@ func (r *resultFile) tellRenamed() {
 	r.io.Message("%s: other columns have the names of results, so the result %s", r.out, strings.Join(list, ", "))
 }
 
-// writeTable writes the table, if there is one. The note tells the user about values that it changed.
-func (r *resultFile) writeTable() (note string, err error) {
+// writeTable writes the table, if there is one. The notes tell the user about values that it changed.
+func (r *resultFile) writeTable() (notes []string, err error) {
 	if r.beside != nil {
 		if r.table, err = r.beside.Table(); err != nil {
-			return "", err
+			return nil, err
 		}
 	}
-	var n int
-	switch {
-	case r.table == nil:
-	case r.format == records.Parquet:
-		err = tablefile.WriteParquet(r.content, r.table)
-	case r.format == records.XLSX:
-		n, err = tablefile.WriteXLSX(r.content, r.table)
-		if n > 0 {
-			note = fmt.Sprintf("farm wrote %d %s as text, because a spreadsheet would lose digits", n, console.Plural(n, "number"))
-		}
-	default:
-		n, err = r.table.WriteText(r.content, r.format, r.rawCSV)
-		if n > 0 {
-			note = fmt.Sprintf("farm put ' before %d %s that a spreadsheet would evaluate as a formula; --raw-csv and .xlsx keep texts unchanged", n, console.Plural(n, "text"))
-		}
+	if r.table == nil {
+		return nil, nil
 	}
-	return note, err
+	return r.file.WriteTable(r.table, r.rawCSV)
 }
 
 // discard releases the file. Before commit it leaves the old file unchanged.

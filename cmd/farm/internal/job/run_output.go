@@ -5,9 +5,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
-	"regexp"
 	"strings"
 
+	"farm/cmd/farm/internal/data/records"
 	"farm/internal/text"
 	"farm/internal/work/argv"
 	"farm/tasks"
@@ -31,7 +31,8 @@ func (a *actions) commandDisplay(tag bool) display {
 			}
 			return write(w, r.Input, out)
 		},
-		cell: outputAsCell,
+		cell:       outputAsCell,
+		cellSchema: &records.Schema{Kind: records.String},
 		each: func(r tasks.InputResult) {
 			if r.StderrCut && !strings.HasSuffix(r.Stderr, "\n") {
 				r.Stderr += "\n"
@@ -67,19 +68,11 @@ func writeTagged(to io.Writer, input json.RawMessage, data []byte) error {
 	return w.Flush()
 }
 
-// printedNumber matches the numbers of JSON, except those that can be codes, such as the hash 12e345.
-var printedNumber = regexp.MustCompile(`^-?(0|[1-9][0-9]*)(\.[0-9]+([eE][0-9]+)?|(\.[0-9]+)?[eE][+-][0-9]+)?$`)
-
-// outputAsCell returns the result of a command without its final newline, and as a number if it is one.
-// Binary output stays as it is.
+// outputAsCell returns the result of a command without its final newline. Binary output stays as it is.
 func outputAsCell(result json.RawMessage) json.RawMessage {
 	var out string
 	if !bytes.HasPrefix(result, []byte(`"`)) || json.Unmarshal(result, &out) != nil {
 		return result
 	}
-	out = strings.TrimSuffix(out, "\n")
-	if printedNumber.MatchString(out) {
-		return json.RawMessage(out)
-	}
-	return argv.EncodeOutput([]byte(out))
+	return argv.EncodeOutput([]byte(strings.TrimSuffix(out, "\n")))
 }

@@ -1,8 +1,10 @@
 package records
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -18,10 +20,13 @@ const (
 //
 // The columns of the inputs come first, then those of the results, and then "error". An object has
 // its keys as columns. Another value is in "input" or "result", and a list in "result1", "result2"
-// and so on. If a name is taken, in upper or lower case, the later column gets "input_" or "result_"
-// before it. The name "error" is always taken.
+// and so on. Declare can keep a list or map in one column. If a name is taken, in upper or lower case,
+// the later column gets "input_" or "result_" before it. The name "error" is always taken.
 type Beside struct {
 	rows *Table // the name of each column is its part, "_" and its own name
+
+	input, result rowLayout
+	nested        bool // the file has a schema, and its columns can hold lists and maps
 
 	// Renamed has the columns of results to which Table has given another name.
 	Renamed []Renaming
@@ -42,9 +47,24 @@ func NewBeside() (*Beside, error) {
 // Close releases the rows.
 func (b *Beside) Close() error { return b.rows.Close() }
 
+// Declare sets the schemas of the inputs and results, which can be nil, for a file of a format. It comes before any Add.
+func (b *Beside) Declare(input, result *Schema, f Format) error {
+	b.nested = f == Parquet
+	isRow := input != nil && input.Kind == Map // its keys are the columns of a file
+	b.input = layoutOf(input, b.nested && !isRow, inputPart, inputPart)
+	b.result = layoutOf(result, b.nested, resultPart, resultPart)
+	for _, c := range b.result.fixed {
+		if err := b.rows.addColumn(resultPart+"_"+c.Name, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Add adds one row. input and result are JSON values or nil, and failure is "" for a success.
 func (b *Beside) Add(input, result json.RawMessage, failure string) error {
-	row := appendPart(appendPart([]byte{'{'}, inputPart, input), resultPart, result)
+	row := appendPart([]byte{'{'}, inputPart, &b.input, input)
+	row = appendPart(row, resultPart, &b.result, result)
 	row = append(row, `"`+errorPart+`":`...)
 	if failure == "" {
 		row = append(row, "null"...)
@@ -56,12 +76,12 @@ func (b *Beside) Add(input, result json.RawMessage, failure string) error {
 }
 
 // appendPart appends the columns of a value as members of an object, each followed by a comma.
-func appendPart(row []byte, part string, value []byte) []byte {
+func appendPart(row []byte, part string, l *rowLayout, value []byte) []byte {
 	add := func(name string, value []byte) {
 		row = append(append(append(appendText(row, part+"_"+name), ':'), value...), ',')
 	}
 	value = compactLines(trimBlank(value))
-	switch shapeOf(value) {
+	switch l.shape(value) {
 	case NullShape:
 	case ValueShape:
 		add(part, value)
@@ -83,29 +103,44 @@ func appendPart(row []byte, part string, value []byte) []byte {
 // and no Add may follow.
 func (b *Beside) Table() (*Table, error) {
 	out, err := NewTable()
-	if err != nil || b.rows.Len() == 0 {
+	if err != nil || b.rows.IsBlank() && len(b.input.fixed) == 0 {
 		return out, err
 	}
-	var order []int // for each column of out, its position in b.rows
-	taken := map[string]bool{errorPart: true}
-	for _, part := range []string{inputPart, resultPart} {
-		for i, waiting := range b.rows.columns {
-			if name, ok := strings.CutPrefix(waiting, part+"_"); ok {
-				order, out.columns = append(order, i), append(out.columns, name)
-			}
-		}
-		if renamed := renameTaken(out.columns[len(out.filled):], part+"_", taken); part == resultPart {
-			b.Renamed = renamed
-		}
-		out.filled = make([]int, len(out.columns))
+	if err := b.fill(out); err != nil {
+		return nil, errors.Join(err, out.Close())
 	}
-	order, out.columns, out.filled = append(order, b.rows.index[errorPart]), append(out.columns, errorPart), append(out.filled, 0)
-	keys := make([][]byte, len(order))
-	for i, name := range out.columns {
-		out.index[name], keys[i] = i, append(appendText(nil, name), ':')
+	return out, nil
+}
+
+// fill gives an empty table its columns and rows.
+func (b *Beside) fill(out *Table) error {
+	sources := map[string]string{errorPart: errorPart} // for each column of out, its name in b.rows
+	taken := map[string]bool{errorPart: true}
+	addPart := func(part string, l *rowLayout, own []string) (renamed []Renaming, err error) {
+		names := slices.Clone(own)
+		renamed = renameTaken(names, part+"_", taken)
+		for i, name := range names {
+			sources[name] = part + "_" + own[i]
+			err = cmp.Or(err, out.addColumn(name, l.schema(own[i])))
+		}
+		return renamed, err
+	}
+	_, err := addPart(inputPart, &b.input, b.inputColumns())
+	if err == nil {
+		b.Renamed, err = addPart(resultPart, &b.result, b.columnsOf(resultPart))
+	}
+	if err = cmp.Or(err, out.addColumn(errorPart, &Schema{Kind: String})); err != nil {
+		return err
+	}
+	var keys [][]byte // of the columns that have values
+	var order []int   // their positions in b.rows
+	for _, name := range out.columns {
+		if from, ok := b.rows.index[sources[name]]; ok {
+			keys, order = append(keys, append(appendText(nil, name), ':')), append(order, from)
+		}
 	}
 	var row []byte
-	err = b.rows.Each(func(r TableRow) error {
+	return b.rows.Each(func(r TableRow) error {
 		row = append(row[:0], '{')
 		for i, from := range order {
 			if r.Values[from] != nil {
@@ -116,10 +151,37 @@ func (b *Beside) Table() (*Table, error) {
 		_, err := out.Write(row)
 		return err
 	})
-	if err != nil {
-		return nil, errors.Join(err, out.Close())
+}
+
+// columnsOf returns the own names of the columns of a part.
+func (b *Beside) columnsOf(part string) (names []string) {
+	for _, waiting := range b.rows.columns {
+		if name, ok := strings.CutPrefix(waiting, part+"_"); ok {
+			names = append(names, name)
+		}
 	}
-	return out, nil
+	return names
+}
+
+// inputColumns returns the names of the columns of the inputs, as these spell them. A file with a schema, and a
+// table without rows, begin with a column for each declared field.
+func (b *Beside) inputColumns() []string {
+	found := b.columnsOf(inputPart)
+	if !b.nested && b.rows.Len() > 0 {
+		return found
+	}
+	names := make([]string, len(b.input.fixed))
+	for _, name := range found {
+		if i := fieldIndex(b.input.fixed, name); i >= 0 && names[i] == "" {
+			names[i] = name
+		} else {
+			names = append(names, name)
+		}
+	}
+	for i, f := range b.input.fixed {
+		names[i] = cmp.Or(names[i], f.Name)
+	}
+	return names
 }
 
 // renameTaken puts a prefix before the names that are taken, and adds all names to taken. A name
@@ -157,16 +219,20 @@ func NameArguments(input json.RawMessage, parameters []string) json.RawMessage {
 		if n == len(parameters) {
 			return input
 		}
-		name := parameters[n]
+		out = append(append(append(appendText(out, argumentName(parameters[n], n)), ':'), value...), ',')
 		n++
-		if name == "" || name == "_" {
-			name = inputPart + strconv.Itoa(n)
-		}
-		out = append(append(append(appendText(out, name), ':'), value...), ',')
 	}
 	if n < len(parameters) {
 		return input
 	}
 	out[len(out)-1] = '}'
 	return out
+}
+
+// argumentName returns the name of the column for the parameter at index i.
+func argumentName(parameter string, i int) string {
+	if parameter == "" || parameter == "_" {
+		return inputPart + strconv.Itoa(i+1)
+	}
+	return parameter
 }

@@ -62,6 +62,11 @@ func OutputOf(path string) (Output, error) {
 	return o, nil
 }
 
+// IsTable reports whether the file has rows and columns.
+func (o Output) IsTable() bool {
+	return slices.Contains([]Format{CSV, TSV, XLSX, Parquet}, o.Format)
+}
+
 // Compress returns a writer for the compression of the file, or nil if it has none.
 func (o Output) Compress(to io.Writer) (io.WriteCloser, error) {
 	switch o.Compression {

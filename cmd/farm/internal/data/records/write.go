@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"regexp"
 	"slices"
@@ -15,13 +16,15 @@ import (
 	"unicode/utf8"
 )
 
-// Table collects JSON values as the rows of a table. The columns are the keys of all objects
-// in the order of their first appearance. They are known only at the end, so the rows wait in
-// a temporary file.
+// Table collects JSON values as the rows of a table. The columns are those that Declare names, and the
+// further keys of all objects in the order of their first appearance. They are known only at the end,
+// so the rows wait in a temporary file.
 type Table struct {
 	file     *os.File
 	buffered *bufio.Writer
+	layout   rowLayout
 	columns  []string
+	schemas  []*Schema      // for each column; nil if only its values tell its type
 	index    map[string]int // position in columns, by name
 	filled   []int          // for each column, the number of its values that are not null
 	rows     int
@@ -35,15 +38,19 @@ type Shape uint8
 const (
 	ObjectShape Shape = iota // each key is a column
 	ListShape                // the elements are in column1, column2, …
-	ValueShape               // a text, number or bool is in the column "value"
+	ValueShape               // the whole record is in the column "value"
 	NullShape                // the row has no values
 )
 
-// valueColumn is the name of the column for records of ValueShape.
-const valueColumn = "value"
+const (
+	// valueColumn is the name of the column for records of ValueShape.
+	valueColumn = "value"
+	// listColumns begins the names of the columns for records of ListShape.
+	listColumns = "column"
+)
 
 // ListColumn returns the name of the column for the element of a list at index i.
-func ListColumn(i int) string { return "column" + strconv.Itoa(i+1) }
+func ListColumn(i int) string { return listColumns + strconv.Itoa(i+1) }
 
 // TableRow is a row of a Table.
 type TableRow struct {
@@ -65,20 +72,39 @@ func NewTable() (*Table, error) {
 // Close releases the rows.
 func (t *Table) Close() error { return t.file.Close() }
 
+// Declare sets the schema of the records, which can be nil, for a file of a format. It comes before any Write.
+func (t *Table) Declare(s *Schema, f Format) error {
+	t.layout = layoutOf(s, f == Parquet, valueColumn, listColumns)
+	for _, c := range t.layout.fixed {
+		if err := t.addColumn(c.Name, c.Schema); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addColumn adds a column, unless the table has it.
+func (t *Table) addColumn(name string, s *Schema) error {
+	if _, known := t.index[name]; known {
+		return nil
+	}
+	if len(t.columns) == MaxColumns {
+		return fmt.Errorf("%w: the table has more than %d columns; a .jsonl file has no such limit", ErrLimit, MaxColumns)
+	}
+	t.index[name] = len(t.columns)
+	t.columns, t.schemas, t.filled = append(t.columns, name), append(t.schemas, s), append(t.filled, 0)
+	return nil
+}
+
 // Write adds one row: a JSON value and a line end.
 func (t *Table) Write(line []byte) (int, error) {
 	record := trimBlank(line)
-	err := spread(record, func(column string, value json.RawMessage) error {
-		i, known := t.index[column]
-		if !known {
-			i = len(t.columns)
-			if i == MaxColumns {
-				return fmt.Errorf("%w: the table has more than %d columns; a .jsonl file has no such limit", ErrLimit, MaxColumns)
-			}
-			t.index[column], t.columns, t.filled = i, append(t.columns, column), append(t.filled, 0)
+	err := spread(record, t.layout.shape(record), func(column string, value json.RawMessage) error {
+		if err := t.addColumn(column, t.layout.rest); err != nil {
+			return err
 		}
 		if !isNull(value) {
-			t.filled[i]++
+			t.filled[t.index[column]]++
 		}
 		return nil
 	})
@@ -104,6 +130,17 @@ func (t *Table) Columns() []string {
 	return t.columns
 }
 
+// Schema returns the declared schema of a column, or nil.
+func (t *Table) Schema(column int) *Schema {
+	if len(t.columns) == 0 {
+		return nil
+	}
+	return t.schemas[column]
+}
+
+// IsBlank reports whether the table has neither rows nor declared columns, so that it needs no header.
+func (t *Table) IsBlank() bool { return t.rows == 0 && len(t.columns) == 0 }
+
 // Each calls f with each row, which is valid until f returns. No Write may follow.
 func (t *Table) Each(f func(TableRow) error) error {
 	if err := t.buffered.Flush(); err != nil {
@@ -120,15 +157,16 @@ func (t *Table) Each(f func(TableRow) error) error {
 			return err
 		}
 		record := trimBlank(line)
+		shape := t.layout.shape(record)
 		clear(values)
-		err = spread(record, func(column string, value json.RawMessage) error {
+		err = spread(record, shape, func(column string, value json.RawMessage) error {
 			values[t.index[column]] = value
 			return nil
 		})
 		if err != nil {
 			return err
 		}
-		if err := f(TableRow{record, shapeOf(record), values}); err != nil {
+		if err := f(TableRow{record, shape, values}); err != nil {
 			return err
 		}
 	}
@@ -150,8 +188,7 @@ func shapeOf(record []byte) Shape {
 }
 
 // spread calls f with the columns of a valid JSON value.
-func spread(record []byte, f func(column string, value json.RawMessage) error) error {
-	shape := shapeOf(record)
+func spread(record []byte, shape Shape, f func(column string, value json.RawMessage) error) error {
 	if shape == NullShape {
 		return nil
 	}
@@ -159,22 +196,34 @@ func spread(record []byte, f func(column string, value json.RawMessage) error) e
 		return f(valueColumn, record)
 	}
 	i := 0
-	for key, value := range members(record) {
-		var column string
-		i++
+	for column, value := range Parts(record) {
 		if shape == ListShape {
-			column = ListColumn(i - 1)
-		} else {
-			column = keyText(key)
-			if !utf8.ValidString(column) {
-				column = CellOf(key).Text
-			}
+			column = ListColumn(i)
 		}
+		i++
 		if err := f(column, value); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// Parts yields the keys and values of a valid JSON object, or the elements of an array with empty keys.
+func Parts(value json.RawMessage) iter.Seq2[string, json.RawMessage] {
+	return func(yield func(string, json.RawMessage) bool) {
+		for key, part := range members(value) {
+			var name string
+			if key != nil {
+				name = keyText(key)
+			}
+			if !utf8.ValidString(name) {
+				name = CellOf(key).Text
+			}
+			if !yield(name, part) {
+				return
+			}
+		}
+	}
 }
 
 // CellOf returns a valid JSON value as a cell. A missing value is null.
@@ -198,7 +247,7 @@ func CellOf(value json.RawMessage) Cell {
 // WriteText writes the table in the format CSV or TSV. Unless raw is set, it puts an apostrophe
 // before each text that a spreadsheet would evaluate, and returns the number of these.
 func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err error) {
-	if t.rows == 0 {
+	if t.IsBlank() {
 		return 0, nil
 	}
 	names := t.Columns()

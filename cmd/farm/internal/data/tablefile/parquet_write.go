@@ -1,7 +1,6 @@
 package tablefile
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -73,53 +72,48 @@ func kindsOf(c records.Cell) (kinds columnKind) {
 	return kinds
 }
 
+// schema returns the preferred one of the types.
+func (kinds columnKind) schema() *records.Schema {
+	switch kinds & -kinds {
+	case textColumn:
+		return &records.Schema{Kind: records.String}
+	case boolColumn:
+		return &records.Schema{Kind: records.Bool}
+	case intColumn:
+		return &records.Schema{Kind: records.Integer, Bits: 64}
+	case uintColumn:
+		return &records.Schema{Kind: records.Integer, Bits: 64, Unsigned: true}
+	case floatColumn:
+		return &records.Schema{Kind: records.Float, Bits: 64}
+	default:
+		return &records.Schema{Kind: records.Other}
+	}
+}
+
 // columnPlan is what the writer knows about a column after it has seen all rows.
 type columnPlan struct {
-	kinds   columnKind // types that hold all values
-	hasNull bool       // a record has null in this column
-	lacking bool       // a record lacks this column
+	declared *records.Schema // nil if there is none, or if a value does not fit it
+	kinds    columnKind      // types that hold all values, if the column has no declared one
+	hasNull  bool            // a record has null in this column
+	lacking  bool            // a record lacks this column
 }
 
-// kind returns the preferred type of the column, or 0 for JSON.
-func (c columnPlan) kind() columnKind { return c.kinds & -c.kinds }
-
-func (c columnPlan) node() parquet.Node {
-	switch c.kind() {
-	case textColumn:
-		return parquet.String()
-	case boolColumn:
-		return parquet.Leaf(parquet.BooleanType)
-	case intColumn:
-		return parquet.Int(64)
-	case uintColumn:
-		return parquet.Uint(64)
-	case floatColumn:
-		return parquet.Leaf(parquet.DoubleType)
-	default:
-		return parquet.JSON()
+// note adds what a row has in the column.
+func (c *columnPlan) note(raw json.RawMessage) {
+	switch {
+	case raw == nil:
+		c.lacking = true
+	case !hasValue(raw):
+		c.hasNull = true
+	case c.declared == nil:
+		c.kinds &= kindsOf(records.CellOf(raw))
+	case !fitsSchema(c.declared, raw):
+		c.declared, c.kinds = nil, 0
 	}
 }
 
-// value converts a value that is not null. Its syntax was checked by kindsOf.
-func (c columnPlan) value(raw json.RawMessage) parquet.Value {
-	switch c.kind() {
-	case textColumn:
-		return parquet.ByteArrayValue([]byte(records.CellOf(raw).Text))
-	case boolColumn:
-		return parquet.BooleanValue(raw[0] == 't')
-	case intColumn:
-		n, _ := strconv.ParseInt(string(raw), 10, 64)
-		return parquet.Int64Value(n)
-	case uintColumn:
-		n, _ := strconv.ParseUint(string(raw), 10, 64)
-		return parquet.Int64Value(int64(n))
-	case floatColumn:
-		f, _ := strconv.ParseFloat(records.CellOf(raw).Text, 64)
-		return parquet.DoubleValue(f)
-	default:
-		return parquet.ByteArrayValue(raw)
-	}
-}
+// omitted reports whether null in the column is read as a missing key.
+func (c *columnPlan) omitted() bool { return c.lacking && (c.declared == nil || !c.hasNull) }
 
 func hasValue(raw json.RawMessage) bool { return raw != nil && raw[0] != 'n' }
 
@@ -129,10 +123,14 @@ type parquetPlan struct {
 	columns []columnPlan
 }
 
-// makePlan chooses the types of the columns and the plan from all rows of a table.
+// makePlan chooses the types of the columns and the plan from all rows of a table. Declared columns never cause
+// the further column plan.Whole, because the schema of the file would then depend on their values.
 func makePlan(t *records.Table) (*parquetPlan, error) {
 	names := t.Columns()
-	p := &parquetPlan{columns: slices.Repeat([]columnPlan{{kinds: anyColumn}}, len(names))}
+	p := &parquetPlan{columns: make([]columnPlan, len(names))}
+	for i := range names {
+		p.columns[i] = columnPlan{declared: t.Schema(i), kinds: anyColumn}
+	}
 	var begun, mixed, blank bool
 	err := t.Each(func(r records.TableRow) error {
 		if r.Shape == records.NullShape {
@@ -145,23 +143,16 @@ func makePlan(t *records.Table) (*parquetPlan, error) {
 		mixed = mixed || r.Shape != p.Shape
 		blank = blank || !slices.ContainsFunc(r.Values, hasValue)
 		for i, raw := range r.Values {
-			switch c := &p.columns[i]; {
-			case raw == nil:
-				c.lacking = true
-			case hasValue(raw):
-				c.kinds &= kindsOf(records.CellOf(raw))
-			default:
-				c.hasNull = true
-			}
+			p.columns[i].note(raw)
 		}
 		return nil
 	})
-	irregular := mixed || blank && p.Nulls
+	irregular := mixed
 	for i, c := range p.columns {
-		if c.lacking {
+		if c.omitted() {
 			p.Omitted = append(p.Omitted, names[i])
-			irregular = irregular || c.hasNull
 		}
+		irregular = irregular || c.declared == nil && (c.lacking && c.hasNull || blank && p.Nulls)
 	}
 	if irregular {
 		for p.Whole = "farm_record"; slices.Contains(names, p.Whole); {
@@ -177,57 +168,50 @@ func (p *parquetPlan) fits(r records.TableRow) bool {
 		return true
 	}
 	for i, raw := range r.Values {
-		if raw != nil && !hasValue(raw) && p.columns[i].lacking {
+		if raw != nil && !hasValue(raw) && p.columns[i].omitted() {
 			return false
 		}
 	}
 	return r.Shape == p.Shape && (!p.Nulls || slices.ContainsFunc(r.Values, hasValue))
 }
 
-// orderedGroup is a group of columns in a given order. A parquet.Group sorts them by name.
-type orderedGroup struct {
-	parquet.Group
-	fields []parquet.Field
-}
-
-func (g *orderedGroup) Fields() []parquet.Field { return g.fields }
-
-func (g *orderedGroup) add(name string, node parquet.Node) {
-	g.Group[name] = parquet.Optional(node)
-	g.fields = append(g.fields, parquet.Group{name: g.Group[name]}.Fields()...)
-}
-
-// WriteParquet writes a table as a Parquet file. Each column gets a type that holds all its values
-// exactly. A column with lists, objects or values of several types holds JSON.
-func WriteParquet(to io.Writer, t *records.Table) error {
-	p, err := makePlan(t)
-	if err != nil {
-		return err
-	}
-	root := &orderedGroup{Group: parquet.Group{}}
+// fileColumns returns the columns of the file, and notes those that cannot have their declared type.
+func (p *parquetPlan) fileColumns(t *records.Table, changes *Changes) (columns []records.SchemaField) {
 	for i, name := range t.Columns() {
-		root.add(name, p.columns[i].node())
+		s := p.columns[i].declared
+		if s == nil {
+			s = p.columns[i].kinds.schema()
+		}
+		if t.Schema(i) != nil && t.Schema(i) != s {
+			changes.Misfits = append(changes.Misfits, name)
+		}
+		columns = append(columns, records.SchemaField{Name: name, Schema: s})
 	}
 	if p.Whole != "" {
-		root.add(p.Whole, parquet.JSON())
+		columns = append(columns, records.SchemaField{Name: p.Whole, Schema: &records.Schema{Kind: records.Other}})
 	}
-	note, err := json.Marshal(p.plan)
+	return columns
+}
+
+// WriteParquet writes a table as a Parquet file. A column has its declared type, or holds JSON if a value does not
+// fit this. Any other column gets a plain type that holds all its values exactly, or else holds JSON.
+func WriteParquet(to io.Writer, t *records.Table) (changes Changes, err error) {
+	p, err := makePlan(t)
 	if err != nil {
-		return err
+		return changes, err
 	}
-	width := len(root.fields)
-	options := []parquet.WriterOption{parquet.NewSchema("results", root), parquet.KeyValueMetadata(planKey, string(note)),
-		parquet.CreatedBy(creator, "1.0.0", "parquet-go"), parquet.Compression(&parquet.Snappy),
-		parquet.DefaultEncoding(&parquet.Plain), parquet.DataPageVersion(1), parquet.DataPageStatistics(false), // for old readers
-		parquet.PageBufferSize(min(parquet.DefaultPageBufferSize, rowGroupBytes/16/width))}
-	for i, f := range root.fields {
-		// The smallest and the largest text would be in the footer in full length.
-		if i == len(p.columns) || cmp.Or(p.columns[i].kind(), textColumn) == textColumn {
-			options = append(options, parquet.SkipPageBounds(f.Name()))
-		}
+	columns := p.fileColumns(t, &changes)
+	shredder := newShredder(columns, &changes)
+	width := len(shredder.leaves)
+	if width > records.MaxColumns+1 { // one more for plan.Whole
+		return changes, fmt.Errorf("%w: the table has more than %d columns and fields in them; a .jsonl file has no such limit", records.ErrLimit, records.MaxColumns)
 	}
-	w := parquet.NewWriter(to, options...)
-	row, size, groups := make(parquet.Row, width), 0, 1
+	options, err := p.options(columns, width)
+	if err != nil {
+		return changes, err
+	}
+	w := parquet.NewGenericWriter[any](to, options...)
+	size, groups := 0, 1
 	err = t.Each(func(r records.TableRow) error {
 		if size >= rowGroupBytes {
 			size, groups = 0, groups+1
@@ -238,27 +222,47 @@ func WriteParquet(to io.Writer, t *records.Table) error {
 				return err
 			}
 		}
-		size += len(r.Record) + width
-		p.fill(row, r)
+		row := shredder.row(p.values(r))
+		size += len(r.Record) + len(row)
 		_, err := w.WriteRows([]parquet.Row{row})
 		return err
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		err = w.Close()
 	}
-	return w.Close()
+	return changes, err
 }
 
-// fill sets the values of a row.
-func (p *parquetPlan) fill(row parquet.Row, r records.TableRow) {
-	for i := range row {
-		switch {
-		case i < len(r.Values) && hasValue(r.Values[i]):
-			row[i] = p.columns[i].value(r.Values[i]).Level(0, 1, i)
-		case i == len(r.Values) && !p.fits(r):
-			row[i] = parquet.ByteArrayValue(r.Record).Level(0, 1, i)
-		default:
-			row[i] = parquet.NullValue().Level(0, 0, i)
+// options returns the options of the writer. width is the number of leaves in the columns.
+func (p *parquetPlan) options(columns []records.SchemaField, width int) ([]parquet.WriterOption, error) {
+	note, err := json.Marshal(p.plan)
+	if err != nil {
+		return nil, err
+	}
+	schema := parquet.NewSchema("results", groupNode(columns))
+	options := []parquet.WriterOption{schema, parquet.KeyValueMetadata(planKey, string(note)),
+		parquet.CreatedBy(creator, "1.0.0", "parquet-go"), parquet.Compression(&parquet.Snappy),
+		parquet.DefaultEncoding(&parquet.Plain), parquet.DataPageVersion(1), parquet.DataPageStatistics(false), // for old readers
+		parquet.PageBufferSize(min(parquet.DefaultPageBufferSize, rowGroupBytes/16/width))}
+	for _, path := range schema.Columns() {
+		// The smallest and the largest text would be in the footer in full length.
+		if leaf, _ := schema.Lookup(path...); leaf.Node.Type().Kind() == parquet.ByteArray {
+			options = append(options, parquet.SkipPageBounds(path...))
 		}
 	}
+	if slices.ContainsFunc(columns, containsDuration) {
+		options = append(options, arrowMetadata(columns))
+	}
+	return options, nil
+}
+
+// values returns the value of each column of the file in a row.
+func (p *parquetPlan) values(r records.TableRow) []json.RawMessage {
+	switch {
+	case p.Whole == "":
+		return r.Values
+	case p.fits(r):
+		return append(r.Values, nil)
+	}
+	return append(r.Values, r.Record)
 }

@@ -37,7 +37,7 @@ func write(t rapid.TB, f records.Format, lines string) ([]byte, error) {
 	if f == records.XLSX {
 		_, err = WriteXLSX(&file, table)
 	} else {
-		err = WriteParquet(&file, table)
+		_, err = WriteParquet(&file, table)
 	}
 	return file.Bytes(), err
 }

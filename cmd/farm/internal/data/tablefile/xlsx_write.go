@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"strconv"
 	"strings"
+	"time"
 	"unicode/utf16"
 
 	"farm/cmd/farm/internal/data/records"
@@ -52,11 +54,10 @@ func CheckSheetRows(rows int64) error {
 	return nil
 }
 
-// WriteXLSX writes a table as a workbook with one sheet, which has no formulas. It returns the
-// number of numbers that it wrote as text, because a spreadsheet would change their digits.
-func WriteXLSX(to io.Writer, t *records.Table) (longNumbers int, err error) {
+// WriteXLSX writes a table as a workbook with one sheet, which has no formulas.
+func WriteXLSX(to io.Writer, t *records.Table) (Changes, error) {
 	if err := CheckSheetRows(int64(t.Len())); err != nil {
-		return 0, err
+		return Changes{}, err
 	}
 	archive := zip.NewWriter(to)
 	w := &sheetWriter{table: t}
@@ -69,10 +70,10 @@ func WriteXLSX(to io.Writer, t *records.Table) (longNumbers int, err error) {
 			err = w.sheet(bufio.NewWriter(out))
 		}
 		if err != nil {
-			return 0, err
+			return Changes{}, err
 		}
 	}
-	return w.longNumbers, archive.Close()
+	return w.changes, archive.Close()
 }
 
 // part is a file in the archive of a workbook.
@@ -97,18 +98,47 @@ func frameParts() []part {
 			`<sheets><sheet name="Sheet1" sheetId="1" r:id="rId1"/></sheets></workbook>`},
 		{"xl/_rels/workbook.xml.rels", list + `<Relationship Id="rId1" Type="` + relations + `/worksheet" Target="worksheets/sheet1.xml"/>` +
 			`<Relationship Id="rId2" Type="` + relations + `/styles" Target="styles.xml"/></Relationships>`},
-		{stylesPart, styleSheet()},
+		{stylesPart, stylesContent()},
 	}
+}
+
+// timeFormat is the number of the format for times: the first one that a workbook can define.
+const timeFormat = 164
+
+// stylesContent returns the part of a workbook that defines namedStyles, and after them each one again for times.
+// The header is bold.
+func stylesContent() string {
+	var bases, formats, timeFormats, names strings.Builder
+	for i, s := range namedStyles {
+		font, builtIn := 0, ""
+		if s.mark.header {
+			font = 1
+		}
+		if i == 0 {
+			builtIn = ` builtinId="0"`
+		}
+		fmt.Fprintf(&bases, `<xf numFmtId="0" fontId="%d" fillId="0" borderId="0"/>`, font)
+		fmt.Fprintf(&formats, `<xf numFmtId="0" fontId="%d" fillId="0" borderId="0" xfId="%d"/>`, font, i)
+		fmt.Fprintf(&timeFormats, `<xf numFmtId="%d" fontId="%d" fillId="0" borderId="0" xfId="%d" applyNumberFormat="1"/>`, timeFormat, font, i)
+		fmt.Fprintf(&names, `<cellStyle name="%s" xfId="%d"%s/>`, s.name, i, builtIn)
+	}
+	n := len(namedStyles)
+	return fmt.Sprintf(`<styleSheet xmlns="%s"><numFmts count="1"><numFmt numFmtId="%d" formatCode="yyyy\-mm\-dd\ hh:mm:ss"/></numFmts>`+
+		`<fonts count="2"><font><sz val="11"/><name val="Calibri"/></font><font><b/><sz val="11"/><name val="Calibri"/></font></fonts>`+
+		`<fills count="2"><fill><patternFill patternType="none"/></fill><fill><patternFill patternType="gray125"/></fill></fills>`+
+		`<borders count="1"><border><left/><right/><top/><bottom/><diagonal/></border></borders>`+
+		`<cellStyleXfs count="%d">%s</cellStyleXfs><cellXfs count="%d">%s%s</cellXfs><cellStyles count="%d">%s</cellStyles></styleSheet>`,
+		sheetSchema, timeFormat, n, &bases, 2*n, &formats, &timeFormats, n, &names)
 }
 
 // sheetWriter writes a table as the XML of a sheet.
 type sheetWriter struct {
-	table       *records.Table
-	letters     []string     // names of the columns: A, B, …
-	number      int          // of the current row
-	row         bytes.Buffer // its XML
-	size        int64        // of all rows
-	longNumbers int
+	table   *records.Table
+	letters []string     // names of the columns: A, B, …
+	number  int          // of the current row
+	row     bytes.Buffer // its XML
+	size    int64        // of all rows
+	changes Changes
 }
 
 func (w *sheetWriter) sheet(out *bufio.Writer) error {
@@ -119,15 +149,15 @@ func (w *sheetWriter) sheet(out *bufio.Writer) error {
 	for i := range names {
 		w.letters = append(w.letters, columnLetters(i+1))
 	}
-	fmt.Fprintf(out, `<worksheet xmlns="%s"><dimension ref="A1:%s%d"/><sheetData>`, sheetSchema, w.letters[len(names)-1], w.table.Len()+1)
-	if w.table.Len() > 0 {
-		err := w.writeRow(out, func(i int) (records.Cell, mark) { return records.Cell{Text: names[i]}, mark{header: true} })
+	fmt.Fprintf(out, `<worksheet xmlns="%s"><dimension ref="A1:%s%d"/>%s<sheetData>`, sheetSchema, w.letters[len(names)-1], w.table.Len()+1, w.widths())
+	if !w.table.IsBlank() {
+		err := w.writeRow(out, func(i int) (records.Cell, int) { return records.Cell{Text: names[i]}, mark{header: true}.style() })
 		if err != nil {
 			return err
 		}
 	}
 	err := w.table.Each(func(r records.TableRow) error {
-		return w.writeRow(out, func(i int) (records.Cell, mark) { return w.cellOf(r, i) })
+		return w.writeRow(out, func(i int) (records.Cell, int) { return w.cellOf(r, i) })
 	})
 	if err != nil {
 		return err
@@ -136,30 +166,72 @@ func (w *sheetWriter) sheet(out *bufio.Writer) error {
 	return out.Flush()
 }
 
-// cellOf returns a cell of a row as the sheet stores it.
-func (w *sheetWriter) cellOf(r records.TableRow, column int) (records.Cell, mark) {
-	c := records.CellOf(r.Values[column])
-	if c.Kind == records.NumberCell && !fitsSheet(c.Text) {
-		c.Kind = records.JSONCell
-		w.longNumbers++
+// declares reports whether the declared type of a column has a kind.
+func (w *sheetWriter) declares(column int, kind records.Kind) bool {
+	s := w.table.Schema(column)
+	return s != nil && s.Kind == kind
+}
+
+// widths returns the XML that widens the columns of times. A spreadsheet shows ### for a time that does not fit.
+func (w *sheetWriter) widths() string {
+	var list strings.Builder
+	for i := range w.letters {
+		if w.declares(i, records.Time) {
+			fmt.Fprintf(&list, `<col min="%d" max="%[1]d" width="20" customWidth="1"/>`, i+1)
+		}
 	}
-	return c, mark{shape: r.Shape, json: c.Kind == records.JSONCell || r.Values[column] == nil}
+	if list.Len() == 0 {
+		return ""
+	}
+	return "<cols>" + list.String() + "</cols>"
 }
 
-// fitsSheet reports whether a spreadsheet keeps a number. A whole number may be an ID, so all its
-// digits must be visible.
-func fitsSheet(number string) bool {
+// cellOf returns a cell of a row as the sheet stores it, and the number of its style.
+func (w *sheetWriter) cellOf(r records.TableRow, column int) (records.Cell, int) {
+	c := records.CellOf(r.Values[column])
+	if c.Kind == records.TextCell && w.declares(column, records.Time) {
+		if days, ok := w.daysOf(c.Text); ok {
+			return numberCell(days), len(namedStyles) + mark{shape: r.Shape}.style()
+		}
+		w.changes.TextTimes++
+	}
+	if c.Kind == records.NumberCell && !fitsSheet(c.Text, w.declares(column, records.Float)) {
+		c.Kind = records.JSONCell
+		w.changes.LongNumbers++
+	}
+	return c, mark{shape: r.Shape, json: c.Kind == records.JSONCell || r.Values[column] == nil}.style()
+}
+
+// daysOf returns a time as the number that a sheet stores. ok is false if the text is no time that all
+// spreadsheets can show. They disagree about the days before March 1900.
+func (w *sheetWriter) daysOf(text string) (days string, ok bool) {
+	const (
+		firstDay = 61
+		day      = 24 * time.Hour
+	)
+	t, err := time.Parse(time.RFC3339, text)
+	n := float64(t.UnixMilli()-dateOf(0, false).UnixMilli()) / float64(day.Milliseconds())
+	if err != nil || n < firstDay || n >= lastDay+1 {
+		return "", false
+	}
+	w.changes.noteTime(t, time.Millisecond)
+	return strconv.FormatFloat(n, 'f', -1, 64), true
+}
+
+// fitsSheet reports whether a spreadsheet keeps a number. A whole number that is no float may be an ID,
+// so all its digits must be visible.
+func fitsSheet(number string, isFloat bool) bool {
 	_, exact := exactFloat(number)
-	return exact && (strings.ContainsAny(number, ".eE") || len(significant(number)) <= excelDigits)
+	return exact && (isFloat || strings.ContainsAny(number, ".eE") || len(significant(number)) <= excelDigits)
 }
 
-func (w *sheetWriter) writeRow(out io.Writer, cell func(column int) (records.Cell, mark)) error {
+func (w *sheetWriter) writeRow(out io.Writer, cell func(column int) (c records.Cell, style int)) error {
 	w.number++
 	w.row.Reset()
 	fmt.Fprintf(&w.row, `<row r="%d">`, w.number)
 	for i, letters := range w.letters {
-		c, m := cell(i)
-		fmt.Fprintf(&w.row, `<c r="%s%d" s="%d"`, letters, w.number, m.style())
+		c, style := cell(i)
+		fmt.Fprintf(&w.row, `<c r="%s%d" s="%d"`, letters, w.number, style)
 		switch {
 		case c.Kind == records.NullCell:
 			w.row.WriteString(`/>`)

@@ -1,0 +1,89 @@
+package datafile
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/data/records"
+	"farm/cmd/farm/internal/data/tablefile"
+	"farm/internal/sys/atomicfile"
+)
+
+// Output is a data file that is being written. Finish completes its content, and Commit then puts it in the place
+// of the old file. The caller must call Discard.
+type Output struct {
+	*atomicfile.File
+	format     records.Format
+	buffered   *bufio.Writer
+	compressor io.WriteCloser // nil if the file is not compressed
+}
+
+// CreateOutput begins a file with the content that its name promises.
+func CreateOutput(path string, content records.Output) (*Output, error) {
+	file, err := atomicfile.Create(path, 0o666)
+	if err != nil {
+		return nil, err
+	}
+	o := &Output{File: file, format: content.Format, buffered: bufio.NewWriter(file)}
+	if o.compressor, err = content.Compress(o.buffered); err != nil {
+		o.Discard()
+		return nil, err
+	}
+	return o, nil
+}
+
+// Write adds bytes to the content.
+func (o *Output) Write(b []byte) (int, error) {
+	if o.compressor != nil {
+		return o.compressor.Write(b)
+	}
+	return o.buffered.Write(b)
+}
+
+// Finish writes the end of the content.
+func (o *Output) Finish() error {
+	if o.compressor != nil {
+		if err := o.compressor.Close(); err != nil {
+			return err
+		}
+	}
+	return o.buffered.Flush()
+}
+
+// WriteTable writes a table as the content. The notes tell the user about the values that it changed. With rawCSV,
+// texts that look like formulas stay as they are.
+func (o *Output) WriteTable(t *records.Table, rawCSV bool) (notes []string, err error) {
+	switch o.format {
+	case records.Parquet:
+		changes, err := tablefile.WriteParquet(o, t)
+		return changeNotes(changes, "microseconds"), err
+	case records.XLSX:
+		changes, err := tablefile.WriteXLSX(o, t)
+		return changeNotes(changes, "milliseconds"), err
+	default:
+		n, err := t.WriteText(o, o.format, rawCSV)
+		return countNote(nil, n, "text", "farm put ' before %s that a spreadsheet would evaluate as a formula; --raw-csv and .xlsx keep texts unchanged"), err
+	}
+}
+
+// changeNotes describes the changes in a file that stores times in a unit.
+func changeNotes(c tablefile.Changes, unit string) (notes []string) {
+	notes = countNote(notes, c.LongNumbers, "number", "farm wrote %s as text, because a spreadsheet would lose digits")
+	notes = countNote(notes, c.TextTimes, "time", "farm wrote %s as text, because a spreadsheet has only the dates from March 1900 to 9999")
+	notes = countNote(notes, c.ZonedTimes, "time", "farm converted %s to UTC, because the format stores no zone; .jsonl and .csv keep the offset")
+	notes = countNote(notes, c.CutTimes, "time", "farm cut %s to whole "+unit+"; .jsonl and .csv keep all digits")
+	for _, column := range c.Misfits {
+		notes = append(notes, fmt.Sprintf("the column %q holds JSON, because one of its values does not fit its declared type", column))
+	}
+	return notes
+}
+
+// countNote appends a note about n things, unless there are none.
+func countNote(notes []string, n int, thing, format string) []string {
+	if n == 0 {
+		return notes
+	}
+	return append(notes, fmt.Sprintf(format, fmt.Sprintf("%d %s", n, console.Plural(n, thing))))
+}

@@ -1,0 +1,252 @@
+package records
+
+import (
+	"cmp"
+	"encoding/json"
+	"go/types"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// Schema describes the JSON that the values of a Go type produce. Files with types take theirs from it.
+// It differs from Type, which describes what a Go type accepts: other methods decide about each direction.
+//
+// The kinds Any and Other stand for any JSON. Each value can be null.
+type Schema struct {
+	Kind     Kind
+	Bits     int // size of an Integer or Float
+	Unsigned bool
+	Duration bool    // an Integer counts nanoseconds
+	Key      *Schema // of a Map: a String or an Integer
+	Elem     *Schema // of a List or Map
+	Fields   []SchemaField
+	Tuple    bool // the Fields of a Struct have no names, and the JSON is an array
+}
+
+// SchemaField is a field of a struct, or a column.
+type SchemaField struct {
+	Name   string // name in JSON
+	Schema *Schema
+}
+
+// Limits of a Schema. The parts of a type beyond them have the kind Other.
+const (
+	maxSchemaLevels = 16
+	maxSchemaFields = MaxColumns
+)
+
+// SchemaOf returns the schema of a Go type.
+func SchemaOf(t types.Type) *Schema { return new(schemaMaker).schema(t) }
+
+// ResultSchema returns the schema of a function's results, or nil if it returns no value.
+func ResultSchema(sig *types.Signature) *Schema {
+	results := slices.Collect(sig.Results().Variables())
+	if n := len(results); n > 0 && isErrorType(results[n-1].Type()) {
+		results = results[:n-1]
+	}
+	s := variablesSchema(results)
+	if len(results) > 1 {
+		s.Tuple = true
+	}
+	return s
+}
+
+// InputSchema returns the schema of a function's inputs after NameArguments, or nil if it has no parameter.
+func InputSchema(sig *types.Signature) *Schema {
+	return variablesSchema(slices.Collect(sig.Params().Variables()))
+}
+
+// variablesSchema returns the schema of the only variable, or that of a struct of all.
+func variablesSchema(variables []*types.Var) *Schema {
+	switch len(variables) {
+	case 0:
+		return nil
+	case 1:
+		return SchemaOf(variables[0].Type())
+	}
+	s, maker := &Schema{Kind: Struct}, new(schemaMaker)
+	for i, v := range variables {
+		s.Fields = append(s.Fields, SchemaField{argumentName(v.Name(), i), maker.schema(v.Type())})
+	}
+	return s
+}
+
+func isErrorType(t types.Type) bool { return types.Identical(t, types.Universe.Lookup("error").Type()) }
+
+// schemaMaker makes the schema of one type.
+type schemaMaker struct {
+	open   []types.Type // the types around the current one
+	fields int          // number of fields so far
+}
+
+func (m *schemaMaker) schema(t types.Type) *Schema {
+	t = types.Unalias(t)
+	if len(m.open) == maxSchemaLevels || slices.ContainsFunc(m.open, func(outer types.Type) bool { return types.Identical(outer, t) }) {
+		return &Schema{Kind: Other}
+	}
+	m.open = append(m.open, t)
+	defer func() { m.open = m.open[:len(m.open)-1] }()
+	if s := schemaByMethod(t); s != nil {
+		return s
+	}
+	switch u := t.Underlying().(type) {
+	case *types.Basic:
+		return basicSchema(u)
+	case *types.Pointer:
+		return m.schema(u.Elem())
+	case *types.Interface:
+		return &Schema{Kind: Any}
+	case *types.Array:
+		return &Schema{Kind: List, Elem: m.schema(u.Elem())}
+	case *types.Slice:
+		if types.Identical(u.Elem().Underlying(), types.Typ[types.Byte]) && schemaByMethod(u.Elem()) == nil {
+			return &Schema{Kind: Bytes}
+		}
+		return &Schema{Kind: List, Elem: m.schema(u.Elem())}
+	case *types.Map:
+		if key := keySchema(u.Key()); key != nil {
+			return &Schema{Kind: Map, Key: key, Elem: m.schema(u.Elem())}
+		}
+	case *types.Struct:
+		return m.structSchema(u)
+	}
+	return &Schema{Kind: Other}
+}
+
+// schemaByMethod returns the schema of a type whose JSON does not follow from its structure, or else nil.
+func schemaByMethod(t types.Type) *Schema {
+	target := types.Unalias(t)
+	if p, ok := target.(*types.Pointer); ok {
+		target = types.Unalias(p.Elem())
+	}
+	switch name := types.TypeString(target, nil); {
+	case name == "time.Duration":
+		return &Schema{Kind: Integer, Bits: 64, Duration: true}
+	case isTimeMethod(methodOf(t, "MarshalJSON", true)): // also of a struct that embeds a time
+		return &Schema{Kind: Time}
+	case name == "encoding/json.Number", methodOf(t, "MarshalJSON", true) != nil:
+		return &Schema{Kind: Other}
+	case isErrorType(t), methodOf(t, "MarshalText", false) != nil:
+		return &Schema{Kind: String}
+	case methodOf(t, "MarshalText", true) != nil: // encoding/json calls it only for some values
+		return &Schema{Kind: Other}
+	}
+	return nil
+}
+
+// methodOf returns a method of a type, or nil. With addressable, the methods of a pointer to it count too.
+func methodOf(t types.Type, name string, addressable bool) *types.Func {
+	found, _, _ := types.LookupFieldOrMethod(t, addressable, nil, name)
+	method, _ := found.(*types.Func)
+	return method
+}
+
+func isTimeMethod(method *types.Func) bool {
+	return method != nil && method.Pkg().Path() == "time"
+}
+
+func basicSchema(b *types.Basic) *Schema {
+	switch info := b.Info(); {
+	case info&(types.IsString|types.IsComplex) != 0:
+		return &Schema{Kind: String}
+	case info&types.IsBoolean != 0:
+		return &Schema{Kind: Bool}
+	case info&types.IsInteger != 0:
+		return &Schema{Kind: Integer, Bits: bitsOf(b), Unsigned: info&types.IsUnsigned != 0}
+	case info&types.IsFloat != 0:
+		return &Schema{Kind: Float, Bits: bitsOf(b)}
+	}
+	return &Schema{Kind: Other}
+}
+
+func bitsOf(b *types.Basic) int { return 8 * int(types.SizesFor("gc", "amd64").Sizeof(b)) }
+
+// keySchema returns the schema of the keys of a map, or nil if they have no text.
+func keySchema(key types.Type) *Schema {
+	b, basic := key.Underlying().(*types.Basic)
+	switch hasText := methodOf(key, "MarshalText", false) != nil; {
+	case basic && !hasText && b.Info()&types.IsInteger != 0:
+		return basicSchema(b)
+	case basic, hasText:
+		return &Schema{Kind: String}
+	}
+	return nil
+}
+
+func (m *schemaMaker) structSchema(s *types.Struct) *Schema {
+	all := writtenFields(s, nil)
+	if m.fields+len(all) > maxSchemaFields {
+		return &Schema{Kind: Other}
+	}
+	m.fields += len(all)
+	out := &Schema{Kind: Struct}
+	for _, f := range all {
+		if slices.ContainsFunc(all, f.yieldsTo) {
+			continue
+		}
+		field := SchemaField{f.name, m.schema(f.typ)}
+		if f.quoted {
+			field.Schema = &Schema{Kind: String}
+		}
+		out.Fields = append(out.Fields, field)
+	}
+	return out
+}
+
+// writtenField is a field that encoding/json writes, unless it yields to another one.
+type writtenField struct {
+	name           string
+	typ            types.Type
+	level          int // number of embedded structs around it
+	tagged, quoted bool
+}
+
+func (f *writtenField) yieldsTo(other *writtenField) bool {
+	return other != f && other.name == f.name && (other.level < f.level || other.level == f.level && (other.tagged || !f.tagged))
+}
+
+// writtenFields returns the fields of a struct and of those that it embeds. outer are the structs that embed it.
+func writtenFields(s *types.Struct, outer []*types.Struct) (all []*writtenField) {
+	if slices.Contains(outer, s) {
+		return nil
+	}
+	for i := range s.NumFields() {
+		f, tag := s.Field(i), reflect.StructTag(s.Tag(i)).Get("json")
+		name, options, _ := strings.Cut(tag, ",")
+		if !validTag(name) {
+			name = ""
+		}
+		embedsStruct := f.Embedded() && structOf(f.Type()) != nil
+		switch {
+		case tag == "-":
+		case embedsStruct && name == "":
+			all = append(all, writtenFields(structOf(f.Type()), append(slices.Clip(outer), s))...)
+		case embedsStruct, f.Exported():
+			quoted := slices.Contains(strings.Split(options, ","), "string") && isBasic(f.Type()) && methodOf(f.Type(), "MarshalJSON", true) == nil
+			all = append(all, &writtenField{cmp.Or(name, f.Name()), f.Type(), len(outer), name != "", quoted})
+		}
+	}
+	return all
+}
+
+// fieldIndex returns the position of the field that encoding/json takes for a key, or -1.
+func fieldIndex(fields []SchemaField, key string) int {
+	if i := slices.IndexFunc(fields, func(f SchemaField) bool { return f.Name == key }); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(fields, func(f SchemaField) bool { return strings.EqualFold(f.Name, key) })
+}
+
+// Split returns the value of each field in the valid JSON of a struct. ok is false if the JSON has anything else.
+func (s *Schema) Split(object json.RawMessage) (values []json.RawMessage, ok bool) {
+	values = make([]json.RawMessage, len(s.Fields))
+	for key, value := range Parts(object) {
+		i := fieldIndex(s.Fields, key)
+		if i < 0 || values[i] != nil {
+			return nil, false
+		}
+		values[i] = value
+	}
+	return values, object[0] == '{'
+}

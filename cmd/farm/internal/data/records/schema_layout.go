@@ -1,0 +1,45 @@
+package records
+
+import "strconv"
+
+// rowLayout is what a schema says about the columns of its records. The zero value says nothing.
+type rowLayout struct {
+	fixed []SchemaField // the columns that exist whatever the records are
+	rest  *Schema       // of the columns for the elements of a list or map
+	whole bool          // a list or map is not spread over columns
+}
+
+// layoutOf returns the columns for the records of a schema, which can be nil. nested means that a column can hold
+// a list or map. single is the name of the column for a whole record, and numbered begins the names for elements.
+func layoutOf(s *Schema, nested bool, single, numbered string) (l rowLayout) {
+	switch {
+	case s == nil, s.Kind == Any, s.Kind == Other, s.Elem != nil && s.Elem.Kind == Any:
+	case s.Tuple:
+		for i, f := range s.Fields {
+			l.fixed = append(l.fixed, SchemaField{numbered + strconv.Itoa(i+1), f.Schema})
+		}
+	case s.Kind == Struct:
+		l.fixed = s.Fields
+	case s.Elem != nil && !nested:
+		l.rest = s.Elem
+	default:
+		l.fixed, l.whole = []SchemaField{{single, s}}, s.Elem != nil
+	}
+	return l
+}
+
+// shape returns the way in which a valid JSON value is spread over columns.
+func (l *rowLayout) shape(record []byte) Shape {
+	if l.whole && !isNull(record) {
+		return ValueShape
+	}
+	return shapeOf(record)
+}
+
+// schema returns the schema of a column, or nil if it is unknown.
+func (l *rowLayout) schema(column string) *Schema {
+	if i := fieldIndex(l.fixed, column); i >= 0 {
+		return l.fixed[i].Schema
+	}
+	return l.rest
+}

@@ -1,0 +1,137 @@
+package jupyter
+
+import (
+	"encoding/json"
+	"fmt"
+	"go/types"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/data/datafile"
+	"farm/cmd/farm/internal/data/records"
+	"farm/namespace"
+)
+
+func saveFlags() []cli.Flag { return []cli.Flag{&cli.BoolFlag{Name: "raw-csv"}} }
+
+// save runs %save.
+func (r *run) save(s step) error {
+	name, path := s.args[0], s.args[1]
+	if err := checkName(name); err != nil {
+		return err
+	}
+	content, err := records.OutputOf(path)
+	if err != nil {
+		return cmdline.UsageErrorf("%s: %v", path, err)
+	}
+	if content.Markup != "" {
+		return cmdline.UsageErrorf("%s: farm does not write %s files; use .jsonl, .csv, .xlsx or .parquet", path, content.Markup)
+	}
+	items, err := r.items(r.name)
+	if err != nil {
+		return err
+	}
+	typ, err := namespace.VariableType(items, name)
+	if err != nil {
+		return err
+	}
+	v, err := r.namespace().Variable(r.work, name)
+	if err != nil {
+		return err
+	}
+	rows, schema := []json.RawMessage{v.JSON}, records.SchemaOf(typ)
+	if content.Format != records.JSON {
+		rows, schema = savedRows(v.JSON, schema)
+	}
+	notes, err := writeRows(path, content, rows, schema, s.flags.Bool("raw-csv"))
+	if err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	if private := privateFields(typ); len(private) > 0 {
+		notes = append(notes, fmt.Sprintf("the file lacks %s, because it has only the fields whose names begin with a capital letter", strings.Join(private, ", ")))
+	}
+	for _, note := range notes {
+		r.out.note("%s: %s", path, note)
+	}
+	return nil
+}
+
+// savedRows returns the records of a value, and their schema: the elements of a list, or else the value itself.
+func savedRows(value json.RawMessage, s *records.Schema) (rows []json.RawMessage, row *records.Schema) {
+	if s.Kind != records.List && value[0] != '[' {
+		return []json.RawMessage{value}, s
+	}
+	for _, element := range records.Parts(value) {
+		rows = append(rows, element)
+	}
+	return rows, s.Elem
+}
+
+// writeRows replaces a file with records. The notes are about the values that a table changed.
+func writeRows(path string, content records.Output, rows []json.RawMessage, s *records.Schema, rawCSV bool) (notes []string, err error) {
+	file, err := datafile.CreateOutput(path, content)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Discard()
+	if content.IsTable() {
+		notes, err = writeAsTable(file, content.Format, rows, s, rawCSV)
+	} else {
+		err = writeLines(file, rows)
+	}
+	if err == nil {
+		err = file.Finish()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return notes, file.Commit()
+}
+
+func writeAsTable(file *datafile.Output, f records.Format, rows []json.RawMessage, s *records.Schema, rawCSV bool) (notes []string, err error) {
+	table, err := records.NewTable()
+	if err != nil {
+		return nil, err
+	}
+	defer table.Close()
+	if err := table.Declare(s, f); err != nil {
+		return nil, err
+	}
+	if err := writeLines(table, rows); err != nil {
+		return nil, err
+	}
+	return file.WriteTable(table, rawCSV)
+}
+
+// writeLines writes each record and its line end in one call.
+func writeLines(to io.Writer, rows []json.RawMessage) error {
+	var line []byte
+	for _, row := range rows {
+		line = append(append(line[:0], row...), '\n')
+		if _, err := to.Write(line); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// privateFields returns the names of the unexported fields in a type, which no data file has.
+func privateFields(t types.Type) (names []string) {
+	var visit func(*records.Type)
+	visit = func(part *records.Type) {
+		names = append(names, part.Private...)
+		if part.Elem != nil {
+			visit(part.Elem)
+		}
+		for _, f := range part.Fields {
+			visit(f.Type)
+		}
+	}
+	visit(records.TypeOf(t))
+	slices.Sort(names)
+	return slices.Compact(names)
+}

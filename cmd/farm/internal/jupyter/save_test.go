@@ -1,0 +1,41 @@
+package jupyter
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestSave(t *testing.T) {
+	c := open(t)
+	c.run(`import "time"
+type Row struct{ Name string; Price float64; Tags []string; note string }
+rows := []Row{{"=a", 2, []string{"x"}, "n"}, {"b", 2.5, nil, ""}}
+var none []Row
+at := time.Date(2024, 1, 31, 18, 0, 0, 0, time.FixedZone("", 3600))`)
+	const first, second = `{"Name":"=a","Price":2,"Tags":["x"]}`, `{"Name":"b","Price":2.5,"Tags":null}`
+	for _, s := range []struct{ args, file, want string }{
+		{"rows", "a.csv", "Name,Price,Tags\n'=a,2,\"[\"\"x\"\"]\"\nb,2.5,\n"},
+		{"--raw-csv rows", "a.tsv", "Name\tPrice\tTags\n=a\t2\t\"[\"\"x\"\"]\"\nb\t2.5\t\n"},
+		{"rows", "a.jsonl", first + "\n" + second + "\n"},
+		{"rows", "a.json", "[" + first + "," + second + "]\n"},
+		{"none", "none.csv", "Name,Price,Tags\n"},
+		{"at", "at.csv", "value\n2024-01-31T18:00:00+01:00\n"},
+	} {
+		c.run("%save " + s.args + " " + s.file)
+		if got := must(os.ReadFile(filepath.Join(c.dir, s.file)))(t); string(got) != s.want {
+			t.Errorf("%s has %q, want %q", s.file, got, s.want)
+		}
+	}
+	for _, file := range []string{"b.parquet", "b.xlsx", "b.json.gz"} {
+		c.run("%save rows "+file, "lacks note")
+		c.run("none = nil\n%load none " + file)
+		c.shows(`len(none) == 2 && none[0].Name == "=a" && none[0].Tags[0] == "x" && none[1].Price == 2.5`, "true")
+	}
+	c.run("%save at at.parquet", "converted 1 time to UTC")
+	c.fails("%save absent a.csv", "absent")
+	c.fails("%save rows[0] a.csv", "only a name")
+	c.fails("%save rows a.xls", "does not write .xls")
+	c.fails("%save rows a.html", "does not write .html")
+	c.fails("%save rows absent/a.csv", "absent")
+}
