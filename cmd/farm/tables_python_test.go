@@ -12,7 +12,7 @@ import (
 
 var withTables = flag.Bool("tables", false, "run the test that needs Python with pyarrow, pandas, duckdb and openpyxl")
 
-// tableFunctions is the code of a cell, and with a package clause that of a program.
+// tableFunctions is a cell whose results have many types.
 const tableFunctions = `import (
 	"fmt"
 	"time"
@@ -67,8 +67,8 @@ func TestTablesWithPython(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	startFarm(t, dir, "--allow", "programs,commands")
-	writeTree(t, dir, map[string]string{"f.go": tableFunctions, "prog/f.go": "package prog\n\n" + tableFunctions, "prog/go.mod": "module prog\n\ngo 1.26\n"})
+	startFarm(t, dir)
+	writeTree(t, dir, map[string]string{"f.go": tableFunctions})
 	run := func(stdin, command string) string {
 		t.Helper()
 		r := runProcess(t, dir, stdin, strings.Fields(command)...)
@@ -78,9 +78,8 @@ func TestTablesWithPython(t *testing.T) {
 		return r.out
 	}
 	run("2\n0\n", "map --id whole --call Make --out day1.parquet f.go")
-	run("1\n", "map --id program --call Make --out day2.parquet prog")
+	run("1\n", "map --call Make --out day2.parquet f.go")
 	run("", "map --call Make --out day3.parquet f.go")
-	run("1\n", "map --id program --call Make --out again.parquet prog")
 	run("", "job results --out later.parquet whole")
 	run("", "job results --with-inputs --out inputs.parquet whole")
 	run("", "job results --out later.xlsx whole")

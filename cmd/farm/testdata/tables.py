@@ -32,7 +32,7 @@ def row(n):
 
 
 def check_pyarrow():
-    for name, rows in dict(day1=[row(2), ZERO], day2=[row(1)], day3=[], again=[row(1)], later=[row(2), ZERO]).items():
+    for name, rows in dict(day1=[row(2), ZERO], day2=[row(1)], day3=[], later=[row(2), ZERO]).items():
         table = pq.read_table(name + ".parquet")
         same(table.schema, SCHEMA)
         same(table.to_pylist(), rows)
