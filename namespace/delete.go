@@ -42,6 +42,13 @@ func DeleteFrom(items Items, name string, load Loader) (Delta, error) {
 	if len(gone) == 0 {
 		return Delta{}, fmt.Errorf("%w: %s", ErrNoVariable, name)
 	}
+	users, err := usersOf(items, gone, load)
+	if err != nil {
+		return Delta{}, err
+	}
+	if len(users) > 0 {
+		return Delta{}, &InUseError{Name: name, By: users}
+	}
 	if b, ok := items[item.VarPrefix+name]; ok {
 		v, err := item.ParseVar(name, b)
 		if err != nil {
@@ -50,13 +57,6 @@ func DeleteFrom(items Items, name string, load Loader) (Delta, error) {
 		if v.Owner != "" || len(v.Shares) > 0 {
 			return Delta{}, fmt.Errorf("%w: %s shares memory with other variables", ErrNeedsEngine, name)
 		}
-	}
-	users, err := usersOf(items, gone, load)
-	if err != nil {
-		return Delta{}, err
-	}
-	if len(users) > 0 {
-		return Delta{}, &InUseError{Name: name, By: users}
 	}
 	return deleteUnusedLiterals(items, Delta{Delete: slices.Sorted(maps.Keys(gone))})
 }

@@ -19,8 +19,8 @@ func (c *Compiler) ChangedVars(src, fn string) (names []string) {
 			names = nil
 		}
 	}()
-	parsed, err := c.parseCell(c.newEnv(nil, nil, nil), src, nil)
-	if err != nil {
+	parsed := c.newParsedCell(c.newEnv(nil, nil, nil), nil)
+	if parsed.parseCell(src) != nil {
 		return nil
 	}
 	rc, _ := parsed.resolveTopVars() // fails if a variable needs an imported namespace

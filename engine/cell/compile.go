@@ -78,6 +78,10 @@ type Unit struct {
 	// of the new ones.
 	Vars []Var
 	New  []string
+	// Redeclared lists the variables of Vars that take the names of existing ones. Recaptured has the
+	// successors of the stored function literals that use these, by the names of the literals.
+	Redeclared []Redeclared
+	Recaptured map[string]Recaptured
 	// In and Out are variables of the unit, not of the namespace. The caller sets In before the run
 	// and reads Out after it.
 	In, Out  []Var
@@ -116,11 +120,18 @@ func (c *Compiler) Compile(env *Env, src string, alsoTouched ...string) (u *Unit
 			u, err = nil, &NotAllowedError{What: "this cell", Why: fmt.Sprint("this is a bug in farm's front end: ", r), Pos: "1:1", Internal: true}
 		}
 	}()
-	parsed, err := c.parseCell(env, src, alsoTouched)
-	if err != nil {
+	if code, vars, ok := CutReplacing(src); ok {
+		return c.compileReplacing(env, code, vars, alsoTouched)
+	}
+	return c.newParsedCell(env, alsoTouched).compile(src)
+}
+
+// compile runs all passes of the compiler.
+func (pc *parsedCell) compile(src string) (*Unit, error) {
+	if err := pc.parseCell(src); err != nil {
 		return nil, err
 	}
-	resolved, err := parsed.resolveTopVars()
+	resolved, err := pc.resolveTopVars()
 	if err != nil {
 		return nil, err
 	}
@@ -142,11 +153,13 @@ func (c *Compiler) Compile(env *Env, src string, alsoTouched ...string) (u *Unit
 	if checked.redefines() {
 		overwritten = checked.overwrittenVars()
 	}
-	if u, err = checked.emit(); err != nil {
+	u, err := checked.emit()
+	if err != nil {
 		return nil, err
 	}
 	u.FinalValues, u.TypeChanges, u.Retyped, u.Overwritten = finalValues, typeChanges, retyped, overwritten
 	u.Unkeepable = unkeepable
+	checked.addRedeclared(u)
 	return u, nil
 }
 
@@ -200,7 +213,11 @@ func (c *Compiler) CompileCall(env *Env, fn string, alsoTouched ...string) (*Uni
 	if sig.Variadic() {
 		call += "..."
 	}
-	if err := parsed.parseStmts([]piece{{kind: stmtPiece, src: call + ")", line: 1, col: 1}}); err != nil {
+	call, err = parsed.withPlainError(call+")", sig.Results(), pkg)
+	if err != nil {
+		return nil, &SourceError{Msgs: []string{fmt.Sprintf("result of %s: %v", fn, err)}}
+	}
+	if err := parsed.parseStmts([]piece{{kind: stmtPiece, src: call, line: 1, col: 1}}); err != nil {
 		return nil, err
 	}
 	parsed.kept = env.Decls
@@ -216,6 +233,32 @@ func (c *Compiler) CompileCall(env *Env, fn string, alsoTouched ...string) (*Uni
 	u.Env, u.In, u.Generated, u.Variadic = env, in, true, sig.Variadic()
 	u.Vars = slices.DeleteFunc(u.Vars, func(v Var) bool { return slices.Contains(args, v.Name) })
 	return u, nil
+}
+
+// withPlainError returns an expression with the results of a call, of which the last has the type error
+// if it is an error of any type that can be nil, such as *MyError. Nil stays nil.
+func (pc *parsedCell) withPlainError(call string, results *types.Tuple, pkg *types.Package) (string, error) {
+	last := results.Len() - 1
+	if last < 0 || !isCustomError(results.At(last).Type()) {
+		return call, nil
+	}
+	var exprs, values strings.Builder
+	for i := range last {
+		expr, err := typeExpr(results.At(i).Type(), pkg, pc.before, pc.imports)
+		if err != nil {
+			return "", err
+		}
+		exprs.WriteString(expr + ", ")
+		fmt.Fprintf(&values, "__r%d, ", i)
+	}
+	const text = "func() (%[1]serror) { %[2]s__e := %[3]s; if __e == nil { return %[2]snil }; var __err error = __e; return %[2]s__err }()"
+	return fmt.Sprintf(text, exprs.String(), values.String(), call), nil
+}
+
+// isCustomError reports whether t is not written as error, but is an error that can be nil.
+func isCustomError(t types.Type) bool {
+	plain := types.Universe.Lookup("error").Type()
+	return t != plain && types.AssignableTo(t, plain) && types.AssignableTo(types.Typ[types.UntypedNil], t)
 }
 
 // Types returns a type-checked package with the variables and with the declarations without

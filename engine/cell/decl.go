@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"go/ast"
 	"go/parser"
+	"go/token"
 	"strconv"
 	"strings"
 
@@ -79,12 +80,23 @@ func newDecl(n ast.Decl, src string, ordinal int) *Decl {
 	return d
 }
 
+// sourceStart marks the place in a declaration from which lines and columns count.
+const sourceStart = "/*line :1:1*/"
+
+// bodyOrigin returns the position to which offsets in Source must be added to get positions in the
+// body of a function.
+func (d *Decl) bodyOrigin() token.Pos {
+	if IsLiteral(d.Key) {
+		return d.node.Pos() + token.Pos(len(sourceStart))
+	}
+	return d.node.Pos()
+}
+
 func (c *Compiler) parseDecl(d Decl) (*Decl, error) {
-	const start = "/*line :1:1*/"
-	text := start + d.Source
+	text := sourceStart + d.Source
 	if IsLiteral(d.Key) { // the user wrote only the literal, so positions count from there
 		before, literal, _ := strings.Cut(d.Source, literalReturn)
-		text = before + literalReturn + start + literal
+		text = before + literalReturn + sourceStart + literal
 	}
 	f, err := parser.ParseFile(c.fset, d.Key+"/"+BaseFile, "package main;"+text, parser.SkipObjectResolution)
 	if err != nil {

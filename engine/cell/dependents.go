@@ -24,17 +24,31 @@ func (e *Env) BrokenWithout(removed map[string]bool) (decls, vars []string) {
 	check := func(d *Decl) bool {
 		return removesMethod || slices.ContainsFunc(slices.Collect(maps.Keys(d.mentioned)), func(n string) bool { return names[n] })
 	}
-	imports, remainingVars := maps.Clone(e.Imports), maps.Clone(e.Vars)
-	maps.DeleteFunc(imports, func(n, _ string) bool { return removed[n] })
-	maps.DeleteFunc(remainingVars, func(n, _ string) bool { return removed[n] })
-	rest := slices.DeleteFunc(slices.Clone(e.Decls), func(d *Decl) bool { return removed[d.Key] })
+	rest := e.without(removed)
 	e.compiler.startUnit()
-	_, _, list := e.compiler.typecheck(e.compiler.buildFile(e.compiler.newEnv(imports, rest, remainingVars), check, nil))
+	_, _, list := e.compiler.typecheck(e.compiler.buildFile(rest, check, nil))
+	return rest.faultyParts(list)
+}
+
+// without returns the namespace without some imports, variables and declarations (by key).
+func (e *Env) without(removed map[string]bool) *Env {
+	if len(removed) == 0 {
+		return e
+	}
+	imports, vars := maps.Clone(e.Imports), maps.Clone(e.Vars)
+	maps.DeleteFunc(imports, func(n, _ string) bool { return removed[n] })
+	maps.DeleteFunc(vars, func(n, _ string) bool { return removed[n] })
+	decls := slices.DeleteFunc(slices.Clone(e.Decls), func(d *Decl) bool { return removed[d.Key] })
+	return e.compiler.newEnv(imports, decls, vars)
+}
+
+// faultyParts lists the declarations (by key) and the variables in which errors of the type checker are.
+func (e *Env) faultyParts(list []types.Error) (decls, vars []string) {
 	for _, x := range list {
 		name := strings.TrimSuffix(e.compiler.fset.Position(x.Pos).Filename, "/"+BaseFile)
 		if v, ok := strings.CutPrefix(name, varTypePrefix); ok {
 			vars = append(vars, v)
-		} else if e.Find(name) != nil || slices.ContainsFunc(rest, func(d *Decl) bool { return d.Key == name }) {
+		} else if e.findKey(name) != nil {
 			decls = append(decls, name)
 		}
 	}
@@ -49,25 +63,35 @@ func (e *Env) VarsRequiringMethod(method string) (vars []string) {
 	if err != nil {
 		return nil
 	}
+	requires := func(t types.Type) bool {
+		i, ok := t.Underlying().(*types.Interface)
+		return ok && slices.ContainsFunc(slices.Collect(i.Methods()), func(m *types.Func) bool { return m.Name() == method })
+	}
 	for n := range e.Vars {
-		if requiresMethod(pkg.Scope().Lookup(n).Type(), method, map[types.Type]bool{}) {
+		if containsType(pkg.Scope().Lookup(n).Type(), requires, map[types.Type]bool{}) {
 			vars = append(vars, n)
 		}
 	}
 	return vars
 }
 
-func requiresMethod(t types.Type, method string, seen map[types.Type]bool) bool {
+// containsType reports whether a type or one of its parts matches.
+func containsType(t types.Type, match func(types.Type) bool, seen map[types.Type]bool) bool {
 	if seen[t] {
 		return false
 	}
 	seen[t] = true
-	if i, ok := t.Underlying().(*types.Interface); ok {
-		for m := range i.Methods() {
-			if m.Name() == method {
-				return true
-			}
-		}
-	}
-	return slices.ContainsFunc(partsOf(t), func(t types.Type) bool { return requiresMethod(t, method, seen) })
+	return match(t) || slices.ContainsFunc(partsOf(t), func(t types.Type) bool { return containsType(t, match, seen) })
+}
+
+// MayHoldCode reports whether the type of a variable contains functions or interfaces. Only then can
+// its value depend on declarations that the type does not name.
+func (e *Env) MayHoldCode(name string) bool {
+	pkg, err := e.Types()
+	return err != nil || containsType(pkg.Scope().Lookup(name).Type(), isCode, map[types.Type]bool{})
+}
+
+func isCode(t types.Type) bool {
+	_, isFunc := t.(*types.Signature)
+	return isFunc || types.IsInterface(t)
 }

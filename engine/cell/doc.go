@@ -7,7 +7,8 @@
 // steps are:
 //
 //  1. Split the source at top-level semicolons into imports, declarations and statements.
-//  2. Turn the variables that top-level statements define into package variables.
+//  2. Turn the variables that top-level statements define into package variables. If one takes the
+//     name of an existing variable, let the code that means the old one keep it.
 //  3. Type-check the package as it will be after the cell. When the cell redefines a name, check
 //     the bodies of all functions, so that an incompatible change shows at the callers.
 //  4. Refuse packages and members that cells may not use.

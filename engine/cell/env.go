@@ -99,6 +99,15 @@ func (e *Env) Hash() Hash { return e.hash }
 // Find returns the declaration of name ("T.M" for a method), or nil.
 func (e *Env) Find(name string) *Decl { return e.byName[name] }
 
+// findKey returns the declaration with a key, or nil.
+func (e *Env) findKey(key string) *Decl {
+	first, _, _ := strings.Cut(key, ",")
+	if d := e.Find(first); d != nil && d.Key == key {
+		return d
+	}
+	return nil
+}
+
 // varDecl returns a declaration of all variables, or nil if there are none.
 func (e *Env) varDecl() ast.Decl {
 	if len(e.Vars) == 0 {

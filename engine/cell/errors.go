@@ -22,6 +22,8 @@ type NotAllowedError struct {
 	Pos  string // line:col in the cell
 	// Internal reports a bug: the front end or the engine failed on valid source.
 	Internal bool
+	// OtherImports is set if a package is refused. It is a cell with the new imports that are allowed.
+	OtherImports string
 }
 
 func (e *NotAllowedError) Error() string {

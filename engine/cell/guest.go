@@ -120,7 +120,7 @@ func (pc *parsedCell) checkRenamedGuests() error {
 			continue
 		}
 		for _, d := range pc.kept {
-			if _, again := pc.c.declaredAt[d.Key+"/"+BaseFile]; d.mentioned[name] && !again {
+			if d.mentioned[name] && !pc.declares(d.Key) {
 				return pc.errorAt(pc.guestImports[name].Pos(), "%s names %q in %s: choose another name, or declare %[3]s again", name, old, d.Key)
 			}
 		}
@@ -131,8 +131,8 @@ func (pc *parsedCell) checkRenamedGuests() error {
 // Signatures returns the declarations of a cell without its statements and function bodies, which
 // may use namespaces that the compiler does not have.
 func (c *Compiler) Signatures(src string) (*types.Package, error) {
-	pc, err := c.parseCell(c.newEnv(nil, nil, nil), src, nil)
-	if err != nil {
+	pc := c.newParsedCell(c.newEnv(nil, nil, nil), nil)
+	if err := pc.parseCell(src); err != nil {
 		return nil, err
 	}
 	return c.newEnv(pc.imports, pc.added, nil).Types()

@@ -78,10 +78,30 @@ func (cc *checkedCell) describeLiteral(lit *ast.FuncLit) *Literal {
 		params = append(params, v.Name()+" "+text)
 	}
 	maps.DeleteFunc(imports, func(n, _ string) bool { return cc.after.Imports[n] != "" })
-	rest := "(" + strings.Join(params, ", ") + literalReturn + src + " }"
+	stored := newLiteral(params, throughPointers(src, lit.Pos(), cc.capturedUses, capturedPrefix)+" }")
+	stored.Imports = imports
+	return stored
+}
+
+// newLiteral returns a literal whose declaration has the parameters, and tail behind literalReturn.
+func newLiteral(params []string, tail string) *Literal {
+	rest := "(" + strings.Join(params, ", ") + literalReturn + tail
 	h := gosrc.HashOf("literal", rest)
 	name := LiteralPrefix + hex.EncodeToString(h[:8])
-	return &Literal{Name: name, Source: "func " + name + rest, Imports: imports}
+	return &Literal{Name: name, Source: "func " + name + rest}
+}
+
+// withCaptured returns a stored literal that also captures the given variables. exprs has their types.
+func withCaptured(d *Decl, vars []string, exprs map[string]string) *Literal {
+	head, tail, _ := strings.Cut(d.Source, literalReturn)
+	var params []string
+	if _, captured, _ := strings.Cut(head, "("); captured != "" {
+		params = append(params, captured)
+	}
+	for _, n := range vars {
+		params = append(params, n+" "+exprs[n])
+	}
+	return newLiteral(params, tail)
 }
 
 // capturedVars lists the variables from outside the literal that it uses, in the order of their
@@ -119,7 +139,7 @@ func declaredAround(o types.Object, lit *ast.FuncLit, pkg *types.Package) bool {
 	if s := o.Parent(); s == nil || s == pkg.Scope() || s == types.Universe {
 		return false
 	}
-	return o.Pos() < lit.Pos() || o.Pos() >= lit.End()
+	return strings.HasPrefix(o.Name(), capturedPrefix) || o.Pos() < lit.Pos() || o.Pos() >= lit.End()
 }
 
 // sourceText returns the source text of a node in the statements.

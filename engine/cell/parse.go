@@ -24,6 +24,7 @@ type parsedCell struct {
 	number      int      // number of the unit
 	before      *Env     // namespace before the cell
 	alsoTouched []string // variables that count as used even if the cell does not mention them
+	replacing   bool     // see Replacing
 
 	imports  map[string]string // local name → path
 	vars     map[string]string // name → type expression
@@ -50,15 +51,11 @@ func (c *Compiler) newParsedCell(env *Env, alsoTouched []string) *parsedCell {
 }
 
 // parseCell is the first pass of the compiler.
-func (c *Compiler) parseCell(env *Env, src string, alsoTouched []string) (*parsedCell, error) {
-	pc := c.newParsedCell(env, alsoTouched)
+func (pc *parsedCell) parseCell(src string) error {
 	if err := pc.parse(src); err != nil {
-		return nil, err
+		return err
 	}
-	if err := cmp.Or(pc.checkRenamedGuests(), pc.findTopVars()); err != nil {
-		return nil, err
-	}
-	return pc, nil
+	return cmp.Or(pc.checkRenamedGuests(), pc.findTopVars())
 }
 
 // parse splits the cell and parses its parts.
@@ -71,21 +68,13 @@ func (pc *parsedCell) parse(src string) error {
 	if err != nil {
 		return err
 	}
-	var decls []piece
-	for _, p := range pieces {
-		switch p.kind {
-		case importPiece:
-			err = pc.parseImport(p)
-		case declPiece:
-			decls = append(decls, p)
-		}
-		if err != nil {
-			return err
-		}
+	if err := pc.parseImports(pieces); err != nil {
+		return err
 	}
 	if prog != nil {
 		return pc.addProgram(prog, pieces)
 	}
+	decls := slices.DeleteFunc(slices.Clone(pieces), func(p piece) bool { return p.kind != declPiece })
 	if err := pc.parseDecls(decls); err != nil {
 		return err
 	}
@@ -105,43 +94,37 @@ func (c *Compiler) parseFile(p piece) (*ast.File, error) {
 	return f, err
 }
 
-func (pc *parsedCell) parseImport(p piece) error {
-	f, err := pc.c.parseFile(p)
+func (pc *parsedCell) addImport(is *ast.ImportSpec) error {
+	pkg, err := pc.resolveImport(is)
 	if err != nil {
 		return err
 	}
-	for _, is := range f.Imports {
-		pkg, err := pc.resolveImport(is)
-		if err != nil {
+	path, _ := strconv.Unquote(is.Path.Value)
+	name, guest := strings.CutPrefix(path, nsimport.Prefix)
+	if !guest {
+		name = pkg.Name()
+	}
+	if is.Name != nil {
+		name = is.Name.Name
+	}
+	if name == "_" { // imported for its side effects; allowed packages have none
+		return nil
+	}
+	if name == "." || strings.HasPrefix(name, Reserved) {
+		return pc.errorAt(is.Pos(), "import %q as %s is not supported in a cell", path, name)
+	}
+	if guest {
+		if err := pc.checkGuestImport(is, name, path); err != nil {
 			return err
 		}
-		path, _ := strconv.Unquote(is.Path.Value)
-		name, guest := strings.CutPrefix(path, nsimport.Prefix)
-		if !guest {
-			name = pkg.Name()
-		}
-		if is.Name != nil {
-			name = is.Name.Name
-		}
-		if name == "_" { // imported for its side effects; allowed packages have none
-			continue
-		}
-		if name == "." || strings.HasPrefix(name, Reserved) {
-			return pc.errorAt(is.Pos(), "import %q as %s is not supported in a cell", path, name)
-		}
-		if guest {
-			if err := pc.checkGuestImport(is, name, path); err != nil {
-				return err
-			}
-		}
-		if old, ok := pc.imports[name]; ok && old != path {
-			return pc.errorAt(is.Pos(), "%s already names package %q in this namespace", name, old)
-		}
-		if _, ok := pc.vars[name]; ok || pc.before.Find(name) != nil {
-			return pc.errorAt(is.Pos(), "%s is already declared in this namespace", name)
-		}
-		pc.imports[name] = path
 	}
+	if old, ok := pc.imports[name]; ok && old != path {
+		return pc.errorAt(is.Pos(), "%s already names package %q in this namespace", name, old)
+	}
+	if _, ok := pc.vars[name]; ok || pc.before.Find(name) != nil {
+		return pc.errorAt(is.Pos(), "%s is already declared in this namespace", name)
+	}
+	pc.imports[name] = path
 	return nil
 }
 
@@ -217,7 +200,7 @@ func (pc *parsedCell) parseDecls(pieces []piece) error {
 			continue
 		}
 		for _, n := range d.names {
-			if _, again := names[n]; !again {
+			if _, again := names[n]; !again && !pc.replacing {
 				return pc.errorAt(names[redeclared], "%s is declared in a group (%s): declare the whole group again", redeclared, strings.Join(d.names, ", "))
 			}
 			pc.replaced[n] = true

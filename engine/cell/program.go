@@ -211,5 +211,5 @@ func (rc *resolvedCell) hoistProgramVars() error {
 		vars[n] = expr
 	}
 	rc.declareVars(drop, imps, vars)
-	return nil
+	return rc.separateOldVars(nil)
 }

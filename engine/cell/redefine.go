@@ -33,7 +33,14 @@ func (cc *checkedCell) retypedVars() (vars []string, typeChanges map[string]stri
 		return nil, typeChanges
 	}
 	for _, n := range slices.Sorted(maps.Keys(cc.vars)) {
-		if _, before := cc.before.Vars[n]; before && !slices.Contains(cc.newVars, n) && refersTo(cc.pkg.Scope().Lookup(n).Type(), changed, map[types.Type]bool{}) {
+		_, existing := cc.before.Vars[n]
+		stored := n
+		if r := cc.findOld(n); r != nil {
+			stored = r.Old.Name
+		} else if !existing || slices.Contains(cc.newVars, n) {
+			continue
+		}
+		if refersTo(cc.pkg.Scope().Lookup(stored).Type(), changed, map[types.Type]bool{}) {
 			vars = append(vars, n)
 		}
 	}

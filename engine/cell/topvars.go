@@ -1,6 +1,7 @@
 package cell
 
 import (
+	"cmp"
 	"go/ast"
 	"go/token"
 	"go/types"
@@ -104,6 +105,14 @@ type resolvedCell struct {
 	after       *Env            // namespace after the cell
 	newVars     []string        // variables of topVars that are new or get another type
 	changedVars map[string]bool // names whose type or kind changes because of topVars
+
+	// If the cell redeclares variables, after also has the variables of the unit and the redirected
+	// functions. lasting then is the namespace after the cell.
+	lasting      *Env
+	redeclared   []*Redeclared
+	recaptured   map[string]Recaptured // by the name of the old literal
+	capturedUses []*ast.Ident          // uses of old variables in the cell's function literals, in source order
+	redirected   bool                  // whether a function uses a variable through a pointer
 }
 
 // resolveTopVars is the second pass of the compiler. It makes package variables of the variables that
@@ -142,7 +151,7 @@ func (rc *resolvedCell) hoistTopVars() error {
 	if len(typeErrs) > 0 {
 		return rc.c.checkError(typeErrs, info, f)
 	}
-	if err := rc.c.checkAllowedIn(info, pkg, f); err != nil {
+	if err := cmp.Or(rc.c.checkAllowedIn(info, pkg, f), rc.checkRepeatedDefinitions(info)); err != nil {
 		return err
 	}
 	vars, imps := maps.Clone(rc.vars), maps.Clone(rc.imports)
@@ -166,9 +175,6 @@ func (rc *resolvedCell) hoistTopVars() error {
 			continue
 		} else if ok {
 			rc.changedVars[n] = true
-			if err := rc.checkNotUsedBefore(n, pkg, info, old, expr); err != nil {
-				return err
-			}
 		}
 		if rc.before.Find(n) != nil {
 			rc.changedVars[n], replacedDecls[n] = true, true
@@ -178,7 +184,7 @@ func (rc *resolvedCell) hoistTopVars() error {
 	}
 	rc.declareVars(replacedDecls, imps, vars)
 	rc.stmts = definitionsToAssignments(rc.stmts)
-	return nil
+	return rc.separateOldVars(packageVarUses(fn, pkg, info))
 }
 
 // declareVars updates the namespace: it adds the new variables and removes the declarations that
@@ -219,14 +225,42 @@ func dropBindingErrors(list []types.Error, trailing ast.Expr) (out []types.Error
 	return out
 }
 
-// checkNotUsedBefore refuses a cell that uses a variable before it changes the variable's type.
-func (pc *parsedCell) checkNotUsedBefore(name string, pkg *types.Package, info *types.Info, old, now string) error {
-	for id, o := range info.Uses {
-		if id.Name == name && o.Parent() == pkg.Scope() {
-			return pc.errorAt(id.Pos(), "this cell uses %s and then changes its type from %s to %s: choose another name for the new variable", name, old, now)
+// checkRepeatedDefinitions refuses a statement with := whose variables all belong to earlier statements
+// of the cell, if a pointer or a closure can refer to one of them. Go refuses each such statement. A
+// cell runs the others as assignments, which cannot be told from new variables.
+func (pc *parsedCell) checkRepeatedDefinitions(info *types.Info) error {
+	referenced := map[types.Object]bool{}
+	for _, s := range pc.stmts {
+		ast.PreorderStack(s, nil, func(n ast.Node, around []ast.Node) bool {
+			if id, ok := n.(*ast.Ident); ok && slices.ContainsFunc(around, makesReference) {
+				referenced[info.Uses[id]] = true
+			}
+			return true
+		})
+		a, ok := s.(*ast.AssignStmt)
+		if !ok || a.Tok != token.DEFINE || slices.ContainsFunc(a.Lhs, func(x ast.Expr) bool { return isNewVar(x, info) }) {
+			continue
+		}
+		for _, x := range a.Lhs {
+			if id, ok := x.(*ast.Ident); ok && info.Uses[id] != nil && referenced[info.Uses[id]] {
+				return pc.errorAt(id.Pos(), "%s is declared twice in this cell, and a pointer or function refers to it: assign it with =, or declare it in another cell", id.Name)
+			}
 		}
 	}
 	return nil
+}
+
+// makesReference reports whether a node can refer to the variables in it after its evaluation.
+func makesReference(n ast.Node) bool {
+	if x, ok := n.(*ast.UnaryExpr); ok {
+		return x.Op == token.AND && !is[*ast.CompositeLit](x.X)
+	}
+	return is[*ast.FuncLit](n)
+}
+
+func isNewVar(x ast.Expr, info *types.Info) bool {
+	id, ok := x.(*ast.Ident)
+	return ok && id.Name != "_" && info.Defs[id] != nil
 }
 
 // definitionsToAssignments turns top-level definitions into assignments to the package variables.

@@ -42,6 +42,9 @@ func (rc *resolvedCell) check() (*checkedCell, error) {
 	for _, n := range cc.alsoTouched {
 		seeds[n] = true
 	}
+	for _, r := range cc.redeclared {
+		seeds[r.Old.Name] = true
+	}
 	for _, s := range cc.stmts {
 		for n := range gosrc.Mentions(s) {
 			seeds[n] = true
@@ -75,13 +78,15 @@ func (rc *resolvedCell) check() (*checkedCell, error) {
 	cc.pkg, cc.info = pkg, info
 	list = dropBindingErrors(list, cc.trailing)
 	if len(list) > 0 {
-		return nil, cc.c.checkError(list, info, cc.file)
+		return nil, cc.withStale(cc.c.checkError(list, info, cc.file), list)
 	}
 	return cc, nil
 }
 
 // redefines reports whether the cell changes the meaning of an existing name.
-func (rc *resolvedCell) redefines() bool { return len(rc.replaced) > 0 || len(rc.changedVars) > 0 }
+func (rc *resolvedCell) redefines() bool {
+	return len(rc.replaced) > 0 || len(rc.changedVars) > 0 || rc.redirected
+}
 
 // checkedNode returns the syntax tree of a declaration that was type-checked.
 func (cc *checkedCell) checkedNode(d *Decl) ast.Decl {

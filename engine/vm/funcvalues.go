@@ -9,6 +9,7 @@ import (
 	"go/token"
 	"go/types"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -209,6 +210,26 @@ func (p *Incremental) MakeFunc(rt reflect.Type, name string, captured []reflect.
 		ptrs, nums = append(ptrs, ps[:t.size.ptr]...), append(nums, ns[:t.size.num]...)
 	}
 	return p.funcMaker(fn.Signature).Make(p.closureBodyOf(fn), ptrs, nums).Value(), nil
+}
+
+// CapturedParams returns an entry for each variable that the function with a name from FuncDescription
+// captures: its name if it is a parameter of the surrounding declaration, and otherwise "".
+func (p *Incremental) CapturedParams(name string, scope []types.Object) ([]string, error) {
+	fn, err := p.findCode(name, scope)
+	if err != nil {
+		return nil, err
+	}
+	declared := fn
+	for declared.Parent() != nil {
+		declared = declared.Parent()
+	}
+	names := make([]string, len(fn.FreeVars))
+	for i, v := range fn.FreeVars {
+		if slices.ContainsFunc(declared.Params, func(param *ssa.Parameter) bool { return param.Pos() == v.Pos() }) {
+			names[i] = v.Name()
+		}
+	}
+	return names, nil
 }
 
 // findCode returns the function with a name from FuncDescription.

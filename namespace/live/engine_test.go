@@ -61,6 +61,11 @@ func (b *bareEngine) run(t *testing.T, src string) (out string, err error) {
 	if err := b.l.load(u); err != nil {
 		return "", b.l.eng.TranslateError(err)
 	}
+	for _, r := range u.Redeclared {
+		if r.Used {
+			b.l.vars[r.Old.Name].v.Set(b.l.vars[r.Name].v)
+		}
+	}
 	before := map[string]reflect.Value{}
 	for n, s := range b.l.vars {
 		before[n] = reflect.New(s.v.Type()).Elem()

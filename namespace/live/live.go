@@ -254,6 +254,14 @@ func (l *Loaded) selectEngine(r ns.Run) error {
 // applied. If Run fails, the namespace is unchanged. The error is one of package namespace,
 // or the error of ctx.
 func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
+	if _, asked, ok := cell.CutReplacing(r.Source); ok && !r.Discard && r.Call == "" {
+		return l.runReplacing(ctx, r, asked)
+	}
+	return l.runOnce(ctx, r)
+}
+
+// runOnce is Run without the removal of values that do not fit.
+func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	l.condition = nsimport.Condition{}
 	if err := l.checkRun(r); err != nil {
 		return ns.RunResult{}, err

@@ -15,7 +15,7 @@ import (
 
 // addRetyped adds variables to missing whose values have a type that the unit changes. The
 // run must convert them to the new form of the type.
-func (l *Loaded) addRetyped(u *unit, missing []string) ([]string, error) {
+func (l *Loaded) addRetyped(u *unit, needed map[string]bool, missing []string) ([]string, error) {
 	if len(u.TypeChanges) == 0 {
 		return missing, nil
 	}
@@ -25,7 +25,7 @@ func (l *Loaded) addRetyped(u *unit, missing []string) ([]string, error) {
 	}
 	for k, b := range l.items {
 		name, ok := strings.CutPrefix(k, item.VarPrefix)
-		if !ok || u.newVars[name] {
+		if !ok || !u.keepsValue(name, needed) {
 			continue
 		}
 		v, err := item.ParseVar(k, b)
@@ -61,9 +61,9 @@ func (t *tx) resetUnfit(names []string, u *unit, err error) error {
 	if len(u.TypeChanges) == 0 {
 		return err
 	}
-	if !slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(u.Overwritten, n) }) {
+	if !slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(u.Overwritten, n) || u.isRecaptured(n) }) {
 		for _, n := range names {
-			t.inst.vars[n].clear()
+			t.inst.vars[u.storage(n).Name].clear()
 		}
 		return nil
 	}
@@ -76,5 +76,9 @@ func (t *tx) resetUnfit(names []string, u *unit, err error) error {
 	if len(names) > 1 {
 		text = "%s: type %s is changed but %s still hold values that do not fit%s: remove them, or define them again in this cell"
 	}
-	return &ns.CompileError{Msgs: []string{fmt.Sprintf(text, pos, name, strings.Join(names, ", "), reason)}}
+	suspects := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return !slices.Contains(u.Retyped, n) })
+	if len(suspects) == 0 {
+		suspects = filterOrAll(names, u.Before.MayHoldCode)
+	}
+	return u.unfit(suspects, text, pos, name, strings.Join(names, ", "), reason)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -21,8 +22,10 @@ type tx struct {
 	live        *Loaded
 	inst        *instance
 	run         ns.Run
-	env         *cell.Env           // the declarations after the run
-	touched     map[string]cell.Var // variables that the run can have changed
+	env         *cell.Env                // the declarations after the run
+	touched     map[string]cell.Var      // variables that the run can have changed
+	undeclared  map[string]reflect.Value // the old variables whose names the cell has not declared after all
+	moved       bool                     // variables can refer to memory of the unit, which its next run overwrites
 	delta       ns.Delta
 	submissions *submissions
 
@@ -49,6 +52,7 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 		if err != nil {
 			return res, exitError(err)
 		}
+		t.keepUndeclared(main, call != nil)
 		if !exited {
 			if err := t.setResult(ctx, main, &res); err != nil {
 				return res, err
@@ -140,6 +144,10 @@ func exitError(err error) error {
 // loadVars decodes the variables that a unit can access, unless the engine holds their
 // current values.
 func (t *tx) loadVars(u *unit) error {
+	needed, err := t.prepareOldVars(u)
+	if err != nil {
+		return err
+	}
 	for _, v := range u.Vars {
 		if _, again := t.touched[v.Name]; again && !u.newVars[v.Name] {
 			continue
@@ -151,7 +159,10 @@ func (t *tx) loadVars(u *unit) error {
 		t.touched[v.Name] = v
 		if u.newVars[v.Name] {
 			s.clear()
-			continue
+			if !needed[v.Name] {
+				continue
+			}
+			s = t.inst.vars[u.old[v.Name].Name]
 		}
 		if b := t.live.items[item.VarPrefix+v.Name]; !sameItem(s.item, b) {
 			if err := t.decode(v.Name, u); err != nil {
@@ -183,18 +194,23 @@ func (t *tx) decode(name string, u *unit) error {
 	}
 	roots := make([]value.Root, len(names))
 	for i, n := range names {
-		s, v := t.inst.vars[n], u.types[n]
+		v := u.storage(n)
+		s := t.inst.vars[v.Name]
 		if s == nil || v.Type == nil {
 			return bug("variable %s is not loaded", n)
 		}
 		s.clear()
 		roots[i] = value.Root{Name: n, Type: v.Type, Value: s.v}
 	}
-	if err := t.codec(u.Env, t.live.lim.Value).Decode(owner.Data, roots); err != nil {
+	codec := t.codec(u.Env, t.live.lim.Value)
+	if m, ok := codec.Engine.(*vmEngine); ok && len(u.Recaptured) > 0 {
+		codec.Engine = recapturer{m, u, t.inst}
+	}
+	if err := codec.Decode(owner.Data, roots); err != nil {
 		return t.resetUnfit(names, u, fmt.Errorf("%w: value of %s: %w", ns.ErrCorrupt, strings.Join(names, ", "), err))
 	}
 	for _, n := range names {
-		t.inst.vars[n].item = t.live.items[item.VarPrefix+n]
+		t.inst.vars[u.storage(n).Name].item = t.live.items[item.VarPrefix+n]
 	}
 	return nil
 }
@@ -217,7 +233,11 @@ func (t *tx) encodeChanges() error {
 	roots := make([]value.Root, 0, len(t.touched))
 	for n, v := range t.touched {
 		if _, still := t.env.Vars[n]; still {
-			roots = append(roots, value.Root{Name: n, Type: v.Type, Value: t.inst.vars[n].v})
+			place, ok := t.undeclared[n]
+			if !ok {
+				place = t.inst.vars[n].v
+			}
+			roots = append(roots, value.Root{Name: n, Type: v.Type, Value: place})
 		}
 	}
 	if len(roots) == 0 {
@@ -230,6 +250,7 @@ func (t *tx) encodeChanges() error {
 		return limitError("value of a variable", err)
 	}
 	for _, u := range units {
+		t.addRecaptured(u.Decls)
 		for i, n := range u.Names {
 			v := item.Var{Type: t.touched[n].Expr}
 			if i == 0 {
@@ -248,7 +269,7 @@ func (t *tx) encodeChanges() error {
 		}
 	}
 	t.addLiterals()
-	if t.inst.eng.Aliased() { // memory differs from the encoded value, so decode it before the next use
+	if t.inst.eng.Aliased() || t.moved { // memory differs from the encoded value, so decode it before the next use
 		t.invalidateVars()
 	}
 	return nil
@@ -346,6 +367,7 @@ func (t *tx) commit(units ...*unit) error {
 			t.put(k, b)
 		}
 		t.delta.Delete = append(t.delta.Delete, u.declDelta.Delete...)
+		t.literals = t.literals || u.changesLiterals()
 	}
 	if _, named := t.live.items[item.EngineKey]; !named {
 		t.put(item.EngineKey, item.Engine(t.live.engine))

@@ -65,8 +65,10 @@ type unit struct {
 	*cell.Unit
 	declDelta ns.Delta // changed imports and declarations
 	types     map[string]cell.Var
-	newVars   map[string]bool // variables that it defines
-	declares  map[string]bool // names that its declarations define (f, T, T.M); only for the engine vm
+	newVars   map[string]bool     // variables that it defines
+	old       map[string]cell.Var // Redeclared.Old, by the name of the variable
+	changed   map[string]bool     // see changedDecls
+	declares  map[string]bool     // names that its declarations define (f, T, T.M); only for the engine vm
 }
 
 // unit returns the compiled unit for key from the cache, or compiles it. If its variables
@@ -85,12 +87,16 @@ func (l *Loaded) unit(key unitKey, env *cell.Env, extra ...string) (*unit, error
 			}
 			l.units[key] = u
 		}
-		if err := l.checkStoredFuncs(u); err != nil {
+		needed, err := l.neededOldVars(u)
+		if err != nil {
 			return nil, err
 		}
-		missing, err := l.missingVars(u)
+		if err := l.checkStoredFuncs(u, needed); err != nil {
+			return nil, err
+		}
+		missing, err := l.missingVars(u, needed)
 		if err == nil {
-			missing, err = l.addRetyped(u, missing)
+			missing, err = l.addRetyped(u, needed, missing)
 		}
 		if err != nil || len(missing) == 0 {
 			return u, err
@@ -117,7 +123,7 @@ func (l *Loaded) compileUnit(key unitKey, env *cell.Env, extra []string) (*unit,
 	if err != nil {
 		return nil, err
 	}
-	u := &unit{Unit: compiled, types: map[string]cell.Var{}, newVars: map[string]bool{}, declares: map[string]bool{}}
+	u := &unit{Unit: compiled, types: map[string]cell.Var{}, newVars: map[string]bool{}, old: map[string]cell.Var{}, declares: map[string]bool{}}
 	for _, d := range compiled.Defs {
 		for _, n := range d.Declares {
 			u.declares[n] = true
@@ -129,7 +135,10 @@ func (l *Loaded) compileUnit(key unitKey, env *cell.Env, extra []string) (*unit,
 	for _, n := range compiled.New {
 		u.newVars[n] = true
 	}
-	u.declDelta = declDeltaOf(compiled)
+	for _, r := range compiled.Redeclared {
+		u.newVars[r.Name], u.old[r.Name] = true, r.Old
+	}
+	u.declDelta, u.changed = declDeltaOf(compiled), u.changedDecls()
 	if n := len(compiled.Env.Decls); n > l.lim.Decls {
 		return nil, &ns.LimitError{What: "declarations", Limit: int64(l.lim.Decls), Got: int64(n)}
 	}
@@ -140,7 +149,7 @@ func (l *Loaded) compileUnit(key unitKey, env *cell.Env, extra []string) (*unit,
 }
 
 // declDeltaOf returns the changed imports and declarations, including variables that
-// declarations replace.
+// declarations replace. It omits function literals, which come and go with the values that hold them.
 func declDeltaOf(u *cell.Unit) ns.Delta {
 	d := ns.Delta{Put: map[string][]byte{}}
 	for n, p := range u.Env.Imports {
@@ -150,9 +159,14 @@ func declDeltaOf(u *cell.Unit) ns.Delta {
 	}
 	before := map[string]*cell.Decl{}
 	for _, x := range u.Before.Decls {
-		before[x.Key] = x
+		if !cell.IsLiteral(x.Key) {
+			before[x.Key] = x
+		}
 	}
 	for _, x := range u.Env.Decls {
+		if cell.IsLiteral(x.Key) {
+			continue
+		}
 		if old := before[x.Key]; old == nil || old.Source != x.Source || old.Ordinal != x.Ordinal {
 			d.Put[item.DeclPrefix+x.Key] = item.Decl{Ordinal: x.Ordinal, Kind: byte(x.Kind), Source: x.Source}.Encode()
 		}
@@ -170,91 +184,106 @@ func declDeltaOf(u *cell.Unit) ns.Delta {
 	return d
 }
 
+// changedDecls returns the names of the declarations that the unit changes or removes, except for the
+// types that it declares again.
+func (u *unit) changedDecls() map[string]bool {
+	changed := map[string]bool{}
+	for _, d := range u.Before.Decls {
+		if _, ok := u.Recaptured[d.Key]; ok {
+			continue
+		}
+		for name := range strings.SplitSeq(d.Key, ",") {
+			if now := u.Env.Find(name); now == nil || now.Source != d.Source && u.TypeChanges[name] == "" {
+				changed[name] = true
+			}
+		}
+	}
+	return changed
+}
+
 // checkStoredFuncs returns an error if the unit changes a declaration while a variable
 // still holds a function with code from it. Variables that the cell overwrites do not
-// count.
-func (l *Loaded) checkStoredFuncs(u *unit) error {
-	changed := map[string]bool{}
-	for k := range u.declDelta.Put {
-		if d, ok := strings.CutPrefix(k, item.DeclPrefix); ok && l.items[k] != nil {
-			changed[d] = true
-		}
-	}
-	for _, k := range u.declDelta.Delete {
-		if d, ok := strings.CutPrefix(k, item.DeclPrefix); ok {
-			changed[d] = true
-		}
-	}
-	if len(changed) == 0 {
+// count. needed is the result of neededOldVars.
+func (l *Loaded) checkStoredFuncs(u *unit, needed map[string]bool) error {
+	if len(u.changed) == 0 {
 		return nil
 	}
 	for _, k := range slices.Sorted(maps.Keys(l.items)) {
 		name, isVar := strings.CutPrefix(k, item.VarPrefix)
-		if !isVar || !item.HoldsFuncs(l.items[k]) || u.newVars[name] {
+		if !isVar || !item.HoldsFuncs(l.items[k]) || !u.keepsValue(name, needed) {
 			continue
 		}
 		v, err := item.ParseVar(k, l.items[k])
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(v.Funcs, func(f string) bool { return changed[f] && u.TypeChanges[f] == "" })
+		i := slices.IndexFunc(v.Funcs, func(f string) bool { return u.changed[f] })
 		switch {
 		case i < 0:
-		case slices.Contains(u.Overwritten, name):
+		case slices.Contains(u.Overwritten, name) && !needed[name] && len(v.Shares) == 0:
 			u.newVars[name] = true
 		default:
-			return &ns.CompileError{Msgs: []string{fmt.Sprintf("%s is changed but %s still holds a function of %s: remove or redefine it first", v.Funcs[i], name, v.Funcs[i])}}
+			holders := filterOrAll(append([]string{name}, v.Shares...), u.Before.MayHoldCode)
+			return u.unfit(holders, "%s is changed but %s still holds a function of %[1]s: remove or redefine it first", v.Funcs[i], strings.Join(holders, " or "))
 		}
 	}
 	return nil
 }
 
 // missingVars returns the variables and declarations that the unit must load too: variables
-// that share memory with its own, and the declarations that stored functions use.
-func (l *Loaded) missingVars(u *unit) ([]string, error) {
+// that share memory with its own, the declarations that stored functions use, and the variables
+// whose functions must capture a redeclared variable. needed is the result of neededOldVars.
+func (l *Loaded) missingVars(u *unit, needed map[string]bool) ([]string, error) {
 	missing := map[string]bool{}
-	visit := func(n string, gone bool) error {
+	visit := func(n string) error {
 		names, err := l.sharingVars(n)
-		if err != nil || len(names) < 2 {
+		if _, redeclared := u.old[n]; err != nil || redeclared && !needed[n] {
 			return err
 		}
-		if gone {
-			return &ns.CompileError{Msgs: []string{fmt.Sprintf("%s shares memory with other variables (%s), so it cannot get another type: remove these variables first", n, strings.Join(names, ", "))}}
+		if len(names) > 1 && !u.keepsValue(n, needed) {
+			return u.unfit([]string{n}, "%s shares memory with other variables (%s), so this cell cannot replace it: declare it again in a cell of its own first", n, strings.Join(names, ", "))
 		}
 		for _, p := range names {
-			if _, ok := u.types[p]; !ok {
+			if _, ok := u.types[p]; !ok && u.keepsValue(p, needed) {
 				missing[p] = true
 			}
 		}
 		return nil
 	}
 	for _, v := range u.Vars {
-		if err := visit(v.Name, u.newVars[v.Name]); err != nil {
+		if err := visit(v.Name); err != nil {
 			return nil, err
+		}
+		if !u.keepsValue(v.Name, needed) {
+			continue
 		}
 		if err := l.addFuncNeeds(v.Name, u, missing); err != nil {
 			return nil, err
 		}
 	}
+	holders, err := l.recapturingVars(u)
+	if err != nil {
+		return nil, err
+	}
+	others := slices.Sorted(maps.Keys(holders))
 	for _, k := range u.declDelta.Delete {
 		if n, ok := strings.CutPrefix(k, item.VarPrefix); ok {
-			if err := visit(n, true); err != nil {
-				return nil, err
-			}
+			others = append(others, n)
 		}
 	}
-	out := make([]string, 0, len(missing))
-	for n := range missing {
-		out = append(out, n)
+	for _, n := range others {
+		if err := visit(n); err != nil {
+			return nil, err
+		}
 	}
-	return out, nil
+	return slices.Collect(maps.Keys(missing)), nil
 }
 
 // addFuncNeeds adds the declarations to missing that functions in the variable use and the
 // unit lacks.
 func (l *Loaded) addFuncNeeds(name string, u *unit, missing map[string]bool) error {
 	b := l.items[item.VarPrefix+name]
-	if !item.HoldsFuncs(b) || u.newVars[name] {
+	if !item.HoldsFuncs(b) {
 		return nil
 	}
 	v, err := item.ParseVar(name, b)
@@ -262,7 +291,11 @@ func (l *Loaded) addFuncNeeds(name string, u *unit, missing map[string]bool) err
 		return err
 	}
 	for _, f := range v.Funcs {
-		if !u.declares[f] {
+		if next, ok := u.Recaptured[f]; ok {
+			f = next.Name
+		}
+		replacedByCell := u.Generated && cell.IsLiteral(f) && u.Env.Find(f) == nil // the cell before the call has loaded its successor
+		if !u.declares[f] && !replacedByCell {
 			missing[f] = true
 		}
 	}

@@ -1,0 +1,55 @@
+package cell
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// parseImports adds the imports of the cell. If it refuses packages, the error names all of them, and
+// the other imports, which a failed cell does not keep.
+func (pc *parsedCell) parseImports(pieces []piece) error {
+	var refused []*NotAllowedError
+	for _, p := range pieces {
+		if p.kind != importPiece {
+			continue
+		}
+		f, err := pc.c.parseFile(p)
+		if err != nil {
+			return err
+		}
+		for _, is := range f.Imports {
+			err := pc.addImport(is)
+			if e, ok := errors.AsType[*NotAllowedError](err); ok {
+				refused = append(refused, e)
+			} else if err != nil && len(refused) == 0 {
+				return err
+			}
+		}
+	}
+	if len(refused) == 0 {
+		return nil
+	}
+	return pc.importsError(refused)
+}
+
+// importsError returns the first refusal of a package, extended by the fate of the other imports.
+func (pc *parsedCell) importsError(refused []*NotAllowedError) error {
+	e := refused[0]
+	for _, other := range refused[1:min(len(refused), MaxMessages)] {
+		e.Why += "\n" + other.Error()
+	}
+	var names []string
+	for _, name := range slices.Sorted(maps.Keys(pc.imports)) {
+		if path := pc.imports[name]; pc.before.Imports[name] == "" && !isGuestPath(path) {
+			names = append(names, name)
+			e.OtherImports += fmt.Sprintf("import %s %q\n", name, path)
+		}
+	}
+	if len(names) > 0 {
+		e.Why += "\nthe cell has not run, so it has not imported " + strings.Join(names, ", ") + " either"
+	}
+	return e
+}
