@@ -7,6 +7,7 @@ import (
 
 	"farm/cmd/farm/internal/assist"
 	"farm/cmd/farm/internal/work"
+	"farm/engine/cell"
 	"farm/internal/text/present"
 	"farm/tasks"
 )
@@ -29,7 +30,7 @@ func (r *run) runCode(s step) error {
 	}
 	bar.remove()
 	if err != nil {
-		return r.explain(err, r.name, s.code)
+		return r.explain(r.keepImports(err, s.code), r.name, s.code)
 	}
 	if data := valueBundle(info); data != nil {
 		r.out.result(data)
@@ -38,8 +39,10 @@ func (r *run) runCode(s step) error {
 }
 
 // runTask checks and runs a cell, and passes the events of its task to observe. It returns the finished
-// task if there is one, also with an error.
+// task if there is one, also with an error. The cell removes what no longer fits its declarations, because
+// later cells of the notebook declare that again.
 func (r *run) runTask(namespace, source string, observe func(tasks.Event)) (*tasks.Info, error) {
+	source = cell.Replacing(source)
 	if err := (work.Source{Text: source}).CheckIn(r.work, r.conn, namespace); err != nil {
 		return nil, err
 	}

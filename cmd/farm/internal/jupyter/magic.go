@@ -41,6 +41,7 @@ func magics() []magic {
 		{name: "%scatter", usage: "LIST [TARGETS]", does: "give each of these namespaces a part of a list", least: 1, most: 2, run: (*run).scatter},
 		{name: "%gather", usage: "LIST [TARGETS]", does: "join their lists into a variable of the notebook", least: 1, most: 2, run: (*run).gather},
 		{name: "%who", does: "list the declarations and variables", run: (*run).who},
+		{name: "%remove", usage: "NAME...", does: "remove variables, declarations or imports that nothing else uses", least: 1, most: -1, run: (*run).remove},
 		{name: "%undo", does: "take back the last cell that changed the namespace; again: go further back", run: (*run).undo, changesHistory: true},
 		{name: "%reset", does: "empty the namespace for good, and the numbered ones of %%px", run: (*run).reset, changesHistory: true},
 		{name: "%ns", usage: "[NAME]", does: "show the notebook's namespace, or run the following cells in another one", most: 1, run: (*run).selectNamespace, changesHistory: true},
