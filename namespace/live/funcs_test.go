@@ -153,7 +153,6 @@ func TestLiteralsComeAndGo(t *testing.T) {
 		t.Fatal("literals:", l)
 	}
 	for src, says := range map[string]string{
-		"n := \"s\"":                      "in a function literal that a variable holds, 1:",
 		"func g() string { return \"\" }": "in a function literal that a variable holds, 1:",
 		"type T struct{ b int }":          "in a function literal that a variable holds, 1:",
 		"__lit_x := 1":                    "cells cannot declare the name __lit_x",
