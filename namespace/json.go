@@ -118,7 +118,8 @@ func SetJSONStrict(items Items, name string, j []byte, strict bool) (Delta, erro
 	return Given{Value: j, Strict: strict}.Set(items, name)
 }
 
-// Given is the new value for a variable.
+// Given is the new value for a variable. If Value is an encoded variable of the same type and Unit is false, the
+// variable gets exactly that value.
 type Given struct {
 	Value  []byte // JSON, or an encoded Go value
 	Unit   bool   // Value is a unit that value.FromGo returned
@@ -151,6 +152,8 @@ func (x Given) Set(items Items, name string) (Delta, error) {
 		return Delta{}, err
 	case v.Owner != "" || len(v.Shares) > 0:
 		return Delta{}, fmt.Errorf("%w: %s shares memory with other variables", ErrNeedsEngine, name)
+	case x.isExact():
+		data, err = x.Value, checkExact(v.Data, x.Value)
 	default:
 		opt := value.ReadOptions{Strict: x.Strict, Methods: declaredMethods(items)}
 		read := opt.FromJSON

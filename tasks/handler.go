@@ -11,6 +11,7 @@ import (
 
 	"farm/internal/text/plainjson"
 	"farm/internal/work/names"
+	"farm/namespace/value"
 )
 
 // HandlerFunc is a handler with JSON as input and result. If it returns an error, the attempt has
@@ -70,7 +71,8 @@ func HandleFunc[In any](m *Mux, name string, fn func(ctx context.Context, in In)
 }
 
 // Handle registers fn as the handler with the given name. Workers call it for tasks with that name.
-// Input and result travel as JSON.
+// Input and result travel as JSON. In a result, an error without exported fields is its text, and text that
+// is not valid UTF-8 fails the task.
 //
 //	tasks.Handle(mux, "resize", func(ctx context.Context, p Picture) (Thumb, error) { … })
 //
@@ -93,6 +95,9 @@ func Handle[In, Out any](m *Mux, name string, fn func(ctx context.Context, in In
 			return nil, err
 		}
 		b, err := plainjson.Marshal(out)
+		if err == nil && plainjson.MayLack(b) {
+			b, err = value.MarshalResult(out, value.DefaultMaxJSON)
+		}
 		if err != nil {
 			return nil, DoNotRetry(fmt.Errorf("the result cannot be encoded as JSON: %w", err))
 		}

@@ -113,7 +113,7 @@ func (m *mapper) load(ctx context.Context) error {
 		return err
 	}
 	if s.Program != nil && s.FoldCall != "" && s.Source == "" {
-		if m.source, err = s.Program.foldSource(ctx, s.FoldCall); err != nil {
+		if m.source, err = s.Program.foldSource(ctx, s.Call, s.FoldCall); err != nil {
 			return err
 		}
 	}

@@ -20,6 +20,7 @@ type Program struct {
 type programSource interface {
 	CheckCall(ctx context.Context, name string) error
 	FoldSource(ctx context.Context, name string) (string, error)
+	CheckFoldFits(ctx context.Context, call, fold string) (warning string, err error)
 	parameters(function string) []string
 }
 
@@ -91,12 +92,16 @@ func (p *Program) parameters(function string) (names []string) {
 	return names
 }
 
-// foldSource returns the cell that declares a function of the program with all that it needs.
-func (p *Program) foldSource(ctx context.Context, function string) (string, error) {
+// foldSource returns the cell that declares a function of the program with all that it needs. The function must
+// fit the results of call.
+func (p *Program) foldSource(ctx context.Context, call, function string) (string, error) {
 	if p.source == nil {
 		return "", fmt.Errorf("%w: the program of a schedule has no source for the fold %s: give it in Source", ErrInvalid, function)
 	}
 	source, err := p.source.FoldSource(ctx, function)
+	if err == nil {
+		_, err = p.source.CheckFoldFits(ctx, call, function)
+	}
 	if err != nil {
 		return "", invalid(err)
 	}

@@ -190,6 +190,12 @@ func Wait(cond bool)
 
 // Input returns the arguments of one call as JSON.
 func Input(args ...any) string
+
+// InternalDecodePart is only for the code that farm generates for %map. It sets the slice to which list points.
+func InternalDecodePart(data []byte, list any) error
+
+// InternalEncodePart is only for the code that farm generates for %map. It encodes the slice to which list points.
+func InternalEncodePart(list any) ([]byte, error)
 `
 
 // FarmPackage returns the type information of package farm.

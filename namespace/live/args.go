@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"go/types"
 	"reflect"
 	"strconv"
 
@@ -111,7 +112,16 @@ func (t *tx) setEncodedArg(v cell.Var, i int) (done bool, err error) {
 	if err != nil && len(t.run.Inputs[i]) == 0 {
 		return false, fmt.Errorf("%w: a result of type %s does not fit a parameter of type %s, and it cannot be converted through JSON", ns.ErrBadValue, t.run.InputType, v.Expr)
 	}
+	if err != nil && !held && hasTypeOf(t.encodedInput(i), v) { // JSON would hide the loss
+		return false, fmt.Errorf("%w: a result of type %s cannot be restored: %w", ns.ErrBadValue, v.Expr, err)
+	}
 	return err == nil, nil
+}
+
+// hasTypeOf reports whether the type of an encoded value has the same name as that of a variable.
+func hasTypeOf(encoded []byte, v cell.Var) bool {
+	text, err := value.TypeString(encoded, 0)
+	return err == nil && text == types.TypeString(v.Type, (*types.Package).Name)
 }
 
 // setFromJSON sets a variable from JSON. It calls UnmarshalJSON and UnmarshalText of

@@ -85,7 +85,7 @@ var d *json.Decoder`, use: `func field() string {
 		want: `"{\"B\":2,\"c\":{\"N\":0},\"D\":\"AQ==\",\"-\":0}{\"A\":7}"`},
 	{name: "results with methods", make: `type C int
 func (C) MarshalJSON() ([]byte, error) { return []byte("0"), nil }`,
-		use: `[]any{C(1), "a\xff", map[any]int{"a": 1}, map[*int]int{}}`, want: `[0,"a\ufffd",[["a",1]],[]]`, vmOnly: true},
+		use: `[]any{C(1), "a\u2028", map[any]int{"a": 1}, map[*int]int{}}`, want: `[0,"a\u2028",[["a",1]],[]]`, vmOnly: true},
 }
 
 // releasedItems returns the namespaces that release 6eb0433 has stored, by engine and case.

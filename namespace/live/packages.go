@@ -141,6 +141,9 @@ func (s *hostPackages) farmMembers() map[string]any {
 
 		"SaveCheckpoint": s.saveCheckpoint,
 		"LoadCheckpoint": s.loadCheckpoint,
+
+		"InternalDecodePart": s.decodePart,
+		"InternalEncodePart": s.encodePart,
 	}
 }
 

@@ -118,12 +118,13 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 		return result{}, err
 	}
 	r := result{encoded: units[0].Data}
-	opt := value.MarshalOptions{MaxBytes: t.live.lim.Result}
-	if t.inst.eng.CompiledSeesMethods() {
-		opt.Methods = t.live.jsonMethodsOf(t.env)
+	r.json, r.exact, err = value.MarshalExact(r.encoded, 0, value.MarshalOptions{MaxBytes: t.live.lim.Result, Methods: t.resultMethod, Result: true})
+	if r.exact && t.run.Fold && value.HasUnmarshaler(at.Type()) { // the method could read another value
+		r.exact = false
 	}
-	r.json, r.exact, err = value.MarshalExact(r.encoded, 0, opt)
-	if _, needs := errors.AsType[*value.MethodError](err); needs {
+	if e, needs := errors.AsType[*value.MethodError](err); needs && e.Method == "Error" && !t.inst.eng.CompiledSeesMethods() {
+		err = fmt.Errorf("the engine yaegi cannot write the error %s as JSON: return its text", e.Type)
+	} else if needs {
 		r.methods = true
 		r.json, err = t.marshalWithMethods(ctx, at)
 	}
@@ -139,13 +140,22 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 	return r, nil
 }
 
+// resultMethod reports whether a declared type has a method on which the JSON of a result depends.
+func (t *tx) resultMethod(name, method string) bool {
+	if method == "Error" {
+		return t.env.Find(name+"."+method) != nil
+	}
+	has := t.live.jsonMethodsOf(t.env)
+	return has != nil && t.inst.eng.CompiledSeesMethods() && has(name, method)
+}
+
 // marshalWithMethods encodes a value with encoding/json, which calls the methods of its
 // types.
 func (t *tx) marshalWithMethods(ctx context.Context, v reflect.Value) (json.RawMessage, error) {
 	var j json.RawMessage
 	var refusal error
 	err := t.inst.eng.CallCompiled(ctx, func() error {
-		j, refusal = value.MarshalWithMethods(v.Interface(), t.live.lim.Result)
+		j, refusal = value.MarshalResult(v.Interface(), t.live.lim.Result)
 		return nil
 	})
 	if err != nil {

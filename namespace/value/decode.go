@@ -39,6 +39,8 @@ func recoverError(err *error) {
 		*err = e
 	case *MethodError:
 		*err = e
+	case *textError:
+		*err = e
 	default:
 		panic(e)
 	}

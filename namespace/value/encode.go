@@ -54,6 +54,8 @@ type Codec struct {
 	Limits CodecLimits
 	Engine Engine // nil if no cell declares types
 	Host   Host   // nil if cells use no variables of the process
+	// ClipSlices makes Encode write each slice as if its capacity were its length.
+	ClipSlices bool
 }
 
 // Encode encodes variables with a Codec that has no engine.
@@ -404,7 +406,7 @@ func (w *writer) composite(pl *plan, p unsafe.Pointer, depth int) error {
 	case kPointer:
 		return w.pointer(pl, *(*unsafe.Pointer)(p))
 	case kSlice:
-		return w.slice(pl, (*sliceLayout)(p))
+		return w.slice(pl, w.g.sliceAt(p))
 	case kMap:
 		m := *(*unsafe.Pointer)(p)
 		if m == nil {
@@ -515,7 +517,7 @@ func (w *writer) pointer(pl *plan, q unsafe.Pointer) error {
 	return nil
 }
 
-func (w *writer) slice(pl *plan, s *sliceLayout) error {
+func (w *writer) slice(pl *plan, s sliceLayout) error {
 	if s.data == nil {
 		w.out = append(w.out, tagNil)
 		return nil
@@ -539,7 +541,7 @@ func (w *writer) slice(pl *plan, s *sliceLayout) error {
 }
 
 // sliceExtent writes a tag and the length and capacity of a slice.
-func (w *writer) sliceExtent(tag byte, s *sliceLayout) {
+func (w *writer) sliceExtent(tag byte, s sliceLayout) {
 	w.out = append(w.out, tag)
 	w.uint(uint64(s.len))
 	w.uint(uint64(s.cap))

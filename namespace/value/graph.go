@@ -50,6 +50,7 @@ type regionKey struct {
 type graph struct {
 	engine   Engine
 	host     Host
+	clip     bool // see Codec.ClipSlices
 	lim      CodecLimits
 	extended []bool // for each root: whether its types may include extendedTypes
 	// Interfaces may hold types that a decoder cannot find; used by FromGo, whose results nobody
@@ -75,7 +76,7 @@ type walkItem struct {
 // newGraph returns a graph of the roots. extended marks the roots whose types may include
 // extendedTypes.
 func newGraph(c Codec, roots []Root, extended []bool) *graph {
-	g := &graph{engine: c.Engine, host: c.Host, extended: extended, lim: c.Limits.withDefaults(), byKey: map[regionKey]*region{}, groups: make([]int, len(roots))}
+	g := &graph{engine: c.Engine, host: c.Host, clip: c.ClipSlices, extended: extended, lim: c.Limits.withDefaults(), byKey: map[regionKey]*region{}, groups: make([]int, len(roots))}
 	for i := range roots {
 		r := &region{addr: roots[i].Value.Addr().UnsafePointer(), plan: planOfStatic(roots[i].Type, roots[i].Value.Type(), extended[i]), count: 1,
 			root: i, owner: i, id: -1}
@@ -84,6 +85,15 @@ func newGraph(c Codec, roots []Root, extended []bool) *graph {
 		g.groups[i] = i
 	}
 	return g
+}
+
+// sliceAt returns the slice at p as it is encoded.
+func (g *graph) sliceAt(p unsafe.Pointer) sliceLayout {
+	s := *(*sliceLayout)(p)
+	if g.clip {
+		s.cap = s.len
+	}
+	return s
 }
 
 // plan returns the plan of a static type that occurs in the current region.
@@ -179,7 +189,7 @@ func (g *graph) walkValue(pl *plan, p unsafe.Pointer, depth int) error {
 	case kPointer:
 		return g.walkPointer(pl, *(*unsafe.Pointer)(p))
 	case kSlice:
-		if s := (*sliceLayout)(p); s.data != nil && s.cap > 0 && pl.elem.size > 0 {
+		if s := g.sliceAt(p); s.data != nil && s.cap > 0 && pl.elem.size > 0 {
 			return g.addArray(s.data, pl.elem, s.cap)
 		}
 	case kMap:

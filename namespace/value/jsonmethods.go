@@ -23,7 +23,11 @@ var (
 // MarshalWithMethods returns the JSON of v in the notation of Marshal, and calls the JSON methods
 // of its types. A JSON of more than maxBytes is a *LimitError.
 func MarshalWithMethods(v any, maxBytes int) (json.RawMessage, error) {
-	w := &methodWriter{maxBytes: maxBytes, open: map[openReference]int{}, fields: map[reflect.Type][]jsonField[reflect.Type]{}}
+	return marshalReflected(v, maxBytes, false)
+}
+
+func marshalReflected(v any, maxBytes int, result bool) (json.RawMessage, error) {
+	w := &methodWriter{maxBytes: maxBytes, result: result, open: map[openReference]int{}, fields: map[reflect.Type][]jsonField[reflect.Type]{}}
 	err := w.value(reflect.ValueOf(&v).Elem(), "$")
 	if err == nil {
 		err = w.checkLimits()
@@ -38,6 +42,7 @@ func MarshalWithMethods(v any, maxBytes int) (json.RawMessage, error) {
 type methodWriter struct {
 	out      []byte
 	maxBytes int
+	result   bool // see MarshalOptions.Result
 	path     []string
 	open     map[openReference]int // number of steps in path that lead to each reference
 	fields   map[reflect.Type][]jsonField[reflect.Type]
@@ -94,7 +99,7 @@ func (w *methodWriter) value(v reflect.Value, step string) error {
 		return err
 	}
 	if r := receiver(v); marshalsItself(r.Type()) && r.CanInterface() {
-		return w.standard(r.Interface())
+		return w.byMethod(r)
 	}
 	switch v.Kind() {
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
@@ -102,8 +107,7 @@ func (w *methodWriter) value(v reflect.Value, step string) error {
 		return nil
 	case reflect.String:
 		if v.Type() != reflect.TypeFor[json.Number]() {
-			w.out = appendJSONText(w.out, v.String())
-			return nil
+			return w.text(v.String())
 		}
 	case reflect.Float32, reflect.Float64:
 		w.out = appendJSONFloat(w.out, v.Float(), v.Type().Bits())
@@ -166,12 +170,15 @@ func (w *methodWriter) list(v reflect.Value) error {
 }
 
 func (w *methodWriter) object(v reflect.Value) error {
-	w.out = append(w.out, '{')
 	fields, known := w.fields[v.Type()]
 	if !known {
 		fields = jsonFields(v.Type(), reflectShape)
 		w.fields[v.Type()] = fields
 	}
+	if w.result && len(fields) == 0 && v.CanInterface() {
+		return w.emptiedValue(v)
+	}
+	w.out = append(w.out, '{')
 	for _, f := range fields {
 		field, err := v.FieldByIndexErr(f.path) // fails at a nil pointer to an embedded struct
 		if err != nil || f.omitEmpty && isEmptyField(field) || f.omitZero && isZeroField(field) {
@@ -219,7 +226,10 @@ func (w *methodWriter) entries(v reflect.Value) error {
 		if pairs {
 			w.out = append(w.out, "["+e.key+","...)
 		} else {
-			w.out = append(appendJSONText(w.out, e.key), ':')
+			if err := w.text(e.key); err != nil {
+				return err
+			}
+			w.out = append(w.out, ':')
 		}
 		if err := w.value(e.value, "["+strconv.Quote(e.key)+"]"); err != nil {
 			return err

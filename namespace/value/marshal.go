@@ -23,7 +23,7 @@ import (
 //
 // The error is a *CycleError, a *LimitError, a *MethodError or a *CorruptError.
 func Marshal(data []byte, index int, opt MarshalOptions) (json.RawMessage, error) {
-	if j, ok := marshalPlain(data); ok && index == 0 && len(j) <= opt.withDefaults().MaxBytes {
+	if j, ok := marshalPlain(data); ok && index == 0 && !opt.Result && len(j) <= opt.withDefaults().MaxBytes {
 		return j, nil
 	}
 	j, _, err := marshal(data, index, opt)
@@ -58,6 +58,9 @@ type MarshalOptions struct {
 	// MarshalText or IsZero, which encoding/json calls. Marshal cannot call them. It returns a
 	// *MethodError if a value needs one. If Methods is nil, no type has such methods.
 	Methods func(name, method string) bool
+	// Result selects the JSON of results, which hides no loss. An error or a big.Int is not {}, but its text or
+	// number, and text that is not valid UTF-8 is refused. Methods must then also report the method Error.
+	Result bool
 }
 
 func (o MarshalOptions) withDefaults() MarshalOptions {
@@ -164,7 +167,7 @@ func (w *jsonWriter) errorText(root int) {
 	v := view{unitReader: w.unitReader, lim: ViewLimits{MaxDepth: maxMarshalDepth, MaxBytes: w.opt.MaxBytes}, seen: map[shownPart]string{}}
 	if t, ok := v.interfaceType(); ok {
 		v.show(t, "$", 0)
-		if v.out[0] == '"' {
+		if v.out[0] == '"' && !(w.opt.Result && bytes.Contains(v.out, []byte(`\ufffd`))) {
 			w.out = append(w.out, v.out...)
 			return
 		}
@@ -220,7 +223,8 @@ func (w *jsonWriter) value(t int, addressable bool) {
 		w.complex(d)
 		return
 	}
-	if w.display && w.displayValue(t) || w.specialValue(t, addressable) {
+	addressable = addressable || w.display && d.kind == kOpaque // people see the digits of a big.Int
+	if w.display && w.displayValue(t) || w.specialValue(t, addressable) || w.opt.Result && w.emptiedValue(t) {
 		return
 	}
 	switch d.kind {
@@ -265,7 +269,7 @@ func (w *jsonWriter) basic(d *typeDesc) {
 	case kFloat64:
 		w.number(w.float(kFloat64), 64)
 	case kString:
-		w.out = appendJSONText(w.out, w.bytes(w.count(1)))
+		w.out = appendJSONText(w.out, w.checkText(w.bytes(w.count(1))))
 	case kInt, kInt16, kInt32, kInt64:
 		w.out = strconv.AppendInt(w.out, w.varint(), 10)
 	default:
@@ -444,7 +448,7 @@ func (w *jsonWriter) referenceTarget(d *typeDesc) {
 	switch {
 	case r.tag == tagNil:
 		w.put("null")
-	case r.tag == tagStd && w.display:
+	case r.tag == tagStd && (w.display || w.opt.Result && isStdError(r.name)):
 		w.out = appendJSONText(w.out, stdText(r.name))
 	case r.tag == tagStd: // an error or a time zone, which have no exported fields
 		w.put("{}")
@@ -623,7 +627,7 @@ func compareNumericKeys(a, b string) int {
 func (w *jsonWriter) keyReader(t int) (read func(t int) string, ok bool) {
 	d := &w.descs[t]
 	if d.kind == kString {
-		return func(int) string { return w.string() }, true
+		return func(int) string { return string(w.checkText(w.bytes(w.count(1)))) }, true
 	}
 	if w.hasMethod(t, false, "MarshalText") {
 		return w.keyByMethod, true
@@ -709,6 +713,8 @@ func (w *jsonWriter) exact() bool {
 			return false
 		case d.kind == kStruct && !w.exactFields(i):
 			return false
+		case d.kind == kPointer && slices.Contains([]kind{kPointer, kSlice, kMap}, w.descs[d.elem].kind): // null has two meanings
+			return false
 		}
 	}
 	return true
@@ -718,7 +724,7 @@ func (w *jsonWriter) exact() bool {
 func (w *jsonWriter) exactFields(t int) bool {
 	fields := w.typeInfo(t).fields
 	return len(fields) == len(w.descs[t].fields) && !slices.ContainsFunc(fields, func(f jsonFieldInfo) bool {
-		return len(f.path) > 1 || (f.omitEmpty || f.omitZero) && w.descs[f.typ].kind > kString
+		return len(f.path) > 1 || (f.omitEmpty || f.omitZero) && w.descs[f.typ].kind > kUintptr && w.descs[f.typ].kind != kString // -0 is omitted too
 	})
 }
 
@@ -879,7 +885,7 @@ func (w *jsonWriter) findMethod(t int, pointer bool, method string) (path []int,
 }
 
 var methodTypes = map[string]reflect.Type{"MarshalJSON": reflect.TypeFor[json.Marshaler](),
-	"MarshalText": reflect.TypeFor[encoding.TextMarshaler](), "IsZero": reflect.TypeFor[interface{ IsZero() bool }]()}
+	"MarshalText": reflect.TypeFor[encoding.TextMarshaler](), "IsZero": reflect.TypeFor[interface{ IsZero() bool }](), "Error": errorType}
 
 // declaresMethod reports whether a named type has a method that does not come from an embedded
 // field.

@@ -84,6 +84,7 @@ var places = []place{
 	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest"}},
 	{pkg: "cmd/farm/internal/assist", uses: shared("cmd/farm/internal/lineedit", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
 	{pkg: "cmd/farm/internal/lineedit"},
+	{pkg: "cmd/farm/internal/jupyter", uses: shared("cmd/...", "namespace", "namespace/live", "tasks", "localfarm")},
 	{pkg: "cmd/farm/internal/data/...", uses: []string{"cmd/farm/internal/data/...", "cmd/farm/internal/cmdline", "cmd/farm/internal/console", "tasks", "internal/text/..."}},
 	{pkg: "cmd/...", uses: shared("cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "replica", "replica/monitor", "worker", "namespace", "tasks",
 		"internal/agent", "internal/leaderstream/...", "internal/program/gobuild", "internal/dev/released"), tests: []string{"tasks/taskstest/conform", "internal/sandbox"}},

@@ -90,8 +90,8 @@ func (p *Package) obstacle(g *graph, d *decl) (token.Pos, string) {
 		_, node := d.extent()
 		return node.Pos(), fmt.Sprintf("cannot contain %s: it is not written in a version of Go that cells support", d.title())
 	}
-	if !d.is(token.VAR) {
-		return token.NoPos, ""
+	if pos, what := p.olderMeaning(g, d); what != "" || !d.is(token.VAR) {
+		return pos, what
 	}
 	spec := d.node.(*ast.GenDecl).Specs[0].(*ast.ValueSpec)
 	for _, group := range d.file.Syntax.Comments {

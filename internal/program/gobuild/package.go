@@ -74,9 +74,10 @@ type listed struct {
 	Standard                                                 bool
 	GoFiles, CgoFiles, SFiles, IgnoredGoFiles, EmbedPatterns []string
 	Error                                                    *struct{ Err string }
+	Module                                                   *struct{ GoVersion string }
 }
 
-const listedFields = "-json=Dir,ImportPath,Name,Standard,GoFiles,CgoFiles,SFiles,IgnoredGoFiles,EmbedPatterns,Error"
+const listedFields = "-json=Dir,ImportPath,Name,Standard,GoFiles,CgoFiles,SFiles,IgnoredGoFiles,EmbedPatterns,Error,Module"
 
 // Load reads the package in a folder. It compiles nothing unless it finds an error, so the package can have
 // further errors. The errors of the go command are a *CompileError.

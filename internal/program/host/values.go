@@ -192,7 +192,7 @@ func encode(v reflect.Value, forFold bool) protocol.Result {
 		return protocol.Result{Error: clip("the fold cannot get the result: " + withoutCellAdvice(err).Error())}
 	}
 	j, exact, _ := value.MarshalExact(units[0].Data, 0, value.MarshalOptions{MaxBytes: protocol.MaxResult})
-	if !exact || !bytes.Equal(j, r.JSON) { // methods of the types can write other JSON
+	if !exact || !bytes.Equal(j, r.JSON) || value.HasUnmarshaler(v.Type()) { // methods of the types can write and read other JSON
 		r.Encoded = units[0].Data
 	}
 	return r
@@ -206,17 +206,17 @@ func withoutCellAdvice(err error) error {
 	return err
 }
 
-// marshal returns the JSON of a value, with the notation of package value for what encoding/json refuses.
+// marshal returns the JSON of a value, with the notation of package value for what encoding/json refuses or loses.
 func marshal(v reflect.Value) ([]byte, error) {
 	x := v.Interface()
 	if v.Type() == errorType && x != nil {
 		x = fmt.Sprintf("%s", x)
 	}
 	j, err := plainjson.Marshal(x) // much faster
-	if err == nil && (len(j) <= deepJSON || len(j) > protocol.MaxResult || json.Valid(j)) {
+	if err == nil && !plainjson.MayLack(j) && (len(j) <= deepJSON || len(j) > protocol.MaxResult || json.Valid(j)) {
 		return j, nil
 	}
-	return value.MarshalWithMethods(x, protocol.MaxResult)
+	return value.MarshalResult(x, protocol.MaxResult)
 }
 
 // limited returns the result for the JSON of a value, or for the reason why there is none.

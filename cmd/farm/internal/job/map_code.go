@@ -46,7 +46,10 @@ func (a *actions) loadCode(ctx context.Context, o *mapOptions) (work.Source, err
 	if o.Call != "" {
 		// Without a signature the types need imported namespaces, and resultFile reports empty results.
 		if sig, err := namespace.FunctionSignature(src.Engine, src.Text, o.Call); err == nil {
-			o.explained = a.reportHiddenResult(sig, o.Call)
+			if err := a.checkFoldOfCell(src, sig, o); err != nil {
+				return src, err
+			}
+			a.reportResultType(sig, o)
 		}
 		a.warnOfVariables(o)
 	}
@@ -88,13 +91,16 @@ func (a *actions) loadFolder(ctx context.Context, o *mapOptions) (work.Source, e
 			return fold, cmdline.UsageErrorf("%v", err)
 		}
 		fold, err = o.folder.Fold(ctx, a.io, o.Engine, o.FoldCall)
+		if err == nil {
+			err = a.reportFit(o.folder.CheckFoldFits(ctx, o.Call, o.FoldCall))
+		}
 	}
 	if err != nil {
 		return fold, err
 	}
 	o.Source = fold.Text
 	o.folder.WarnOfVariables(ctx, a.io, o.Call)
-	o.explained = a.reportHiddenResult(sig, o.Call)
+	a.reportResultType(sig, o)
 	results := sig.Results()
 	o.noValues = results.Len() == 0 || results.Len() == 1 && results.At(0).Type().String() == "error"
 	if o.detach {

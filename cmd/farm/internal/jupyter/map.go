@@ -17,8 +17,12 @@ import (
 	"farm/tasks"
 )
 
-// tasksPerSlot is the number of tasks into which %map divides a short list, for each slot of the farm.
-const tasksPerSlot = 8
+const (
+	// tasksPerSlot is the number of tasks into which %map divides a short list, for each slot of the farm.
+	tasksPerSlot = 8
+	// maxResultBytes limits the results of %map while each of them still has the description of its type.
+	maxResultBytes = 512 << 20
+)
 
 // mapList runs %map. The program of its job imports the notebook's namespace, so the function finds
 // its variables there.
@@ -39,7 +43,7 @@ func (r *run) mapList(s step) error {
 	if err != nil {
 		return err
 	}
-	inputs, err := r.readList(list)
+	inputs, err := scope.split(list, 0)
 	if err != nil {
 		return err
 	}
@@ -50,13 +54,16 @@ func (r *run) mapList(s step) error {
 	} else if err != nil {
 		return cmp.Or(context.Cause(r.work), err)
 	}
-	return r.storeList(r.name, result, "[]"+scope.source(sig.Results().At(0).Type()), results)
+	return r.storeParts(r.name, result, "[]"+scope.source(sig.Results().At(0).Type()), results)
 }
 
 // explainCall describes the failure of a call, without the frame of the job's own program. The stack of a
 // panic is at the end of its message.
 func (r *run) explainCall(failure *tasks.TaskError) *cellError {
 	e := *failure
+	if e.Kind == "compile" {
+		return describe(fmt.Errorf("%s\nIf a worker runs an older version of farm, upgrade it: %%map needs this version", e.Message))
+	}
 	if value, stack, ok := wording.SplitPanic(e.Message); ok {
 		e.Kind, e.Message, e.Stack = "panic", value, stack
 	}
@@ -82,16 +89,17 @@ func (s *scope) mappable(function string, element types.Type) (*types.Signature,
 	if !ok {
 		return nil, fmt.Errorf("%s has the type %s, but %%map needs func(%s) T or func(%[3]s) (T, error)", function, s.source(t), s.source(element))
 	}
-	return sig, s.checkJSON("the results of "+function, sig.Results().At(0).Type())
+	return sig, nil
 }
 
 // mapCall is the function of the job's program.
 const mapCall = "NotebookCall"
 
-// mapProgram returns a program whose function mapCall calls a function of the namespace.
+// mapProgram returns a program whose function mapCall calls a function of the namespace. Its argument and its result
+// are parts of lists, with one element each.
 func (s *scope) mapProgram(namespace, function string, element types.Type) string {
 	var program strings.Builder
-	fmt.Fprintf(&program, "import notebook %q\n", "ns/"+namespace)
+	fmt.Fprintf(&program, "import \"farm\"\nimport notebook %q\n", "ns/"+namespace)
 	aliases := map[*types.Package]string{s.pkg: "notebook"}
 	source := func(t types.Type) string {
 		return types.TypeString(t, func(p *types.Package) string {
@@ -102,18 +110,30 @@ func (s *scope) mapProgram(namespace, function string, element types.Type) strin
 			return aliases[p]
 		})
 	}
-	var results []string
-	for result := range s.typeOf(function).Underlying().(*types.Signature).Results().Variables() {
-		results = append(results, source(result.Type()))
+	results := s.typeOf(function).Underlying().(*types.Signature).Results()
+	in, out, assigned := source(element), source(results.At(0).Type()), "out[0]"
+	if results.Len() == 2 {
+		assigned += ", err"
 	}
-	parameter := source(element)
-	fmt.Fprintf(&program, "func %s(x %s) (%s) { return notebook.%s(x) }\n", mapCall, parameter, strings.Join(results, ", "), function)
+	fmt.Fprintf(&program, `func %s(part []byte) ([]byte, error) {
+	var in []%s
+	out := make([]%s, 1)
+	err := farm.InternalDecodePart(part, &in)
+	if err == nil {
+		%s = notebook.%s(in[0])
+	}
+	if err != nil {
+		return nil, err
+	}
+	return farm.InternalEncodePart(&out)
+}
+`, mapCall, in, out, assigned, function)
 	return program.String()
 }
 
 // runJob returns the results of a program for all inputs, and shows its progress. The first failure or an
 // interrupt cancels the job.
-func (r *run) runJob(program string, inputs []json.RawMessage) ([]json.RawMessage, error) {
+func (r *run) runJob(program string, inputs [][]byte) ([][]byte, error) {
 	status, err := r.conn.PeekStatus(r.work, false)
 	if err != nil {
 		return nil, err
@@ -130,7 +150,7 @@ func (r *run) runJob(program string, inputs []json.RawMessage) ([]json.RawMessag
 	job := r.conn.Map(tasks.Map{Source: program, Call: mapCall, Chunk: batch, Timeout: r.timeout}, tasks.Values(inputs))
 
 	bar, total, began := r.out.progressBar(), int64(len(inputs)), time.Now()
-	results, size := make([]json.RawMessage, 0, total), 0
+	results, size := make([][]byte, 0, total), 0
 	defer func() {
 		if len(results) == len(inputs) {
 			bar.finish(total)
@@ -150,11 +170,15 @@ func (r *run) runJob(program string, inputs []json.RawMessage) ([]json.RawMessag
 		if err != nil {
 			return nil, err
 		}
-		size += len(result) + len(",")
-		if size > tasks.MaxSetBytes {
-			return nil, fmt.Errorf("%w: the results have more than %d bytes as JSON; \"farm map\" writes more to a file", tasks.ErrLimit, tasks.MaxSetBytes)
+		var part []byte
+		if err := json.Unmarshal(result, &part); err != nil {
+			return nil, err
 		}
-		results = append(results, result)
+		size += len(part)
+		if size > maxResultBytes {
+			return nil, fmt.Errorf("%w: the results have more than %d bytes; \"farm map\" writes more to a file", tasks.ErrLimit, maxResultBytes)
+		}
+		results = append(results, part)
 	}
 	return results, nil
 }

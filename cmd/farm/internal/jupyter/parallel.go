@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"go/types"
 	"slices"
 	"strings"
 	"sync"
@@ -125,20 +124,18 @@ func (r *run) scatter(s step) error {
 	if err != nil {
 		return err
 	}
-	list, err := r.readList(name)
+	parts, err := scope.split(name, len(targets))
 	if err != nil {
 		return err
 	}
 	listType := "[]" + scope.source(element)
-	if err := r.forEach(targets, func(i int) error { return r.checkDeclared(targets[i], name, choice, scope, element) }); err != nil {
+	if err := r.forEach(targets, func(i int) error { return r.checkDeclared(targets[i], name, choice, scope.source(element), parts[i]) }); err != nil {
 		return err
 	}
 	if err := r.noteChange(s, targets, choice); err != nil {
 		return err
 	}
-	// As in "farm scatter", the first parts are the longer ones.
-	start := func(i int) int { return i*(len(list)/len(targets)) + min(i, len(list)%len(targets)) }
-	if err := r.forEach(targets, func(i int) error { return r.storeList(targets[i], name, listType, list[start(i):start(i+1)]) }); err != nil {
+	if err := r.forEach(targets, func(i int) error { return r.storeParts(targets[i], name, listType, parts[i:i+1]) }); err != nil {
 		return err
 	}
 	if err := r.removeOldParts(targets, name); err != nil {
@@ -147,11 +144,14 @@ func (r *run) scatter(s step) error {
 	return r.changeNotes(r.wait, func(n *notes) { n.Scattered[name] = choice })
 }
 
-// checkDeclared returns an error if a target lacks a type or an import that the elements of a list need.
-func (r *run) checkDeclared(target, list, choice string, notebook *scope, element types.Type) error {
-	_, err := r.scopeAfter(target, "var _ "+notebook.source(element))
+// checkDeclared returns an error if a target lacks a type or an import that its part of a list needs.
+func (r *run) checkDeclared(target, list, choice, element string, part []byte) error {
+	scope, err := r.scopeAfter(target, "var _ "+element)
 	if _, ok := errors.AsType[*namespace.CompileError](err); ok {
-		return fmt.Errorf("the elements of %s have the type %s, which is unknown here; first declare or import it in a cell that begins with \"%%%%px %s\"", list, notebook.source(element), choice)
+		return fmt.Errorf("the elements of %s have the type %s, which is unknown here; first declare or import it in a cell that begins with \"%%%%px %s\"", list, element, choice)
+	}
+	if err == nil {
+		_, err = scope.join("[]"+element, [][]byte{part})
 	}
 	return err
 }
@@ -175,16 +175,19 @@ func (r *run) gather(s step) error {
 	if err != nil {
 		return err
 	}
-	listTypes := make([]string, len(targets))
+	listTypes, parts := make([]string, len(targets)), make([][]byte, len(targets))
 	if err := r.forEach(targets, func(i int) error {
 		scope, err := r.scope(targets[i])
 		if err != nil {
 			return err
 		}
 		element, err := scope.element(name)
-		if err == nil {
-			listTypes[i] = "[]" + scope.source(element)
+		if err != nil {
+			return err
 		}
+		listTypes[i] = "[]" + scope.source(element)
+		whole, err := scope.split(name, 1)
+		copy(parts[i:], whole)
 		return err
 	}); err != nil {
 		return err
@@ -192,9 +195,5 @@ func (r *run) gather(s step) error {
 	if different := slices.Compact(listTypes); len(different) > 1 {
 		return fmt.Errorf("%s has the type %s in one namespace, and %s in another", name, different[0], different[1])
 	}
-	list, err := r.conn.View(targets...).GatherJSON(r.work, name)
-	if err != nil {
-		return err
-	}
-	return r.storeList(r.name, name, listTypes[0], list)
+	return r.storeParts(r.name, name, listTypes[0], parts)
 }

@@ -1,25 +1,22 @@
 package jupyter
 
 import (
-	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"go/token"
 	"go/types"
 	"maps"
-	"reflect"
 	"slices"
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/data/datafile"
 	"farm/namespace"
 	"farm/tasks"
 )
 
 // scope has the Go types of a namespace.
 type scope struct {
+	items        namespace.Items // before the cell of scopeAfter
 	pkg          *types.Package
 	imports      map[string]string // the path for each local name
 	declarations map[string]string // the source for each name
@@ -46,7 +43,7 @@ func (r *run) scopeAfter(name, cell string) (*scope, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &scope{imports: unit.Env.Imports, declarations: map[string]string{}}
+	s := &scope{items: items, imports: unit.Env.Imports, declarations: map[string]string{}}
 	for _, d := range unit.Env.Decls {
 		s.declarations[d.Key] = d.Source
 	}
@@ -71,7 +68,7 @@ func checkName(arg string) error {
 	return nil
 }
 
-// element returns the type of the elements of a variable, which must be a list that JSON keeps.
+// element returns the type of the elements of a variable, which must be a list.
 func (s *scope) element(name string) (types.Type, error) {
 	if err := checkName(name); err != nil {
 		return nil, err
@@ -80,17 +77,13 @@ func (s *scope) element(name string) (types.Type, error) {
 	if t == nil {
 		return nil, fmt.Errorf("%w: there is no variable %s", tasks.ErrNotFound, name)
 	}
-	var element types.Type
 	switch list := t.Underlying().(type) {
 	case *types.Slice:
-		element = list.Elem()
+		return list.Elem(), nil
 	case *types.Array:
-		element = list.Elem()
+		return list.Elem(), nil
 	}
-	if element == nil || types.Identical(element.Underlying(), types.Typ[types.Byte]) {
-		return nil, fmt.Errorf("%s has the type %s, whose JSON is not a list", name, s.source(t))
-	}
-	return element, s.checkJSON("the elements of "+name, element)
+	return nil, fmt.Errorf("%s has the type %s, which is not a list", name, s.source(t))
 }
 
 // source returns a type as the cells of the namespace write it.
@@ -106,88 +99,4 @@ func (s *scope) source(t types.Type) string {
 		}
 		return p.Name()
 	})
-}
-
-// checkJSON returns an error if values of a type would change on their way as JSON.
-func (s *scope) checkJSON(values string, t types.Type) error {
-	if loss := s.lossInJSON(t, map[types.Type]bool{}); loss != "" {
-		return fmt.Errorf("%s travel as JSON, which loses %s", values, loss)
-	}
-	return nil
-}
-
-// lossInJSON describes a part of a type that JSON does not keep. It returns "" if there is none.
-func (s *scope) lossInJSON(t types.Type, seen map[types.Type]bool) string {
-	if seen[t] || hasMethods(t, "MarshalJSON", "UnmarshalJSON") || hasMethods(t, "MarshalText", "UnmarshalText") {
-		return ""
-	}
-	seen[t] = true
-	switch u := t.Underlying().(type) {
-	case *types.Interface:
-		return fmt.Sprintf("the types of the values in %s; use a precise type", s.source(t))
-	case *types.Signature, *types.Chan:
-		return "values of the type " + s.source(t)
-	case *types.Map:
-		return cmp.Or(s.lossInJSON(u.Key(), seen), s.lossInJSON(u.Elem(), seen))
-	case interface{ Elem() types.Type }: // a pointer, slice or array
-		return s.lossInJSON(u.Elem(), seen)
-	case *types.Struct:
-		for i := range u.NumFields() {
-			f := u.Field(i)
-			_, isStruct := f.Type().Underlying().(*types.Struct)
-			if !f.Exported() && !(f.Embedded() && isStruct) || reflect.StructTag(u.Tag(i)).Get("json") == "-" {
-				return fmt.Sprintf("the field %s of %s; JSON has only the fields whose names begin with a capital letter", f.Name(), s.source(t))
-			}
-			if loss := s.lossInJSON(f.Type(), seen); loss != "" {
-				return loss
-			}
-		}
-	}
-	return ""
-}
-
-func hasMethods(t types.Type, names ...string) bool {
-	return !types.IsInterface(t) && !slices.ContainsFunc(names, func(name string) bool {
-		method, _, _ := types.LookupFieldOrMethod(t, true, nil, name)
-		return method == nil
-	})
-}
-
-// readList returns the elements of a list in the notebook's namespace.
-func (r *run) readList(name string) ([]json.RawMessage, error) {
-	v, err := r.namespace().Variable(r.work, name)
-	if err != nil {
-		return nil, err
-	}
-	var elements []json.RawMessage
-	err = json.Unmarshal(v.JSON, &elements)
-	return elements, err
-}
-
-// storeList sets a variable of a namespace to a list. It first declares the variable, unless that has the
-// type already. An interrupt does not stop it between these changes.
-func (r *run) storeList(ns, name, listType string, elements []json.RawMessage) error {
-	in := r.conn.Namespace(ns)
-	before, err := r.scope(ns)
-	if err != nil {
-		return err
-	}
-	if t := before.typeOf(name); t != nil && before.source(t) == listType {
-		return in.SetJSON(r.wait, name, datafile.Array(elements))
-	}
-	old, err := in.Show(r.work)
-	if err != nil && !errors.Is(err, tasks.ErrNotFound) {
-		return err
-	}
-	declaration := fmt.Sprintf("var %s %s", name, listType)
-	if _, err := r.runTask(ns, declaration, ignoreEvent); err != nil {
-		return r.explain(err, ns, declaration)
-	}
-	err = in.SetJSON(r.wait, name, datafile.Array(elements))
-	if _, refused := errors.AsType[*tasks.TaskError](err); old != nil && (refused || errors.Is(err, tasks.ErrLimit)) {
-		if now, _ := in.Show(r.wait); now != nil && now.Version == old.Version+1 {
-			err = errors.Join(err, in.Restore(r.wait, old.Version))
-		}
-	}
-	return err
 }

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -174,12 +175,20 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		t.ID = tasks.NewID()
 	}
 	var info *tasks.Info
+	out := work.NewOutput(a.io)
+	if t.Program != nil {
+		out = work.NewProgramOutput(a.io)
+	}
 	h, err := a.submitTask(ctx, conn, t)
 	duplicate := err == nil && h.Duplicate
 	if err == nil {
 		a.reportDuplicate(h)
 		stopExplaining := explainWaiting(ctx, a.io, conn, h.ID)
-		info, err = work.Follow(ctx, a.io, conn, h.ID, !json)
+		if json {
+			info, err = work.Follow(ctx, a.io, conn, h.ID, false)
+		} else {
+			info, err = out.Follow(ctx, conn, h.ID)
+		}
 		stopExplaining()
 	}
 	if err != nil {
@@ -197,7 +206,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		}
 		return err
 	}
-	return work.SaveFiles(ctx, a.io, conn, info, outDir)
+	return cmp.Or(work.SaveFiles(ctx, a.io, conn, info, outDir), out.Err())
 }
 
 // submitTask submits a task. If the submission waits for room in the queue, it tells the

@@ -24,17 +24,21 @@ func Follow(ctx context.Context, streams *console.Streams, conn *connect.Connect
 		}
 		return info, err
 	}
-	out := NewOutput(streams)
+	return NewOutput(streams).Follow(ctx, conn, id)
+}
+
+// Follow prints the output of a task as it arrives, and returns the finished task.
+func (o *Output) Follow(ctx context.Context, conn *connect.Connection, id string) (*tasks.Info, error) {
 	for e, err := range conn.Watch(ctx, id) {
 		switch {
 		case err != nil:
 			return nil, err
 		case e.Output != nil:
-			out.Add(e.Output)
+			o.Add(e.Output)
 		case e.Progress != nil:
-			out.progress(e.Progress)
+			o.progress(e.Progress)
 		case e.Task != nil:
-			out.Finish(e.Task)
+			o.Finish(e.Task)
 			return e.Task, nil
 		}
 	}
@@ -49,6 +53,9 @@ type Output struct {
 	attempt       int
 	shown         [2][]byte // printed bytes of the current attempt: standard output, standard error
 	progressShown bool      // whether a progress line is visible
+
+	once       *onceWriter // the writer below out, or nil
+	incomplete bool        // a part of the standard output was not printed
 }
 
 // NewOutput returns the output of one task.
@@ -80,10 +87,13 @@ func (o *Output) Add(p *tasks.Output) {
 	}
 	if p.Attempt > o.attempt {
 		if o.attempt > 0 {
-			o.EndLines()
+			if o.once == nil {
+				o.out.EndLine()
+			}
+			o.err.EndLine()
 			o.io.Message("attempt %d", p.Attempt)
 		}
-		o.attempt, o.shown = p.Attempt, [2][]byte{}
+		o.beginAttempt(p.Attempt)
 	}
 	i, w := 0, o.out
 	if p.Stderr {
@@ -93,15 +103,24 @@ func (o *Output) Add(p *tasks.Output) {
 	fmt.Fprintf(w, "%s", p.Data)
 }
 
+func (o *Output) beginAttempt(number int) {
+	o.attempt, o.shown = number, [2][]byte{}
+	if o.once != nil {
+		o.once.restart()
+	}
+}
+
 // Finish prints the output of a finished task that has not arrived yet.
 func (o *Output) Finish(t *tasks.Info) {
 	o.clear()
 	if t.Attempt != o.attempt {
-		o.shown = [2][]byte{}
+		o.beginAttempt(t.Attempt)
 	}
 	o.printRest(o.out, t.Stdout, string(o.shown[0]))
 	o.printRest(o.err, t.Stderr, string(o.shown[1]))
-	missing := missingOutput(t.StdoutCut, t.StdoutBytes, len(t.Stdout), len(o.shown[0])) + missingOutput(t.StderrCut, t.StderrBytes, len(t.Stderr), len(o.shown[1]))
+	missing := missingOutput(t.StdoutCut, t.StdoutBytes, len(t.Stdout), len(o.shown[0]))
+	o.incomplete = o.incomplete || missing > 0
+	missing += missingOutput(t.StderrCut, t.StderrBytes, len(t.Stderr), len(o.shown[1]))
 	if o.io.OutTerm || t.Value != nil || t.Missing != "" {
 		o.out.EndLine() // the next text begins on a new line
 	}
@@ -133,6 +152,7 @@ func (o *Output) printRest(w *console.LineWriter, kept, shown string) {
 		fmt.Fprint(w, kept[len(shown):])
 	case strings.HasPrefix(shown, kept): // everything was shown, and farm kept only the beginning
 	default:
+		o.incomplete = o.incomplete || w == o.out
 		o.EndLines()
 		o.io.Message("some output was lost during a reconnect; \"farm logs\" prints all of it")
 	}

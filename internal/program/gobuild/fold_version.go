@@ -1,0 +1,185 @@
+package gobuild
+
+import (
+	"fmt"
+	"go/ast"
+	"go/token"
+	"go/version"
+	"slices"
+)
+
+// A cell has the newest rules of Go. A package with an older go line in its go.mod has other ones.
+const (
+	impliedVersion = "go1.16" // of a go.mod without a go line
+	nilPanicSince  = "go1.21" // panic(nil) becomes an error that recover returns; //go:build can select no older version
+	ownLoopSince   = "go1.22" // each iteration of a loop has its own variables
+	noSeedSince    = "go1.24" // Seed of math/rand has no effect
+)
+
+// moduleVersion returns the version in the go line of the package's module.
+func (p *Package) moduleVersion() string {
+	if m := p.listed.Module; m != nil && m.GoVersion != "" {
+		return "go" + m.GoVersion
+	}
+	return impliedVersion
+}
+
+// olderMeaning describes code in a declaration that the package's version of Go gives another meaning than a cell
+// does, as the end of "a cell, which …".
+func (p *Package) olderMeaning(g *graph, d *decl) (pos token.Pos, what string) {
+	module := p.moduleVersion()
+	language := module
+	if own := d.file.Syntax.GoVersion; own != "" {
+		language = slices.MaxFunc([]string{own, nilPanicSince}, version.Compare)
+	}
+	found := func(at token.Pos, has, since, rule string) {
+		if what == "" && version.Compare(has, since) < 0 {
+			pos, what = at, fmt.Sprintf("has the rules of Go %s and later: %s. This code is for Go %s, so raise the go line of go.mod, or rewrite it", since[2:], rule, has[2:])
+		}
+	}
+	isRand := func(x ast.Expr) bool {
+		return slices.ContainsFunc(g.usesOf(d).imports, func(use importUse) bool { return use.Ident == x && use.path == "math/rand" })
+	}
+	ast.Inspect(d.node, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.CallExpr:
+			if isName(n.Fun, "panic") && len(n.Args) == 1 && isName(n.Args[0], "nil") {
+				found(n.Pos(), module, nilPanicSince, "recover returns an error after panic(nil)")
+			}
+		case *ast.SelectorExpr:
+			if n.Sel.Name == "Seed" && isRand(n.X) {
+				found(n.Pos(), module, noSeedSince, "rand.Seed has no effect")
+			}
+		case *ast.ForStmt, *ast.RangeStmt:
+			if kept := g.keptLoopVariable(n); kept != nil {
+				found(kept.Pos(), language, ownLoopSince, "each iteration of a loop has its own variable "+kept.Name)
+			}
+		}
+		return what == ""
+	})
+	return pos, what
+}
+
+func isName(x ast.Expr, name string) bool {
+	id, ok := ast.Unparen(x).(*ast.Ident)
+	return ok && id.Name == name
+}
+
+// keptLoopVariable returns a variable of a loop to which a reference may outlast an iteration, or nil.
+func (x *index) keptLoopVariable(loop ast.Node) *ast.Ident {
+	var variables []ast.Expr
+	var header []ast.Node
+	var body *ast.BlockStmt
+	switch loop := loop.(type) {
+	case *ast.RangeStmt:
+		body = loop.Body
+		if loop.Tok == token.DEFINE {
+			variables = []ast.Expr{loop.Key, loop.Value}
+		}
+	case *ast.ForStmt:
+		body, header = loop.Body, []ast.Node{loop.Init, loop.Cond, loop.Post}
+		if init, ok := loop.Init.(*ast.AssignStmt); ok && init.Tok == token.DEFINE {
+			variables = init.Lhs
+		}
+	}
+	for _, v := range variables {
+		id, ok := v.(*ast.Ident)
+		if !ok || id.Name == "_" {
+			continue
+		}
+		scope := slices.Clone(header)
+		for _, s := range body.List {
+			scope = append(scope, s)
+			if a, ok := s.(*ast.AssignStmt); ok && a.Tok == token.DEFINE && slices.ContainsFunc(a.Lhs, func(l ast.Expr) bool { return isName(l, id.Name) }) {
+				break // the rest uses another variable, as after v := v
+			}
+		}
+		if slices.ContainsFunc(scope, func(n ast.Node) bool { return n != nil && x.mayKeep(n, id.Name) }) {
+			return id
+		}
+	}
+	return nil
+}
+
+// callsAtOnce lists packages whose functions do not keep a function that they get.
+var callsAtOnce = []string{"sort", "slices"}
+
+// mayKeep reports whether code may keep a reference to a variable. It knows no types, so it errs towards true.
+func (x *index) mayKeep(code ast.Node, name string) (keeps bool) {
+	passing := map[ast.Expr]bool{} // function literals that end within their statement
+	later := map[*ast.CallExpr]bool{}
+	ast.Inspect(code, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.GoStmt:
+			later[n.Call] = true
+		case *ast.DeferStmt:
+			later[n.Call] = true
+		case *ast.CallExpr:
+			passing[n.Fun] = !later[n]
+			if s, ok := n.Fun.(*ast.SelectorExpr); ok && slices.ContainsFunc(callsAtOnce, func(pkg string) bool { return isName(s.X, pkg) }) {
+				for _, arg := range n.Args {
+					passing[arg] = !later[n]
+				}
+			}
+		case *ast.FuncLit:
+			keeps = keeps || !passing[n] && slices.Contains(identifiers(n.Body), name)
+		case *ast.UnaryExpr:
+			keeps = keeps || n.Op == token.AND && isPartOf(n.X, name)
+		case *ast.SliceExpr:
+			keeps = keeps || isPartOf(n.X, name) && (n.Low == nil && n.High == nil || x.hasArrays())
+		case *ast.SelectorExpr:
+			keeps = keeps || isPartOf(n.X, name) && x.hasPointerMethod(n.Sel.Name)
+		}
+		return !keeps
+	})
+	return keeps
+}
+
+// identifiers returns the names in code that can be variables.
+func identifiers(code ast.Node) (names []string) {
+	ast.Inspect(code, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.Ident:
+			names = append(names, n.Name)
+		case *ast.SelectorExpr:
+			names = append(names, identifiers(n.X)...)
+			return false
+		}
+		return true
+	})
+	return names
+}
+
+// isPartOf reports whether an expression is a variable, or a field or element of it.
+func isPartOf(x ast.Expr, name string) bool {
+	switch x := ast.Unparen(x).(type) {
+	case *ast.SelectorExpr:
+		return isPartOf(x.X, name)
+	case *ast.IndexExpr:
+		return isPartOf(x.X, name)
+	}
+	return isName(x, name)
+}
+
+// hasPointerMethod reports whether the package declares a method of this name with a pointer as its receiver.
+func (x *index) hasPointerMethod(name string) bool {
+	return slices.ContainsFunc(x.all, func(d *decl) bool {
+		if d.receiver == "" || d.names[0] != name {
+			return false
+		}
+		_, pointer := ast.Unparen(d.function().Recv.List[0].Type).(*ast.StarExpr)
+		return pointer
+	})
+}
+
+// hasArrays reports whether the package mentions an array type. A slice of an array refers to its variable.
+func (x *index) hasArrays() bool {
+	for _, d := range x.all {
+		for n := range ast.Preorder(d.node) {
+			if a, ok := n.(*ast.ArrayType); ok && a.Len != nil {
+				return true
+			}
+		}
+	}
+	return false
+}
