@@ -47,7 +47,11 @@ func testInvalidText(t *testing.T, s *suite) {
 		_, err := tasks.FromContext(ctx).Submit(task)
 		return fmt.Sprint(err), nil
 	})
+	tasks.Handle(mux, "returns", func(context.Context, int) (string, error) { return latin1, nil })
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 4})
+	if got, err := tasks.Call[string](t.Context(), s.Client, "returns", 1, tasks.Task{}); !strings.Contains(fmt.Sprint(err), `M\xfcller`) {
+		t.Errorf("a result: %q, %v", got, err)
+	}
 	beside, err := tasks.Submit(t.Context(), s.Client, "beside", 1, tasks.Task{Retries: 5})
 	if err != nil {
 		t.Fatal(err)
