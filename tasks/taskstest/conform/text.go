@@ -45,7 +45,7 @@ func testInvalidText(t *testing.T, s *suite) {
 		task := texts[option]
 		task.Handler, task.Input = "submits", one
 		_, err := tasks.FromContext(ctx).Submit(task)
-		return fmt.Sprint(err), nil
+		return strings.ToValidUTF8(fmt.Sprint(err), "?"), nil // the error can begin with the ID
 	})
 	tasks.Handle(mux, "returns", func(context.Context, int) (string, error) { return latin1, nil })
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 4})
