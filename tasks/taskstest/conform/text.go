@@ -45,9 +45,13 @@ func testInvalidText(t *testing.T, s *suite) {
 		task := texts[option]
 		task.Handler, task.Input = "submits", one
 		_, err := tasks.FromContext(ctx).Submit(task)
-		return fmt.Sprint(err), nil
+		return strings.ToValidUTF8(fmt.Sprint(err), "?"), nil // the error can begin with the ID
 	})
+	tasks.Handle(mux, "returns", func(context.Context, int) (string, error) { return latin1, nil })
 	s.serve(t, mux, tasks.WorkerOptions{Slots: 4})
+	if got, err := tasks.Call[string](t.Context(), s.Client, "returns", 1, tasks.Task{}); !strings.Contains(fmt.Sprint(err), `M\xfcller`) {
+		t.Errorf("a result: %q, %v", got, err)
+	}
 	beside, err := tasks.Submit(t.Context(), s.Client, "beside", 1, tasks.Task{Retries: 5})
 	if err != nil {
 		t.Fatal(err)
