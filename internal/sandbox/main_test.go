@@ -30,6 +30,9 @@ func TestMain(m *testing.M) {
 		checkWithout(uint32(call))
 		return
 	}
+	if os.Getenv(rhel9Variable) != "" {
+		imitateRHEL9()
+	}
 	dir, err := os.MkdirTemp("", "probe")
 	if err != nil {
 		panic(err)

@@ -166,6 +166,11 @@ func enter(rules *ruleset) error {
 // listen applies the filter to the calling thread, and returns the listener for a Broker.
 func (f filter) listen() (int, error) {
 	listener, err := f.install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
+	if errors.Is(err, unix.EINVAL) {
+		// RHEL 9 lacks the second flag. A signal can then also interrupt a call that the Broker has begun to answer,
+		// and the thread repeats it. That is harmless, because each answer can be given twice.
+		listener, err = f.install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER)
+	}
 	if err != nil {
 		return 0, fmt.Errorf("the kernel refuses a seccomp filter with user notification: %w", errors.Unwrap(err))
 	}
