@@ -12,9 +12,8 @@ import (
 	"regexp"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"farm/internal/net/ports"
+	"farm/internal/sys/filelock"
 	"farm/internal/sys/owner"
 )
 
@@ -77,19 +76,19 @@ func keepOwner(dir string) error { return owner.Of(dir).Give(dir, ownNames.Match
 
 // lockFile opens and locks a file without waiting. It returns ErrInUse if the file is
 // already locked.
-func lockFile(path string, how int) (*os.File, error) {
+func lockFile(path string, how filelock.Mode) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	// If root cannot give the file away, it can still use the lock.
 	_ = owner.Of(filepath.Dir(path)).Give(filepath.Dir(path), func(name string) bool { return name == filepath.Base(path) })
-	if err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB); err != nil {
+	if err := filelock.Try(f, how); err != nil {
 		unlock(f)
-		if errors.Is(err, unix.EWOULDBLOCK) {
+		if errors.Is(err, filelock.ErrHeld) {
 			return nil, ErrInUse
 		}
-		return nil, fmt.Errorf("lock %s: %w", path, err)
+		return nil, err
 	}
 	return f, nil
 }
@@ -98,7 +97,7 @@ func lockFile(path string, how int) (*os.File, error) {
 func unlock(f *os.File) { _ = f.Close() }
 
 // waitLock is like lockFile, but waits for the lock until ctx ends.
-func waitLock(ctx context.Context, path string, how int) (*os.File, error) {
+func waitLock(ctx context.Context, path string, how filelock.Mode) (*os.File, error) {
 	for {
 		f, err := lockFile(path, how)
 		if !errors.Is(err, ErrInUse) {
@@ -139,11 +138,11 @@ func Attach(ctx context.Context, dir string) (*Attachment, error) {
 			return nil, ErrNotRunning
 		}
 		// A process that stops its farm holds this lock exclusively.
-		users, err := waitLock(ctx, filepath.Join(dir, "users"), unix.LOCK_SH)
+		users, err := waitLock(ctx, filepath.Join(dir, "users"), filelock.Shared)
 		if err != nil {
 			return nil, err
 		}
-		lock, err := lockFile(filepath.Join(dir, "lock"), unix.LOCK_SH)
+		lock, err := lockFile(filepath.Join(dir, "lock"), filelock.Shared)
 		if err == nil {
 			unlock(lock)
 			unlock(users)

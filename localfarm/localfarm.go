@@ -14,13 +14,13 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	"farm/internal/credential"
 	"farm/internal/net/ports"
+	"farm/internal/sys/filelock"
 	"farm/internal/sys/platform"
 	"farm/internal/sys/timerslack"
 	"farm/tasks"
@@ -134,7 +134,7 @@ func (c *Cluster) openFolder() error {
 	if err := prepareFolder(c.opt.Dir); err != nil {
 		return err
 	}
-	if c.lock, err = lockFile(c.path("lock"), unix.LOCK_EX); err != nil {
+	if c.lock, err = lockFile(c.path("lock"), filelock.Exclusive); err != nil {
 		return fmt.Errorf("%s: %w", c.opt.Dir, err)
 	}
 	os.Remove(c.path("cluster.json")) // left by a farm that was killed
@@ -452,7 +452,7 @@ func (c *Cluster) Resume(i int) error { return c.process(i).signal(syscall.SIGCO
 
 // WaitUnused waits until no other process uses the farm. New users must wait until Stop.
 func (c *Cluster) WaitUnused(ctx context.Context) error {
-	f, err := waitLock(ctx, c.path("users"), unix.LOCK_EX)
+	f, err := waitLock(ctx, c.path("users"), filelock.Exclusive)
 	if err != nil {
 		return err
 	}

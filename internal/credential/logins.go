@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"farm/internal/sys/durable"
+	"farm/internal/sys/filelock"
 )
 
 // A user's tokens are in files that are named after the address of a node:
@@ -133,7 +134,7 @@ func readRunning(path string) *Token {
 	defer f.Close()
 	var stat syscall.Stat_t
 	fd := int(f.Fd())
-	if syscall.Fstat(fd, &stat) != nil || int(stat.Uid) != os.Geteuid() || syscall.Flock(fd, syscall.LOCK_SH|syscall.LOCK_NB) == nil {
+	if syscall.Fstat(fd, &stat) != nil || int(stat.Uid) != os.Geteuid() || !filelock.IsHeld(f) {
 		return nil
 	}
 	t, err := readToken(f, path)
@@ -177,7 +178,7 @@ func writeLocked(path string, t Token) (*os.File, error) {
 		return nil, err
 	}
 	_, err = f.WriteString(t.Text() + "\n")
-	if err := errors.Join(err, syscall.Flock(int(f.Fd()), syscall.LOCK_EX), os.Rename(f.Name(), path)); err != nil {
+	if err := errors.Join(err, filelock.Try(f, filelock.Exclusive), os.Rename(f.Name(), path)); err != nil {
 		os.Remove(f.Name())
 		return nil, errors.Join(err, f.Close())
 	}

@@ -7,12 +7,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"farm/internal/sys/durable"
+	"farm/internal/sys/filelock"
 )
 
 const (
@@ -23,7 +23,6 @@ const (
 	// lockTimeout is the longest wait for the folder's lock, and then for bbolt's lock. A killed
 	// process can hold them for another moment.
 	lockTimeout = time.Second
-	lockRetry   = 10 * time.Millisecond
 
 	kindFile = "log-store" // contains the kind of the log store
 	lockFile = "lock"
@@ -71,16 +70,14 @@ func lockFolder(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("consensus: %w", err)
 	}
-	for end := time.Now().Add(lockTimeout); ; time.Sleep(lockRetry) {
-		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		if err == nil {
-			return f, nil
-		}
-		if time.Now().After(end) {
-			_ = f.Close()
-			return nil, fmt.Errorf("%w: %s: %w", ErrLocked, dir, err)
-		}
+	if err = filelock.Await(f, lockTimeout); err == nil {
+		return f, nil
 	}
+	_ = f.Close() // nothing was written
+	if errors.Is(err, filelock.ErrHeld) {
+		return nil, fmt.Errorf("%w: %s", ErrLocked, dir)
+	}
+	return nil, fmt.Errorf("consensus: %w", err)
 }
 
 // resolveKind returns the kind of log store that dir contains, which must be the requested kind

@@ -8,17 +8,16 @@ import (
 	"syscall"
 	"time"
 
+	"farm/internal/sys/filelock"
 	"farm/internal/sys/owner"
 )
 
 const (
 	lockFile = "LOCK"
 
-	// lockWait limits the wait for the lock, in which lockDir tries again every lockRetry. A child
-	// process that a killed node was just starting can hold the lock for a moment, until it
-	// executes its own program.
-	lockWait  = 2 * time.Second
-	lockRetry = 10 * time.Millisecond
+	// lockWait limits the wait for the lock. A child process that a killed node was just starting
+	// can hold the lock for a moment, until it executes its own program.
+	lockWait = 2 * time.Second
 )
 
 // folderLock is the right to change a data folder.
@@ -35,13 +34,14 @@ func lockDir(dir string) (*folderLock, error) {
 	if l.file, err = os.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR|syscall.O_CLOEXEC, 0o600); err != nil {
 		return nil, err
 	}
-	for end := time.Now().Add(lockWait); syscall.Flock(int(l.file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil; time.Sleep(lockRetry) {
-		if time.Now().After(end) {
-			_ = l.file.Close() // nothing was written
-			return nil, fmt.Errorf("%w: %s", ErrDataInUse, dir)
-		}
+	if err = filelock.Await(l.file, lockWait); err == nil {
+		return l, nil
 	}
-	return l, nil
+	_ = l.file.Close() // nothing was written
+	if errors.Is(err, filelock.ErrHeld) {
+		return nil, fmt.Errorf("%w: %s", ErrDataInUse, dir)
+	}
+	return nil, err
 }
 
 // KeepOwner gives the files that root has written to the owner of the folder, who runs the node.
@@ -61,5 +61,5 @@ func Locked(dir string) bool {
 		return false
 	}
 	defer f.Close()
-	return syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) != nil
+	return filelock.IsHeld(f)
 }
