@@ -2,8 +2,8 @@
 //
 // # Processes
 //
-// A process calls functions for many tasks, one task at a time. It serves only tasks with the same token, executable,
-// shared files, grants and resources, and waits for the next one in a bounded pool (pool.go). It is not used again
+// A process calls functions for many tasks, one task at a time. It serves only tasks with the same token, job, arguments,
+// executable, shared files, grants and resources, and waits for the next one in a bounded pool (pool.go). It is not used again
 // after a timeout, a cancellation, a crash or a panic, or if a call has left goroutines, open files or much memory
 // behind. If that happens between two inputs, a new process gets the others, so the size of a batch changes no result.
 // The function main always gets a process of its own.

@@ -62,6 +62,7 @@ func (x *execution) Start(a *attempts.Attempt) {
 	if at := taskopts.ScheduledFor(a.Task); !at.IsZero() {
 		x.request.ScheduledFor = at.UnixNano()
 	}
+	x.identity.facts = factsOf(&x.request)
 	if x.request.Call != "" {
 		x.attach(x.takeIdle(x.identity))
 	}

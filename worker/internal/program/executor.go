@@ -29,7 +29,7 @@ type Config struct {
 // Limits has the limits of worker.Limits that apply to programs.
 type Limits struct {
 	MemoryBytes  int64         // for a task that does not ask for memory
-	StackBytes   int           // of one goroutine
+	StackBytes   int           // of one goroutine, unless the memory of the task permits more
 	RecycleBytes int64         // a process that has grown by more is not used again
 	Timeout      time.Duration // for a task without its own
 	StartTimeout time.Duration // for the init functions, and again for checks of source, unless the task's timeout is longer

@@ -1,9 +1,11 @@
 package program
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
+	"farm/internal/program/protocol"
 	"farm/internal/sys/openfiles"
 )
 
@@ -27,6 +29,26 @@ type identity struct {
 	grants             string
 	cpus               int
 	memory             int64 // for which the tasks ask, or 0
+	facts              facts
+}
+
+// facts has what package farm tells a program about more than one task. The program may keep it in a cache.
+type facts struct {
+	job          string
+	args, units  string // quoted, in the order of their names
+	scheduledFor int64
+}
+
+func factsOf(r *protocol.Request) facts {
+	return facts{job: r.Job, args: quoted(r.Args), units: quoted(r.Units), scheduledFor: r.ScheduledFor}
+}
+
+// quoted returns a text that only equal maps share.
+func quoted[V string | []string](m map[string]V) string {
+	if len(m) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%q", m)
 }
 
 // takeIdle removes the process with this identity from the pool that ran last, or returns nil.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math/bits"
 	"os"
 	"runtime"
 	"sync/atomic"
@@ -64,7 +65,7 @@ func (x *execution) start(p *process) (err error) {
 		return err
 	}
 	processors := cmp.Or(min(p.identity.cpus, runtime.NumCPU()), runtime.GOMAXPROCS(0))
-	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.cfg.Limits.StackBytes, ReadsOptions: true}
+	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true}
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,
@@ -115,6 +116,16 @@ const runtimeBytes = 64 << 20
 // sizeLimit returns the size of the process beyond which the attempt fails.
 func (x *execution) sizeLimit() subprocess.Size {
 	return subprocess.Size{Resident: x.memory + subprocess.Slack(x.memory), Mapped: runtimeBytes + subprocess.Mappable(x.memory)}
+}
+
+// maxStackBytes is the greatest stack that the Go runtime permits.
+const maxStackBytes = 1 << 30
+
+// stackBytes returns the limit of each goroutine's stack. Go doubles a full stack by copying it, so a stack with
+// all its predecessors needs twice its size.
+func (x *execution) stackBytes() int {
+	half := uint64(min(max(x.memory/2, 1), maxStackBytes))
+	return max(1<<(bits.Len64(half)-1), x.cfg.Limits.StackBytes)
 }
 
 // watch begins to limit the size of the program's folder. Further calls have no effect until ownFolder.
@@ -212,7 +223,7 @@ func (x *execution) cause(p *process) *outcome.Failure {
 		return &outcome.Failure{Kind: outcome.Limit, Message: exceeded.Error()}
 	}
 	d := p.death
-	f := d.Describe("the "+subject, x.memory, x.cfg.Limits.StackBytes)
+	f := d.Describe("the "+subject, x.memory, x.stackBytes())
 	if f.Kind == outcome.Crash {
 		f.Stack = d.Stack()
 	}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -198,6 +199,21 @@ func Scribble(b []byte) {
 
 // Touch uses this many MiB.
 func Touch(n int) int { return len(strings.Repeat("x", n<<20)) >> 20 }
+
+var rate = sync.OnceValue(func() string { return farm.Job() + " " + farm.Arg("rate") })
+
+// Cached returns the job and the argument of the first call in its process.
+func Cached(int) string { return rate() }
+
+// Descend uses about n KiB of stack.
+func Descend(n int) int {
+	if n == 0 {
+		return 0
+	}
+	var frame [1024]byte
+	frame[n%len(frame)] = 1
+	return Descend(n-1) + int(frame[n%len(frame)])
+}
 
 func Square(n int) int { return n * n }
 
