@@ -177,6 +177,17 @@ func (t *Template) Names() (names []string) {
 	return names
 }
 
+// Mentions reports whether the line has a placeholder for the column with this name.
+func (t *Template) Mentions(column string) bool {
+	return slices.ContainsFunc(slices.Concat(t.args...), func(p piece) bool {
+		if p.form == literal || p.form == whole {
+			return false
+		}
+		name, _ := splitCut(p.inner())
+		return name == column || p.inner() == column
+	})
+}
+
 // Program returns the first word of the line. It is empty if a placeholder or the shell may change that word.
 func (t *Template) Program() string {
 	first := t.args[0]

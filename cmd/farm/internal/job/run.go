@@ -137,6 +137,7 @@ func templateError(err error) error {
 // never the state of standard input, so a script does the same on a terminal, in cron and over ssh.
 func (a *actions) chooseInputs(o *runOptions) error {
 	in := &o.inputs
+	in.Command = o.template
 	detect := in.Format == records.Auto && !in.DescribesTable() && in.Sheet == ""
 	switch {
 	case !in.named && detect && !o.template.NeedsInput():

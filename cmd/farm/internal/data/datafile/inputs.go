@@ -56,6 +56,7 @@ func DataFlags() []cli.Flag {
 		&cli.StringFlag{Name: "header", Usage: "read the names of a table's columns from line `N`; the word none means that there are no names (default: the first suitable line)"},
 		&cli.StringSliceFlag{Name: "missing", Usage: "read `TEXT` in a table as an empty cell, for example NA; may be repeated", KeepSpace: true},
 		&cli.BoolFlag{Name: "no-quotes", Usage: "treat quotation marks in a table as text"},
+		&cli.BoolFlag{Name: "keep-spaces", Usage: "keep the spaces around the texts of a workbook or Parquet file"},
 		&cli.BoolFlag{Name: "preview", Usage: fmt.Sprintf("print the first %d records as farm reads them, and do nothing else", previewRecords)},
 	}
 }
@@ -63,7 +64,7 @@ func DataFlags() []cli.Flag {
 // Read fills o from the flags of DataFlags, and from --strict if the verb has it.
 func (o *Reader) Read(verb string, c *cli.Context) error {
 	o.Format, o.Encoding, o.NoQuotes = records.Format(c.String("format")), c.String("encoding"), c.Bool("no-quotes")
-	o.Sheet, o.Sources = c.String("sheet"), dataSources
+	o.Sheet, o.KeepSpaces, o.Sources = c.String("sheet"), c.Bool("keep-spaces"), dataSources
 	o.Missing, o.Preview, o.Strict = c.StringSlice("missing"), c.Bool("preview"), c.Bool("strict")
 	if o.Format != records.Auto && !strings.Contains(" "+strings.Join(records.Formats(), " ")+" ", " "+string(o.Format)+" ") {
 		return cmdline.UsageErrorf("%s: --format %q is not one of %s", verb, o.Format, strings.Join(records.Formats(), ", "))
@@ -379,6 +380,9 @@ func CheckJSON(text string) error {
 	var wrong *records.FileError
 	if errors.As(err, &wrong) {
 		return cmdline.UsageErrorf("the value %v", wrong.Err)
+	}
+	if len(r.Notes()) > 0 {
+		return cmdline.UsageErrorf(`%s is not JSON: write "NaN", "+Inf" or "-Inf" in double quotes`, console.QuoteStart(text))
 	}
 	return cmdline.UsageErrorf("%s has more than one JSON value", console.QuoteStart(text))
 }

@@ -31,6 +31,8 @@ func expand(streams *console.Streams, patterns []string) (out []string, err erro
 		for _, name := range found {
 			if st, err := os.Stat(name); err == nil && st.IsDir() {
 				folder = cmp.Or(folder, name)
+			} else if isLockFile(name) && !strings.Contains(pattern, "~") {
+				streams.Message("%s: farm skips %s, with which Office marks an open file", pattern, name)
 			} else if name == records.Stdin {
 				out = append(out, "./"+name)
 			} else {
@@ -45,6 +47,13 @@ func expand(streams *console.Streams, patterns []string) (out []string, err erro
 		}
 	}
 	return out, nil
+}
+
+// isLockFile reports whether a path is that of the hidden file that Excel, Word and PowerPoint
+// keep beside an open document.
+func isLockFile(path string) bool {
+	ext := strings.ToLower(filepath.Ext(path))
+	return strings.HasPrefix(filepath.Base(path), "~$") && slices.ContainsFunc([]string{".xl", ".doc", ".ppt"}, func(s string) bool { return strings.HasPrefix(ext, s) })
 }
 
 // isPattern reports whether a text is a pattern, and not the name of an existing file.

@@ -15,7 +15,7 @@ func TestSelect(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"here/b.txt", "here/a.txt", "here/sub/c.txt", "here/[x].bin", "data/2024/d.txt", "data/e.txt"} {
+	for _, name := range []string{"here/b.txt", "here/a.txt", "here/sub/c.txt", "here/[x].bin", "data/2024/d.txt", "data/e.txt", "here/f.xlsx", "here/~$f.xlsx"} {
 		os.MkdirAll(filepath.Dir(filepath.Join(top, name)), 0o700)
 		os.WriteFile(filepath.Join(top, name), nil, 0o600)
 	}
@@ -23,6 +23,8 @@ func TestSelect(t *testing.T) {
 	for patterns, want := range map[string]string{
 		"**/*.txt":                 ": a.txt b.txt sub/c.txt",
 		"b.txt ./*.txt sub//c.txt": ": b.txt a.txt sub/c.txt",
+		"*.xlsx":                   ": f.xlsx",
+		"~$*.xlsx":                 ": ~$f.xlsx",
 		"[x].bin":                  ": [x].bin",
 		"TOP/data/**/*.txt":        "TOP/data: 2024/d.txt e.txt",
 		"../data/e.txt":            "TOP/data: e.txt",

@@ -23,7 +23,7 @@ type Value struct {
 // NewValue returns a value that comes from the files at paths.
 func NewValue(streams *console.Streams, paths []string) *Value {
 	v := &Value{Reader: Reader{Streams: streams, Paths: paths}}
-	v.MaxRecord, v.Arrays = tasks.MaxSetBytes, records.ArraysWhole
+	v.MaxRecord, v.Arrays, v.GoValues = tasks.MaxSetBytes, records.ArraysWhole, true
 	return v
 }
 

@@ -7,40 +7,71 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 	"unicode/utf8"
 )
 
-// converter converts the text of cells to JSON.
+// converter converts the cells of every format to JSON.
 type converter struct {
 	numbers notation
 	missing []string // cells that mean "no value", besides empty ones
+	floats  bool     // a number of the current row becomes a float64 for the type any, and never was one
+	// remark, if set, adds a note for the user, unless there is one with this format.
+	remark func(format string, args ...any)
 }
 
 func newConverter(o *ReaderOptions) converter {
-	return converter{notation{decimal: byte(o.Decimal)}, o.Missing}
+	return converter{numbers: notation{decimal: byte(o.Decimal)}, missing: o.Missing}
 }
 
-// isMissing reports whether a cell has no value.
+func (c *converter) note(format string, args ...any) {
+	if c.remark != nil {
+		c.remark(format, args...)
+	}
+}
+
+// isMissing reports whether a text means "no value".
 func (c *converter) isMissing(s string) bool { return s == "" || slices.Contains(c.missing, s) }
+
+// lacks reports whether a cell has no value for a type. A number is missing in any spelling, so -999
+// also stands for -999.0.
+func (c *converter) lacks(cell Cell, t *Type) bool {
+	if c.isMissing(cell.Text) || cell.Shown != "" && c.isMissing(cell.Shown) {
+		return true
+	}
+	if len(c.missing) == 0 || cell.Kind != NumberCell && t.Kind != Integer && t.Kind != Float {
+		return false
+	}
+	n, ok := parseNumber(cell.Text)
+	if !ok || n.ambiguous && cell.Kind != NumberCell && n.decimal != c.numbers.decimal {
+		return false
+	}
+	return slices.ContainsFunc(c.missing, func(text string) bool {
+		m, ok := parseNumber(text)
+		return ok && m.equals(&n)
+	})
+}
 
 // appendCell adds the JSON of a cell to b. A function that takes any value gets the type that
 // the file gives to the cell. Other functions get their own type.
 func (c *converter) appendCell(b []byte, cell Cell, t *Type) ([]byte, error) {
-	switch {
-	case cell.Kind == TimeCell && t.Kind == Time && len(cell.Text) == len(time.DateOnly):
-		return c.append(b, cell.Text+"T00:00:00Z", t)
-	case cell.Kind == TimeCell && t.Kind == Time:
-		return c.append(b, cell.Text+"Z", t)
-	case cell.Kind == TextCell, cell.Kind == TimeCell:
-	case cell.Kind == NullCell && (t.Kind == Any || t.Kind == Bytes || !t.Kind.scalar()):
+	switch lacks := c.lacks(cell, t); {
+	case lacks && (t.Kind == Any || t.Kind == Bytes && !t.array) && (cell.Kind == NullCell || cell.Text != ""):
 		return append(b, "null"...), nil
+	case lacks:
+		return c.append(b, "", t)
+	case cell.Shown != "" && t.isText():
+		return c.append(b, cell.Shown, t)
+	case cell.Kind == TextCell, cell.Kind == TimeCell:
 	case cell.Kind == BytesCell && (t.Kind == Any || t.Kind == Bytes):
 		return appendText(b, base64.StdEncoding.EncodeToString([]byte(cell.Text))), nil
 	case cell.Kind == BytesCell && !utf8.ValidString(cell.Text):
 		return nil, fmt.Errorf("the cell holds bytes that are not text, which %s needs: use []byte", t.Name)
-	case cell.Kind == BytesCell, c.isMissing(cell.Text):
+	case cell.Kind == BytesCell:
+	case cell.Kind == JSONCell && (t.Kind == Any || t.Kind == Bytes && cell.Text[0] == '['):
+		return c.appendJSON(b, []byte(cell.Text), t)
 	case cell.Kind == NumberCell && t.Kind == Any && notFinite(cell.Text) != "":
+	case cell.Kind == NumberCell && t.Kind == Any && c.floats && isLongDecimal(cell.Text):
+		c.note("%s has more digits than a float64 keeps, so any gets such numbers as text; the types json.Number and float64 take them as numbers", quote(cell.Text))
 	case t.Kind == Any:
 		return append(b, cell.Text...), nil
 	case cell.Kind == NumberCell: // the decimal sign of the texts does not apply
@@ -79,12 +110,12 @@ func (c *converter) appendValue(b []byte, s string, t *Type) ([]byte, error) {
 	case t.Kind == String && c.isMissing(trimmed):
 		return append(b, `""`...), nil
 	case t.holdsJSON(trimmed):
-		return append(b, compactLines([]byte(trimmed))...), nil
+		return c.appendJSON(b, compactLines([]byte(trimmed)), t)
 	case t.Kind == Any, t.Kind == String:
 		return appendText(b, s), nil
-	case t.Kind == Bytes:
+	case t.Kind == Bytes && (s != "" || !t.array):
 		return appendText(b, base64.StdEncoding.EncodeToString([]byte(s))), nil
-	case c.isMissing(trimmed) && (t.Optional || t.Kind == List || t.Kind == Map || t.Kind == Other):
+	case c.isMissing(trimmed) && t.mayBeNull():
 		return append(b, "null"...), nil
 	case c.isMissing(trimmed):
 		return nil, fmt.Errorf("the cell is empty, but %s needs a value: use *%s, which is nil for empty cells", t.Name, t.Name)
@@ -118,15 +149,17 @@ func (c *converter) appendParsed(b []byte, s string, t *Type) ([]byte, error) {
 		}
 		return fmt.Append(b, v), nil
 	case Time:
-		if _, err := time.Parse(time.RFC3339Nano, trimmed); err != nil {
-			return nil, fmt.Errorf("%s is not a time such as 2024-01-31T18:00:00Z, which time.Time needs: use a string, and read it with time.Parse", quote(s))
-		}
-		return appendText(b, trimmed), nil
+		text, err := timeText(trimmed)
+		return appendText(b, text), err
 	}
-	if !json.Valid([]byte(trimmed)) {
+	value := withoutPythonWords([]byte(trimmed))
+	if !json.Valid(value) {
 		return nil, fmt.Errorf("%s is not JSON, which %s needs", quote(s), t.Name)
 	}
-	return t.appendRenamed(b, compactLines([]byte(trimmed))), nil
+	if value[0] != '[' && value[0] != '{' && value[0] != 'n' && t.Kind != Other {
+		return nil, fmt.Errorf("%s is not a list or an object, which %s needs", quote(s), t.Name)
+	}
+	return c.appendJSON(b, compactLines(value), t)
 }
 
 // boolWords maps words to the values of a bool.

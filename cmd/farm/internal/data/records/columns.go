@@ -24,7 +24,7 @@ func NewColumns(names []string, t *Type, missing []string) (*Columns, error) {
 	if t == nil || t.takesJSON() && len(names) > 1 {
 		t = &Type{Kind: Any}
 	}
-	c := &Columns{typ: t, conv: converter{notation{decimal: '.'}, missing}}
+	c := &Columns{typ: t, conv: converter{numbers: notation{decimal: '.'}, missing: missing}}
 	if t.Kind == Struct {
 		return c, c.matchFields(names)
 	}

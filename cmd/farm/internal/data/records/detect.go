@@ -69,7 +69,7 @@ func (r *Reader) detect(t *textBuffer, o *ReaderOptions) (Format, error) {
 		return "", err
 	}
 	line = trimBlank(line)
-	nested := err != nil || (line[0] == '{' || line[0] == '[') && beginsJSON(line)
+	nested := err != nil || (line[0] == '{' || line[0] == '[') && beginsJSON(withoutPythonWords(line))
 	switch {
 	case format == CSV || format == TSV:
 		return r.tableOrLines(t, line, format, o), nil

@@ -143,6 +143,54 @@ func (t *Type) field(column string) *Field {
 	return nil
 }
 
+// nameSeparators removes the signs between the words of a name.
+var nameSeparators = strings.NewReplacer("_", "", "-", "", ".", "", "(", "", ")", "", " ", "", "\u00a0", "", "\t", "", "\r", "", "\n", "")
+
+// hasSameWords reports whether a column and a field differ only in case and in the signs between
+// their words, as duration_min and DurationMin do.
+func hasSameWords(f *Field, column string) bool {
+	words := nameSeparators.Replace(column)
+	return words != "" && strings.EqualFold(nameSeparators.Replace(cmp.Or(f.Tag, f.Name)), words)
+}
+
+// assign returns the field for each column, or nil. Each field gets the column that fits it best. A field
+// that is left gets a column with the same words, unless that needs a choice between several.
+func (t *Type) assign(columns []string) []*Field {
+	fields, filled := make([]*Field, len(columns)), make([]bool, len(t.Fields))
+	for _, matches := range matchers {
+		for j := range t.Fields {
+			for i := 0; i < len(columns) && !filled[j]; i++ {
+				if fields[i] == nil && matches(&t.Fields[j], columns[i]) {
+					fields[i], filled[j] = &t.Fields[j], true
+				}
+			}
+		}
+	}
+	if !slices.Contains(filled, false) {
+		return fields
+	}
+	var pairs [][2]int
+	ofColumn, ofField := make([]int, len(columns)), make([]int, len(t.Fields))
+	for i, column := range columns {
+		if fields[i] != nil || t.field(column) != nil {
+			continue
+		}
+		for j := range t.Fields {
+			if !filled[j] && hasSameWords(&t.Fields[j], column) {
+				pairs = append(pairs, [2]int{i, j})
+				ofColumn[i]++
+				ofField[j]++
+			}
+		}
+	}
+	for _, p := range pairs {
+		if i, j := p[0], p[1]; ofColumn[i] == 1 && ofField[j] == 1 {
+			fields[i] = &t.Fields[j]
+		}
+	}
+	return fields
+}
+
 // unsettable returns the reason why JSON cannot set the field that a name means. It returns ""
 // if the struct has no such field.
 func (t *Type) unsettable(name string) string {
@@ -191,14 +239,9 @@ func (b *tableReader) matchFields(sample []row) error {
 	for i := range b.columns {
 		b.columns[i].typ, names[i] = nil, b.columns[i].name
 	}
-	for _, matches := range matchers {
-		for j := range b.typ.Fields {
-			f := &b.typ.Fields[j]
-			for i := 0; i < len(b.columns) && !filled[f]; i++ {
-				if col := &b.columns[i]; col.typ == nil && matches(f, col.name) {
-					assign(col, f)
-				}
-			}
+	for i, f := range b.typ.assign(names) {
+		if f != nil {
+			assign(&b.columns[i], f)
 		}
 	}
 	if len(filled) == 0 && b.numbered && len(b.columns) == len(b.typ.Fields) {
@@ -207,7 +250,7 @@ func (b *tableReader) matchFields(sample []row) error {
 		}
 	}
 	for _, c := range b.columns {
-		if why := b.typ.unsettable(c.name); why != "" {
+		if why := b.typ.unsettable(c.name); why != "" && c.typ == nil {
 			return at(max(b.header, 1), "has the column %s, but %s", quote(c.name), why)
 		}
 	}
@@ -248,7 +291,7 @@ func (b *tableReader) onlyNulls(sample []row) bool {
 func (b *tableReader) suggestHeader(sample []row) string {
 	for i := range sample {
 		r := &sample[i]
-		if r.line == b.header && b.guessed && r.hasNumber() && !b.namesField(r) && len(r.cells) == len(b.typ.Fields) {
+		if r.line == b.header && b.guessed && !b.titled && r.hasNumber() && !b.namesField(r) && len(r.cells) == len(b.typ.Fields) {
 			return "; if the table has no names, --header none fills the fields in their order"
 		}
 		if r.line > b.header && !b.schema && b.namesField(r) {

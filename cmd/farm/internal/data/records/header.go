@@ -7,7 +7,7 @@ import (
 )
 
 // known reports whether the function has a field for a column.
-func (b *tableReader) known(name string) bool { return b.typ.field(name) != nil }
+func (b *tableReader) known(name string) bool { return b.typ.assign([]string{name})[0] != nil }
 
 // namesField reports whether a cell of r has the name of a field.
 func (b *tableReader) namesField(r *row) bool {
@@ -74,7 +74,7 @@ func (b *tableReader) findHeader(rows []row) (int, error) {
 			continue
 		}
 		if i > 0 {
-			b.guessed = false // --header none cannot read the rows above
+			b.titled = true
 			b.noteSkipped(&rows[0], r.line, cells)
 		} else if r.hasHash() && r.cells[0].Text != "#" && !b.namesField(r) && len(below) > 0 && !below[0].hasNumber() {
 			b.r.note("line %d begins with #, and farm reads it as the header (--header %d skips it)", r.line, below[0].line)

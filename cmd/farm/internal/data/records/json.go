@@ -23,6 +23,7 @@ type jsonReader struct {
 	first   bool // no element of that array has been read
 	records int
 	array   bool // the last record was an array
+	python  bool // a record had one of pythonWords
 }
 
 func (j *jsonReader) next() (Record, error) {
@@ -77,7 +78,7 @@ func (j *jsonReader) isSequence() bool {
 		return false
 	}
 	line, n, err := j.t.peekLine()
-	if err != nil || !json.Valid(line) {
+	if err != nil || !isPythonJSON(line) {
 		return true
 	}
 	t, namedLines := j.o.Type, FormatOf(j.r.name) == Lines
@@ -181,7 +182,15 @@ func (j *jsonReader) multiLineValue() (Record, error) {
 	if err := j.check(b); err != nil {
 		return Record{}, err
 	}
-	rec := Record{compactLines(trimBlank(b)), j.t.line}
+	value := withoutPythonWords(b)
+	if len(value) > max(len(b), j.t.max) {
+		return Record{}, j.t.tooLong(j.t.line)
+	}
+	if !j.python && !bytes.Equal(value, b) {
+		j.python = true
+		j.r.note(`the record on line %d has NaN or Infinity, which JSON lacks: a float gets this value, and other types get the text "NaN", "+Inf" or "-Inf"`, j.t.line)
+	}
+	rec := Record{compactLines(trimBlank(value)), j.t.line}
 	j.t.skip(n)
 	return rec, nil
 }
@@ -234,6 +243,7 @@ func (j *jsonReader) limit(n int) error {
 // check returns an error for the first mistake in b, with its line number. b begins at the
 // current line.
 func (j *jsonReader) check(b []byte) error {
+	b = withoutPythonWords(b)
 	if json.Valid(b) {
 		return nil
 	}

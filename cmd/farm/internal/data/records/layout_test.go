@@ -42,7 +42,7 @@ func TestLayouts(t *testing.T) {
 		{text: "Report\n\"\"\nprice\n1\n", want: `{"Report":""} {"Report":"price"} {"Report":"1"}`, says: "--header 3 takes the name"},
 		{text: "a,b\nTotal,3\n", typ: ab, says: "remove the line if it holds sums"},
 		{text: "x,y\n1,2,0\n", says: "line 1 has 2 columns, and the rows below have 3"},
-		{text: "\"1\",\"2\"\n3,4\n", want: `{"1":"3","2":"4"}`},
+		{text: "\"1\",\"2\"\n3,4\n", want: `{"1":"3","2":"4"}`, says: "is the header"},
 		{text: "\"1\",\"2\"\n\"3\",\"4\"\n", says: "has numbers where the names"},
 		{text: "1,2\n", typ: ab, o: ReaderOptions{Header: NoHeader}, want: `{"A":1,"B":2}`},
 		{text: "1,2,3\n", typ: ab, o: ReaderOptions{Header: NoHeader}, says: "a field can choose its column"},
@@ -56,7 +56,7 @@ func TestLayouts(t *testing.T) {
 		{name: "-", text: "\"a\"\n", typ: `"s"`, o: ReaderOptions{NoQuotes: true}, want: `"\"a\""`},
 		{name: "t.jsonl", text: "{}\n", o: ReaderOptions{Separator: ';'}, want: "{}", says: "do not apply"},
 		{name: "t.txt", text: "\"Hi,\" she said\n", typ: `"s"`, want: `"\"Hi,\" she said"`},
-		{text: "true\nx\n", want: `{"true":"x"}`},
+		{text: "true\nx\n", want: `{"true":"x"}`, says: "is the header"},
 
 		// Rows and columns that a guess could join or drop.
 		{text: "id;shop\n1;Corner\n2;\"Star\" mill\n", want: `{"id":"1","shop":"Corner"}`, says: `line 3 has "mill" after`},
@@ -91,9 +91,9 @@ func TestLayouts(t *testing.T) {
 		{text: "a\n\"[1,2]\"\n", typ: "struct{A [2]byte}{}", want: `{"A":[1,2]}`},
 
 		// Signatures.
-		{text: "PAR1,SQLite\nx,y\n", want: `{"PAR1":"x","SQLite":"y"}`},
-		{text: "BZh9\nx\n", want: `{"BZh9":"x"}`},
-		{text: "%PDF-1.4\nx\n", want: `{"%PDF-1.4":"x"}`},
+		{text: "PAR1,SQLite\nx,y\n", want: `{"PAR1":"x","SQLite":"y"}`, says: "is the header"},
+		{text: "BZh9\nx\n", want: `{"BZh9":"x"}`, says: "is the header"},
+		{text: "%PDF-1.4\nx\n", want: `{"%PDF-1.4":"x"}`, says: "is the header"},
 		{name: "a.pdf", text: "%PDF-1.4\nx\n", says: "a PDF file"},
 		{text: "BZh9\x17\x72\x45\x38\x50\x90\x00\x00\x00\x00"},
 		{name: "a.png", text: "\x89PNG\r\n\x1a\n", says: "a PNG picture"},
@@ -174,7 +174,7 @@ type Row struct{ A, B Own }`
 
 func TestMostColumnsWithOneName(t *testing.T) {
 	line := strings.Repeat("a,", MaxColumns-1) + "a\n"
-	got := readAll(strings.NewReader(line+strings.ReplaceAll(line, "a", "x")), "t.csv", ReaderOptions{})
+	got := readAll(strings.NewReader(line+strings.ReplaceAll(line, "a", "x")), "t.csv", ReaderOptions{Header: 1})
 	if len(got.records) != 1 || !strings.HasSuffix(got.records[0], `"a_16384":"x"}`) || len(got.notes) != 11 {
 		t.Errorf("%d records, %d notes, error %q", len(got.records), len(got.notes), got.err)
 	}

@@ -13,16 +13,83 @@ func (b *tableReader) noteOnce(format string, args ...any) {
 	}
 }
 
-// noteUnusedHeader reports a guessed header that could be a record, if the records do not show
-// the names of the columns.
-func (b *tableReader) noteUnusedHeader(names []Cell) {
-	if !b.guessed || len(names) == 0 || b.numbered || b.typ.Kind != List && !b.typ.Kind.scalar() || len(names) == 1 && names[0].Text == valueColumn {
+// noteUnusedHeader reports a guessed header that could be a record, unless the work uses its names. If
+// farm cannot know that, as for a handler or a map, it reports a header that does not look like one.
+func (b *tableReader) noteUnusedHeader(names []Cell, data []row) {
+	if !b.guessed || len(names) == 0 || b.numbered || b.typ.Kind == Struct || len(names) == 1 && names[0].Text == valueColumn {
 		return
 	}
-	trial := *b // converting a number can set the decimal sign
 	header := row{cells: names}
-	if _, err := trial.record(header); err == nil {
-		b.r.note("line %d (%s) is the header, not a record (--header none reads it as a record)", b.header, quote(header.text()))
+	switch {
+	case b.command != nil:
+		if slices.ContainsFunc(b.columns, func(c column) bool { return !c.unnamed && b.command.Mentions(c.name) }) {
+			return
+		}
+	case b.typ.Kind == Any || b.typ.Kind == Map:
+		if header.hasUsualName() || header.standsAboveValues(data) {
+			return
+		}
+	}
+	trial := *b // converting a number can set the decimal sign
+	trial.conv.remark, trial.r, trial.noted = nil, &Reader{}, map[string]bool{}
+	if _, err := trial.record(header); err != nil {
+		return
+	}
+	advice := " (--header none reads it as a record)"
+	if b.titled { // that flag would read the rows above too
+		advice = ""
+	}
+	b.r.note("line %d (%s) is the header, not a record%s", b.header, quote(header.text()), advice)
+}
+
+// usualNames are frequent names of columns, and rare as values.
+var usualNames = []string{"id", "name", "key", "value", "file", "filename", "path", "url", "date", "title", "label", "text"}
+
+// hasUsualName reports whether a cell is one of usualNames.
+func (r *row) hasUsualName() bool {
+	return slices.ContainsFunc(r.cells, func(c Cell) bool { return slices.Contains(usualNames, strings.ToLower(c.Text)) })
+}
+
+// standsAboveValues reports whether a word of r stands above a column of numbers or times.
+func (r *row) standsAboveValues(rows []row) bool {
+	isValue := func(c Cell) bool {
+		if _, ok := parseNumber(c.Text); ok || c.Kind != TextCell {
+			return true
+		}
+		_, err := timeText(c.Text)
+		return err == nil
+	}
+	for i, name := range r.cells {
+		filled := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return i >= len(r.cells) || r.cells[i].Text == "" })
+		hasText := slices.ContainsFunc(filled, func(r row) bool { return !isValue(r.cells[i]) })
+		if len(filled) > 0 && !hasText && name.Text != "" && !isValue(name) && !isPlaceholder(name.Text) {
+			return true
+		}
+	}
+	return false
+}
+
+// errorValues are what spreadsheets show in place of a value that they could not calculate.
+var errorValues = []string{"#N/A", "#DIV/0!", "#VALUE!", "#REF!", "#NAME?", "#NUM!", "#NULL!", "#SPILL!", "#CALC!", "#ERROR!"}
+
+// isPlaceholder reports whether a text often stands for a missing number.
+func isPlaceholder(text string) bool {
+	return slices.Contains(errorValues, text) || slices.Contains([]string{"na", "n/a", "nan", "null", "none", "-"}, strings.ToLower(text))
+}
+
+// noteCell reports a cell that reaches the work, but perhaps not as the user expects.
+func (b *tableReader) noteCell(line int, c Cell, col *column) {
+	if col.sparse && b.command != nil {
+		b.noteOnce("line %d has a value to the right of the table, which gives {} a further argument: name its column in the header", line)
+	}
+	if !col.typ.isText() {
+		return
+	}
+	if c.trimmed {
+		b.noteOnce("farm removes the spaces around texts, first in row %d, column %s (--keep-spaces keeps them)", line, quote(col.name))
+	}
+	if strings.HasPrefix(c.Text, "#") && slices.Contains(errorValues, c.Text) && !b.conv.isMissing(c.Text) {
+		b.noteOnce("line %d has a spreadsheet's error value in column %s, and farm reads it as text (--missing %s reads it as an empty cell)", line, quote(col.name), quote(c.Text))
 	}
 }
 

@@ -191,6 +191,29 @@ func (n *number) text() string {
 	return out
 }
 
+// equals reports whether two numbers differ only in zeros at their ends.
+func (n *number) equals(m *number) bool {
+	return n.negative == m.negative && n.exponent == m.exponent && wholeDigits(n.whole) == wholeDigits(m.whole) &&
+		strings.TrimRight(n.fraction, "0") == strings.TrimRight(m.fraction, "0")
+}
+
+// floatDigits is the number of decimal digits that a float64 always keeps.
+const floatDigits = 15
+
+// isLongDecimal reports whether a JSON number has a fraction, and digits that a float64 would change.
+func isLongDecimal(s string) bool {
+	if len(s) <= floatDigits || !strings.Contains(s, ".") {
+		return false
+	}
+	significant := func(s string) string {
+		s, _, _ = strings.Cut(strings.ToLower(s), "e")
+		return strings.Trim(strings.Replace(s, ".", "", 1), "-0")
+	}
+	all := significant(s)
+	f, err := strconv.ParseFloat(s, 64)
+	return err != nil || all != significant(strconv.FormatFloat(f, 'e', -1, 64)) && all != significant(strconv.FormatFloat(f, 'e', len(all)-1, 64))
+}
+
 // wholeDigits removes leading zeros, which JSON does not allow.
 func wholeDigits(s string) string {
 	s = strings.TrimLeft(s, "0")

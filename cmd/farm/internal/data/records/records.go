@@ -52,21 +52,30 @@ func Formats() []string {
 
 // ReaderOptions describe a file. With the zero value, everything is detected.
 type ReaderOptions struct {
-	Format    Format
-	Encoding  string   // such as "windows-1252"; empty: Unicode
-	Separator rune     // character between the fields of a table
-	Decimal   rune     // decimal sign of the numbers in tables and text: '.' or ','
-	Header    int      // line of the column names; NoHeader: there is none
-	NoQuotes  bool     // quotation marks in tables are ordinary characters
-	Strict    bool     // a named column without a field in Type is an error
-	KeepAll   bool     // the record for a struct has all columns, with their own names; a note names any that it cannot have
-	Missing   []string // cells that mean "no value", besides empty ones
-	Type      *Type    // the type of record that the caller needs; nil: any
-	JSONType  *Type    // the type of a record of a JSON file, if it is not Type
-	Arrays    Arrays
-	MaxRecord int                   // maximum size of a record and of its JSON, in bytes
-	Sheet     string                // the sheet of a workbook
-	Sources   map[Format]OpenSource // readers of the formats that are not text
+	Format     Format
+	Encoding   string   // such as "windows-1252"; empty: Unicode
+	Separator  rune     // character between the fields of a table
+	Decimal    rune     // decimal sign of the numbers in tables and text: '.' or ','
+	Header     int      // line of the column names; NoHeader: there is none
+	NoQuotes   bool     // quotation marks in tables are ordinary characters
+	Strict     bool     // a named column without a field in Type is an error
+	KeepAll    bool     // the record for a struct has all columns, with their own names; a note names any that it cannot have
+	Missing    []string // cells that mean "no value", besides empty ones
+	Type       *Type    // the type of record that the caller needs; nil: any
+	JSONType   *Type    // the type of a record of a JSON file, if it is not Type
+	Command    Command  // nil unless the records become the arguments of a command
+	KeepSpaces bool     // the texts of a workbook or Parquet file keep the spaces around them
+	GoValues   bool     // the records become Go values even without a Type, so a number in them becomes a float64
+	Arrays     Arrays
+	MaxRecord  int                   // maximum size of a record and of its JSON, in bytes
+	Sheet      string                // the sheet of a workbook
+	Sources    map[Format]OpenSource // readers of the formats that are not text
+}
+
+// Command is a command line with placeholders.
+type Command interface {
+	// Mentions reports whether a placeholder has the name of a column.
+	Mentions(column string) bool
 }
 
 // Arrays determines the meaning of a JSON array at the top level of a file.
@@ -157,6 +166,8 @@ func NewReader(in io.Reader, name string, o ReaderOptions) (*Reader, error) {
 	r := &Reader{name: name}
 	if o.Type == nil {
 		o.Type = &Type{Kind: Any}
+	} else if o.Command == nil {
+		o.GoValues = true
 	}
 	var err error
 	if r.parse, err = r.open(in, &o); err != nil {

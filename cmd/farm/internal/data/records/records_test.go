@@ -192,7 +192,7 @@ func TestTables(t *testing.T) {
 		{text: "a,b\n1,NA\n", typ: "map[string]int{}", o: ReaderOptions{Missing: []string{"NA"}}, want: `{"a":1}` + "\n"},
 		{text: "a,b\n1,NA\n", typ: "map[string]int{}", err: `--missing "NA"`},
 		{text: "a,b\n1,\n", typ: "struct{A, B *int `json:\",string\"`}{}", want: `{"A":"1","B":null}` + "\n"},
-		{text: "Unit Price\n1\n", typ: "struct{UnitPrice int}{}", err: "give UnitPrice the tag `json:\"Unit Price\"`"},
+		{text: "Unit Price €\n1\n", typ: "struct{UnitPrice int}{}", err: "give UnitPrice the tag `json:\"Unit Price €\"`"},
 
 		// With the type any, every cell is text.
 		{text: "id,n\n007,1.50\n2,\n", want: `{"id":"007","n":"1.50"}` + "\n" + `{"id":"2","n":""}` + "\n"},

@@ -20,10 +20,11 @@ const (
 type row struct {
 	cells      []Cell
 	line       int
-	size       int    // bytes, with the end of the line
-	lines      int    // the number of lines, if a quoted cell joins lines that could each be a row
-	exact      []byte // the record that farm wrote into this row, if a Source knows it
-	afterQuote string // the text after a closing quotation mark, if it is a mistake
+	size       int      // bytes, with the end of the line
+	lines      int      // the number of lines, if a quoted cell joins lines that could each be a row
+	exact      []byte   // the record that farm wrote into this row, if a Source knows it
+	values     [][]byte // for each column, its member of that record if this is an object
+	afterQuote string   // the text after a closing quotation mark, if it is a mistake
 }
 
 // empty reports whether no cell has a value.

@@ -54,8 +54,12 @@ type OpenSource func(file io.ReaderAt, size int64, o SourceOptions) (Source, err
 type Cell struct {
 	Kind CellKind
 	Text string
+	// Shown is what a spreadsheet shows for the value, if a function that takes text gets that
+	// instead: a number with leading zeros, or the time of day of a moment.
+	Shown string
 
-	quoted bool // the text was in quotation marks
+	quoted  bool // the text was in quotation marks
+	trimmed bool // a Source had spaces around the text
 }
 
 // CellKind is the type that a file gives to a cell.
@@ -147,7 +151,7 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 	}
 	r.closers = append(r.closers, source)
 	r.hasRows = true
-	rows := &sourceRows{source: source, r: r, max: o.MaxRecord}
+	rows := &sourceRows{source: source, r: r, max: o.MaxRecord, keepSpaces: o.KeepSpaces}
 	rows.tell()
 	table := r.newTable(rows, o)
 	table.ragged = true
@@ -171,7 +175,7 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 		}
 		table.schema, table.literal = true, true
 		for _, name := range columns {
-			names = append(names, Cell{Text: name, quoted: true})
+			names = append(names, Cell{Text: rows.name(name), quoted: true})
 		}
 	}
 	if err := table.begin(names, sample, o); err != nil {
@@ -192,6 +196,9 @@ type sourceRows struct {
 	ahead  []row // rows of the sample that next has not returned yet
 	ended  bool
 	told   int // number of the source's notes that r has
+
+	keepSpaces bool
+	own        bool // farm wrote the file
 }
 
 // sample returns the first rows without consuming them. It fills them with empty cells to the
@@ -244,6 +251,10 @@ func (s *sourceRows) read() (row, error) {
 	if source, ok := s.source.(RecordSource); ok {
 		r.exact = slices.Clone(source.Record())
 	}
+	s.own = s.own || r.exact != nil
+	if r.exact == nil && !s.keepSpaces {
+		trimTexts(cells)
+	}
 	for _, c := range cells {
 		r.size += len(c.Text)
 	}
@@ -254,6 +265,24 @@ func (s *sourceRows) read() (row, error) {
 		return row{}, tooLong(number, s.max)
 	}
 	return r, nil
+}
+
+// trimTexts removes the spaces around texts, as they are removed in a CSV file. A text with a line end
+// keeps them, because it has quotation marks there.
+func trimTexts(cells []Cell) {
+	for i, c := range cells {
+		if text := strings.TrimSpace(c.Text); c.Kind == TextCell && text != c.Text && !strings.ContainsAny(c.Text, "\r\n") {
+			cells[i].Text, cells[i].trimmed = text, true
+		}
+	}
+}
+
+// name returns the name of a column without the spaces around it, unless farm wrote them.
+func (s *sourceRows) name(stored string) string {
+	if s.own || s.keepSpaces {
+		return stored
+	}
+	return strings.TrimSpace(stored)
 }
 
 // tell passes new notes of the source to the reader.

@@ -17,22 +17,26 @@ type rowReader interface {
 
 // tableReader reads the rows of a table as objects.
 type tableReader struct {
-	r      *Reader // for its notes
-	rows   rowReader
-	held   *row // a row that rows has returned, but that is not a record yet
-	max    int  // largest size of a record
-	ragged bool // rows may lack empty cells at their end
-	schema bool // the names of the columns are not in a row, and every row is a record
-	typ    *Type
-	conv   converter
+	r        *Reader // for its notes
+	rows     rowReader
+	held     *row // a row that rows has returned, but that is not a record yet
+	max      int  // largest size of a record
+	ragged   bool // rows may lack empty cells at their end
+	schema   bool // the names of the columns are not in a row, and every row is a record
+	typ      *Type
+	conv     converter
+	command  Command // nil unless the records become its arguments
+	goValues bool    // as in ReaderOptions
 
-	header   int  // line number of the header; 0: none
-	guessed  bool // the first row is the header only because that is usual
-	numbered bool // the columns are column1, column2 and so on
-	marks    bool // only cells that need them have quotation marks, so "" differs from no value
-	literal  bool // "" in the header is a name
-	columns  []column
-	noFields error // no column fits a field, so only null can be a record
+	header    int  // line number of the header; 0: none
+	guessed   bool // the first row is the header only because that is usual
+	titled    bool // farm has skipped rows above the header
+	numbered  bool // the columns are column1, column2 and so on
+	marks     bool // only cells that need them have quotation marks, so "" differs from no value
+	literal   bool // "" in the header is a name
+	columns   []column
+	noFields  error          // no column fits a field, so only null can be a record
+	positions map[string]int // of the columns, by their stored names
 
 	last    row             // the latest row that became a record
 	noted   map[string]bool // the formats of the notes that noteOnce has added
@@ -43,14 +47,18 @@ type tableReader struct {
 // column is a column of a table.
 type column struct {
 	name    string
+	stored  string // the name in the file
 	key     []byte // the name in JSON and a colon
 	typ     *Type  // nil: the function has no field for this column
-	unnamed bool   // the header has no name for it: empty cells are omitted
+	unnamed bool   // the header has no name for it
+	sparse  bool   // its empty cells are omitted
 	base64  bool   // its texts are bytes in base64
 }
 
 func (r *Reader) newTable(rows rowReader, o *ReaderOptions) *tableReader {
-	return &tableReader{r: r, rows: rows, max: o.MaxRecord, typ: o.Type, conv: newConverter(o), noted: map[string]bool{}}
+	b := &tableReader{r: r, rows: rows, max: o.MaxRecord, typ: o.Type, conv: newConverter(o), command: o.Command, goValues: o.GoValues, noted: map[string]bool{}}
+	b.conv.remark = b.noteOnce
+	return b
 }
 
 // openTable detects the layout of a CSV or TSV file, and returns its scanner.
@@ -124,8 +132,22 @@ func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
 		b.keepAll(o.Strict)
 	}
 	b.learn(b.data(rows))
-	b.noteUnusedHeader(names)
+	b.findSparse(b.data(rows))
+	b.noteUnusedHeader(names, b.data(rows))
 	return nil
+}
+
+// findSparse finds the columns whose empty cells are omitted: those without a name. A command counts its
+// arguments, so for it these are only the last columns, if they are empty in the first rows.
+func (b *tableReader) findSparse(rows []row) {
+	for i := len(b.columns) - 1; i >= 0; i-- {
+		col := &b.columns[i]
+		hasValue := func(r row) bool { return i < len(r.cells) && r.cells[i].Text != "" }
+		if b.command != nil && (!col.unnamed || slices.ContainsFunc(rows, hasValue)) {
+			return
+		}
+		col.sparse = col.unnamed
+	}
 }
 
 // keepAll makes the records look as in a JSON file: they have the names of the columns as keys, and
@@ -169,7 +191,7 @@ func (b *tableReader) match(names []Cell, sample []row) error {
 	seen := map[string]bool{}
 	b.numbered = true
 	for i, c := range names {
-		col := column{name: c.Text, typ: &Type{Kind: Any}}
+		col := column{name: c.Text, stored: c.Text, typ: &Type{Kind: Any}}
 		if c.Text == "" && (!c.quoted || !b.literal || seen[""] || b.typ.Kind == Struct) {
 			col.unnamed = b.header > 0
 			col.name = unusedName(fmt.Sprintf("column%d", i+1), used)
@@ -292,17 +314,35 @@ func (b *tableReader) next() (Record, error) {
 		if err := b.checkWidth(&r); err != nil {
 			return Record{}, err
 		}
-		b.noteRow(&r)
-		out, err := b.record(r)
-		if err != nil && r.empty() && (!b.schema || b.noFields != nil) && !b.typ.Tuple { // a TableWriter writes null like this
-			b.noteOnce("line %d has no values, so its record is null, which a function gets as the zero value", r.line)
-			out, err = []byte("null"), nil
+		if b.ragged && r.exact == nil && b.skips(&r) { // it had only a remark
+			continue
 		}
+		b.noteRow(&r)
+		out, err := b.recordOrNull(r)
 		if err == nil && len(out) > b.max {
 			err = tooLong(r.line, b.max)
 		}
 		return Record{out, r.line}, err
 	}
+}
+
+// recordOrNull returns the record of a row. farm writes null, the result of a failed input, as a row
+// without values. So such a row is null if the function cannot take its cells.
+func (b *tableReader) recordOrNull(r row) ([]byte, error) {
+	out, err := b.record(r)
+	wasNull := r.exact != nil && isNull(r.exact)
+	mayBeNull := !b.typ.Tuple && (!b.schema || r.exact != nil || b.noFields != nil)
+	switch {
+	case err != nil && (wasNull || mayBeNull && r.isVoid()):
+		b.noteOnce("line %d has no values, so its record is null, which a function gets as the zero value", r.line)
+		return []byte("null"), nil
+	case b.command != nil && r.isVoid():
+		b.noteOnce("line %d has no values, and the command runs for it too", r.line)
+	}
+	if wasNull {
+		return []byte("null"), nil
+	}
+	return out, err
 }
 
 func (b *tableReader) nextRow() (row, error) {
@@ -334,6 +374,9 @@ func (b *tableReader) checkWidth(r *row) error {
 	if len(r.cells) == n {
 		return nil
 	}
+	if b.ragged {
+		return b.cutRemark(r)
+	}
 	than := "the header"
 	if b.header == 0 {
 		than = "the table"
@@ -341,11 +384,34 @@ func (b *tableReader) checkWidth(r *row) error {
 	return at(r.line, "has %d columns, %s has %d: a field that holds the separator or a line end needs quotation marks", len(r.cells), than, n)
 }
 
+// cutRemark removes the cells to the right of the table from a row of a sheet. It returns an error if
+// they may be values, because the columns need no names.
+func (b *tableReader) cutRemark(r *row) error {
+	last := len(r.cells)
+	if b.typ.Kind == List || b.header == 0 && !b.schema {
+		return at(r.line, "has %s in column %d, but the table has %d columns in its first rows: remove the cell, or give its column a name in a header",
+			quote(r.cells[last-1].Text), last, len(b.columns))
+	}
+	b.noteOnce("farm ignores cells to the right of the table, such as %s in row %d, column %d; a name in the header makes them a column",
+		quote(r.cells[last-1].Text), r.line, last)
+	r.cells = r.cells[:len(b.columns)]
+	return nil
+}
+
 // record returns a row as the JSON that the function takes.
 func (b *tableReader) record(r row) ([]byte, error) {
+	b.conv.floats = b.goValues && r.exact == nil
+	if b.takesWhole(r.exact) {
+		out, err := b.conv.appendJSON(nil, r.exact, b.typ)
+		if err != nil {
+			return nil, at(r.line, "cannot be read: %w", err)
+		}
+		return out, nil
+	}
+	if shapeOf(r.exact) == ObjectShape {
+		b.spreadObject(&r)
+	}
 	switch {
-	case b.takes(r.exact):
-		return b.typ.appendRenamed(nil, r.exact), nil
 	case b.noFields != nil:
 		return nil, b.noFields
 	case b.typ.Kind.scalar():
@@ -357,9 +423,9 @@ func (b *tableReader) record(r row) ([]byte, error) {
 	}
 	var err error
 	out := []byte{'{'}
-	for i, c := range r.cells {
+	for i := range r.cells {
 		col := &b.columns[i]
-		if col.typ == nil || b.conv.isMissing(c.Text) && (col.unnamed || b.typ.Kind == Map && col.typ.Kind != Any && col.typ.Kind != String && !col.typ.Pointer) {
+		if b.omits(&r, i) {
 			continue
 		}
 		if len(out) > 1 {
@@ -372,21 +438,17 @@ func (b *tableReader) record(r row) ([]byte, error) {
 	return append(out, '}'), nil
 }
 
-// takes reports whether the function can take a record as it is, without converting its cells.
-func (b *tableReader) takes(record []byte) bool {
-	if len(record) == 0 || len(b.conv.missing) > 0 {
-		return false
-	}
-	switch k := b.typ.Kind; record[0] {
-	case 'n':
+// omits reports whether the object of a row has no key for cell i.
+func (b *tableReader) omits(r *row, i int) bool {
+	switch col := &b.columns[i]; {
+	case col.typ == nil:
 		return true
-	case '{':
-		return k == Any || k == Map || k == Struct && !b.typ.Tuple || b.typ.takesJSON()
-	case '[':
-		return k == Any || k == List || b.typ.takesJSON()
-	default:
-		return k == Any || k.scalar()
+	case r.values != nil && r.values[i] != nil:
+		return false
+	case col.sparse, b.typ.Kind == Map && col.typ.isOmittedFromMaps(), r.values != nil && col.typ.Optional:
+		return b.conv.lacks(r.cells[i], col.typ)
 	}
+	return false
 }
 
 // list returns a row as a JSON array. Lists of different lengths have numbered columns, and the
@@ -433,7 +495,12 @@ func (b *tableReader) arguments(r row) ([]byte, error) {
 // appendCell adds the JSON of cell i of a row to out.
 func (b *tableReader) appendCell(out []byte, r *row, i int) (_ []byte, err error) {
 	c, col := r.cells[i], &b.columns[i]
+	b.noteCell(r.line, c, col)
 	switch {
+	case r.values != nil && r.values[i] != nil:
+		out, err = b.conv.appendJSON(out, r.values[i], col.typ)
+	case c == Cell{} && col.typ.Kind == Bytes && !col.typ.array:
+		return append(out, "null"...), nil
 	case c.quoted && c.Text == "" && b.marks && col.typ.Kind == String && !col.typ.Quoted && (i > 0 || !r.empty()):
 		return append(out, `""`...), nil
 	case col.base64 && !b.conv.isMissing(c.Text):

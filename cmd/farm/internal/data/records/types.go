@@ -2,6 +2,7 @@ package records
 
 import (
 	"go/types"
+	"sync"
 )
 
 // Kind determines how the text of a cell becomes JSON.
@@ -41,8 +42,10 @@ type Type struct {
 	Hidden   []string // names of the fields of a Struct that JSON cannot set, because others have the same name
 
 	method  jsonMethod
-	array   bool // Bytes is an array, which JSON writes as a list of numbers
+	array   bool // the List or the Bytes are an array, which JSON always writes as a list
 	renames bool // the type or a part of it has a Field with a Tag
+
+	deeper func() *Type // describes a type of the kind Other that is nested too deep to be described at once
 }
 
 // jsonMethod is the way in which a type reads JSON by itself.
@@ -59,6 +62,24 @@ func (t *Type) takesJSON() bool { return t.method != noMethod }
 
 // isText reports whether the type accepts any text.
 func (t *Type) isText() bool { return t.Kind == Any || t.Kind == String || t.Kind == Bytes }
+
+// mayBeNull reports whether the type takes null for a missing value.
+func (t *Type) mayBeNull() bool {
+	return t.Pointer || t.Optional || !t.array && (t.Kind == Any || t.Kind == Bytes || t.Kind == List || t.Kind == Map || t.Kind == Other)
+}
+
+// isOmittedFromMaps reports whether a map of this type has no entry for a missing value.
+func (t *Type) isOmittedFromMaps() bool { return t.Kind != String && !t.mayBeNull() }
+
+// complete returns the type with a description of its parts.
+func (t *Type) complete() *Type {
+	if t.deeper == nil {
+		return t
+	}
+	out := *t.deeper()
+	out.Name, out.Pointer, out.Quoted, out.Optional = t.Name, t.Pointer || out.Pointer, t.Quoted, t.Optional
+	return &out
+}
 
 // listDepth returns the number of nested lists at the top of the type.
 func (t *Type) listDepth() int {
@@ -88,8 +109,8 @@ func Parameters(sig *types.Signature) *Type {
 	return t
 }
 
-// maxTypeDepth limits the depth to which recursive types are described. Data is never
-// nested that deep.
+// maxTypeDepth limits the depth to which a type is described at once, because it can be recursive.
+// Type.complete describes the next levels when a value reaches them.
 const maxTypeDepth = 4
 
 // TypeOf returns the description of a Go type.
@@ -103,7 +124,8 @@ func describe(t types.Type, depth int) *Type {
 		return p.Name()
 	})
 	out := &Type{Kind: Other, Name: name}
-	if depth > maxTypeDepth {
+	if _, basic := t.Underlying().(*types.Basic); depth > maxTypeDepth && !basic {
+		out.deeper = sync.OnceValue(func() *Type { return TypeOf(t) })
 		return out
 	}
 	if p, ok := t.Underlying().(*types.Pointer); ok {

@@ -61,22 +61,28 @@ func (p *partReader) next(names ...string) (xml.StartElement, error) {
 	}
 }
 
-// content reads to the end of the current cell or shared text. It returns the text of its value,
-// without phonetic hints, and reports whether it has a formula.
-func (p *partReader) content() (text string, formula bool, err error) {
+// content is what a cell or a shared text holds.
+type content struct {
+	text     string // without phonetic hints
+	hasValue bool   // it has a value, which can be empty
+	formula  bool
+}
+
+// content reads to the end of the current cell or shared text.
+func (p *partReader) content() (c content, err error) {
 	var value []byte
 	inValue := false
 	for depth := 1; depth > 0; {
 		token, err := p.decoder.Token()
 		if err != nil {
-			return "", false, damaged(err)
+			return c, damaged(err)
 		}
 		switch t := token.(type) {
 		case xml.StartElement:
 			if name := t.Name.Local; name == "rPh" || name == "f" || name == "extLst" {
-				formula = formula || name == "f"
+				c.formula = c.formula || name == "f"
 				if err := p.decoder.Skip(); err != nil {
-					return "", false, damaged(err)
+					return c, damaged(err)
 				}
 				continue
 			}
@@ -84,6 +90,7 @@ func (p *partReader) content() (text string, formula bool, err error) {
 				value = value[:0]
 			}
 			depth, inValue = depth+1, t.Name.Local == "v" || t.Name.Local == "t"
+			c.hasValue = c.hasValue || inValue
 		case xml.EndElement:
 			depth, inValue = depth-1, false
 		case xml.CharData:
@@ -92,7 +99,8 @@ func (p *partReader) content() (text string, formula bool, err error) {
 			}
 		}
 	}
-	return unescapeText(string(value)), formula, nil
+	c.text = unescapeText(string(value))
+	return c, nil
 }
 
 // unescapeText reverses escapeText.
@@ -139,11 +147,11 @@ func readSharedTexts(part *zip.File) (sharedTexts, error) {
 		} else if err != nil {
 			return sharedTexts{}, err
 		}
-		text, _, err := p.content()
+		c, err := p.content()
 		if err != nil {
 			return sharedTexts{}, err
 		}
-		all.WriteString(text)
+		all.WriteString(c.text)
 		starts = append(starts, uint32(all.Len()))
 	}
 }
@@ -170,6 +178,14 @@ type sheet struct {
 type sheetRow struct {
 	cells []records.Cell
 	marks []mark
+	plain int // number of stored empty cells in the style Normal, as farm writes null
+}
+
+// isUnused reports whether a row of a table with n columns has only a height, borders or colours. A
+// record that farm wrote has a cell in each column, even if all are empty.
+func (r *sheetRow) isUnused(n int) bool {
+	return r.plain < n && !slices.ContainsFunc(r.marks, func(m mark) bool { return m != mark{} }) &&
+		!slices.ContainsFunc(r.cells[:min(n, len(r.cells))], func(c records.Cell) bool { return c != null })
 }
 
 // pad appends empty cells until the row has n.
@@ -242,6 +258,9 @@ func (s *sheet) Next() ([]records.Cell, int, error) {
 		return first.cells, s.number, nil
 	}
 	r, err := s.readRow()
+	for err == nil && s.header != nil && r.isUnused(len(s.header.names)) {
+		r, err = s.readRow()
+	}
 	if err != nil || s.header == nil {
 		return r.cells, s.number, err
 	}
@@ -249,10 +268,7 @@ func (s *sheet) Next() ([]records.Cell, int, error) {
 	if len(r.marks) > 0 {
 		shape = r.marks[0].shape
 	}
-	s.record = nil
-	if len(r.cells) == len(s.header.names) {
-		s.record = s.header.record(shape, r.cells, func(i int) bool { return r.cells[i].Kind == records.NullCell && r.marks[i].json })
-	}
+	s.record = s.header.record(shape, r.cells[:len(s.header.names)], func(i int) bool { return r.cells[i].Kind == records.NullCell && r.marks[i].json })
 	return r.cells, s.number, nil
 }
 
@@ -318,13 +334,13 @@ func (s *sheet) readCell(r *sheetRow, start xml.StartElement, next int) (column 
 	if i, _ := strconv.Atoi(attribute(start, "s")); i >= 0 && i < len(s.styles) {
 		style = s.styles[i]
 	}
-	text, formula, err := s.xml.content()
+	stored, err := s.xml.content()
 	if err != nil {
 		return 0, err
 	}
-	kind := attribute(start, "t")
+	kind, text, formula := attribute(start, "t"), stored.text, stored.formula
 	// Libraries that cannot calculate store no value, or 0 and the request for a calculation.
-	if formula && (text == "" && kind != "str" || text == "0" && s.uncalculated) {
+	if formula && (!stored.hasValue || text == "" && kind != "str" || text == "0" && s.uncalculated) {
 		return 0, fmt.Errorf("has a formula without a value in cell %s%d; farm calculates nothing, so open the workbook in a spreadsheet and save it", columnLetters(column), s.number)
 	}
 	if formula && s.uncalculated {
@@ -337,6 +353,8 @@ func (s *sheet) readCell(r *sheetRow, start xml.StartElement, next int) (column 
 	if c.Kind != records.NullCell || style.mark != (mark{}) {
 		r.pad(column - 1)
 		r.cells, r.marks = append(r.cells, c), append(r.marks, style.mark)
+	} else if attribute(start, "s") == "0" {
+		r.plain++
 	}
 	return column, nil
 }
@@ -359,7 +377,7 @@ func (s *sheet) cellOf(kind, text string, style cellStyle) (records.Cell, error)
 	case kind == "d":
 		return timeCell(strings.TrimSuffix(text, "Z")), nil
 	default:
-		return s.numberOf(strings.TrimSpace(text), style.display)
+		return s.numberOf(strings.TrimSpace(text), style)
 	}
 	if style.mark.json {
 		if c, ok := jsonCell([]byte(text)); ok {
@@ -374,27 +392,39 @@ const lastDay = 2_958_465
 
 // numberOf returns a stored number as a number, date or time. Times are rounded to milliseconds,
 // the precision of a spreadsheet.
-func (s *sheet) numberOf(text string, as display) (records.Cell, error) {
+func (s *sheet) numberOf(text string, style cellStyle) (records.Cell, error) {
 	f, err := strconv.ParseFloat(text, 64)
 	if err != nil {
 		return null, fmt.Errorf("%.40q is not a number", text)
 	}
-	if as == asNumber || !(f >= 0 && f < lastDay+1) {
+	as := style.display
+	if as == asNumber || !(math.Abs(f) < lastDay+1) || f < 0 && as != asDuration {
+		c := floatCell(f, 64)
 		if !strings.ContainsAny(text, ".eE") && json.Valid([]byte(text)) {
-			return numberCell(text), nil // a whole number may have more digits than a float
+			c = numberCell(text) // a whole number may have more digits than a float
 		}
-		return floatCell(f, 64), nil
+		if style.digits != nil {
+			c.Shown = style.digits.show(c.Text)
+		}
+		return c, nil
 	}
 	const day = 24 * time.Hour
-	ms := int64(math.Round(f * float64(day.Milliseconds())))
+	ms := int64(math.Round(math.Abs(f) * float64(day.Milliseconds())))
 	days, clock := ms/day.Milliseconds(), time.Duration(ms%day.Milliseconds())*time.Millisecond
-	if as == asDuration {
-		hours := days*24 + int64(clock/time.Hour)
-		return records.Cell{Text: fmt.Sprintf("%02d%s", hours, time.Time{}.Add(clock).Format(clockLayout)[2:])}, nil
+	moment := dateOf(int(days), s.date1904).Add(clock)
+	switch {
+	case as == asDuration, as == asClock && days == 0:
+		sign := ""
+		if f < 0 {
+			sign = "-"
+		}
+		return records.Cell{Text: fmt.Sprintf("%s%02d%s", sign, days*24+int64(moment.Hour()), moment.Format(clockLayout)[2:])}, nil
+	case as == asDate && clock == 0:
+		return timeCell(moment.Format(dateLayout)), nil
 	}
-	date := dateOf(int(days), s.date1904)
-	if as == asDate && clock == 0 {
-		return timeCell(date.Format(dateLayout)), nil
+	c := timeCell(moment.Format(dateTimeLayout))
+	if as == asClock {
+		c.Shown = moment.Format(clockLayout)
 	}
-	return timeCell(date.Add(clock).Format(dateTimeLayout)), nil
+	return c, nil
 }

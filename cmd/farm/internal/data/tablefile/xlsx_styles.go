@@ -70,13 +70,15 @@ const (
 	asNumber   display = iota
 	asDate             // days since the epoch of the workbook
 	asDateTime         // the same, shown with the time of day
-	asDuration         // a time of day or an elapsed time, in days
+	asClock            // the same, shown without the date
+	asDuration         // an elapsed time, in days
 )
 
 // cellStyle is what the reader needs of a style.
 type cellStyle struct {
 	mark    mark
 	display display
+	digits  *digitPattern // nil unless the format adds leading zeros
 }
 
 // styleList is what the reader needs of the part with the styles.
@@ -108,8 +110,9 @@ func (l *styleList) cellStyles() []cellStyle {
 			displays[id] = kind
 		}
 	}
+	patterns := map[int]*digitPattern{}
 	for _, f := range l.Formats {
-		displays[f.ID] = displayOf(f.Code)
+		displays[f.ID], patterns[f.ID] = displayOf(f.Code), digitPatternOf(f.Code)
 	}
 	styles := make([]cellStyle, len(l.Cells))
 	for i, c := range l.Cells {
@@ -117,7 +120,7 @@ func (l *styleList) cellStyles() []cellStyle {
 			styles[i].mark = marks[*c.Base]
 		}
 		if c.Format != nil {
-			styles[i].display = displays[*c.Format]
+			styles[i].display, styles[i].digits = displays[*c.Format], patterns[*c.Format]
 		}
 	}
 	return styles
@@ -128,7 +131,8 @@ func (l *styleList) cellStyles() []cellStyle {
 var builtInDisplays = map[display][]int{
 	asDate:     {14, 15, 16, 17, 27, 28, 29, 30, 31, 34, 35, 36, 50, 51, 52, 53, 54, 55, 56, 57, 58, 71, 72, 73, 74, 81},
 	asDateTime: {22, 77},
-	asDuration: {18, 19, 20, 21, 32, 33, 45, 46, 47, 75, 76, 78, 79, 80},
+	asClock:    {18, 19, 20, 21, 32, 33, 45, 47, 75, 76, 78, 80},
+	asDuration: {46, 79},
 }
 
 var (
@@ -150,7 +154,7 @@ func displayOf(code string) display {
 	case date && clock:
 		return asDateTime
 	case clock:
-		return asDuration
+		return asClock
 	case date, strings.Contains(code, "m"):
 		return asDate
 	}

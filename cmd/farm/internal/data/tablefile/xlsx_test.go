@@ -143,6 +143,8 @@ func TestCellsOfASheet(t *testing.T) {
 	for rows, want := range map[string]string{
 		`<row><c><f>1+1</f><v>2</v></c></row>`:                                                                    `{"a":2}`,
 		`<row><c><f>1+1</f><v/></c></row>`:                                                                        "formula without a value in cell A2",
+		`<row><c t="str"><f>1+1</f></c></row>`:                                                                    "formula without a value in cell A2",
+		`<row><c t="str"><f>""</f><v/></c></row><row><c><v>2</v></c></row>`:                                       `{"a":2}`,
 		`<row><c t="e"><f>1/0</f><v>#DIV/0!</v></c></row>`:                                                        `{"a":"#DIV/0!"}`,
 		`<row><c><v>0.10000000000000001</v></c></row>`:                                                            `{"a":0.1}`,
 		`<row><c><v>12345678901234567891</v></c></row>`:                                                           `{"a":12345678901234567891}`,

@@ -1,0 +1,102 @@
+package records
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// appendJSON adds a valid JSON value to b, converted for a type. The value is a list or object in a cell, a
+// part of one, or a value that farm wrote. Each of its texts and numbers follows the rules of a cell in
+// quotation marks. A list or object in the wrong place stays as it is, and fails as an input.
+func (c *converter) appendJSON(b, value []byte, t *Type) ([]byte, error) {
+	t = t.complete()
+	switch first := value[0]; {
+	case t.Kind == Other, t.Kind == Any && !c.floats && len(c.missing) == 0:
+		return append(b, value...), nil
+	case first == '{' && t.Kind == Struct:
+		return c.appendStruct(b, value, t)
+	case first == '{' && t.Kind == Map, first == '[' && (t.Kind == List || t.Kind == Bytes):
+		return c.appendMembers(b, value, t.Elem)
+	case (first == '{' || first == '[') && t.Kind == Any:
+		return c.appendMembers(b, value, t)
+	case (first == '{' || first == '[') && (t.takesJSON() || !t.Kind.scalar()):
+		return append(b, value...), nil
+	}
+	cell := CellOf(value)
+	switch lacks := c.lacks(cell, t); {
+	case cell.Kind == NullCell && (t.mayBeNull() || t.takesJSON()):
+		return append(b, "null"...), nil
+	case cell.Kind == NullCell && t.Kind != String:
+		return nil, fmt.Errorf("the value is null, but %s needs one: use *%s, which is nil for missing values", t.Name, t.Name)
+	case lacks && cell.Text != "":
+	case t.takesJSON(), cell.Kind == TextCell && (t.Kind == Bytes || t.Kind == String && !t.Quoted): // bytes are base64 already
+		return append(b, value...), nil
+	case cell.Kind == TextCell && t.Quoted && (t.Kind == Integer || t.Kind == Float): // JSON has a decimal point
+		cell.Kind = NumberCell
+	}
+	return c.appendCell(b, cell, t)
+}
+
+// appendMembers adds a list or an object whose members have the type elem.
+func (c *converter) appendMembers(b, value []byte, elem *Type) (_ []byte, err error) {
+	b = append(b, value[0])
+	start, n := len(b), 0
+	for key, member := range members(value) {
+		n++
+		if key != nil && elem.isOmittedFromMaps() && member[0] != '{' && member[0] != '[' && c.lacks(CellOf(member), elem) {
+			continue
+		}
+		if len(b) > start {
+			b = append(b, ',')
+		}
+		if key != nil {
+			b = append(append(b, key...), ':')
+		}
+		b, err = c.appendJSON(b, member, elem)
+		if err != nil && key != nil {
+			return nil, fmt.Errorf("key %s: %w", quote(keyText(key)), err)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("element %d: %w", n, err)
+		}
+	}
+	return append(b, value[len(value)-1]), nil
+}
+
+// appendStruct adds an object for a struct. Its keys belong to the fields as the columns of a table do.
+func (c *converter) appendStruct(b, object []byte, t *Type) (_ []byte, err error) {
+	var names []string
+	var values [][]byte
+	for key, value := range members(object) {
+		names, values = append(names, keyText(key)), append(values, value)
+	}
+	fields := t.assign(names)
+	c.noteUnfilled(t, names, fields)
+	b = append(b, '{')
+	start := len(b)
+	for i, f := range fields {
+		if f == nil && t.field(names[i]) != nil { // it would replace the value of that field
+			continue
+		}
+		if len(b) > start {
+			b = append(b, ',')
+		}
+		if f == nil { // the function ignores it, or refuses it with --strict
+			b = append(append(appendText(b, names[i]), ':'), values[i]...)
+		} else if b, err = c.appendJSON(append(appendText(b, f.Name), ':'), values[i], f.Type); err != nil {
+			return nil, fmt.Errorf("key %s: %w", quote(names[i]), err)
+		}
+	}
+	return append(b, '}'), nil
+}
+
+// noteUnfilled reports a field of a nested struct that needs a value and has no key.
+func (c *converter) noteUnfilled(t *Type, names []string, filled []*Field) {
+	for i := range t.Fields {
+		if f := &t.Fields[i]; !f.Type.mayBeNull() && !slices.Contains(filled, f) {
+			c.note("an object in a cell has no key for the field %s of %s, which stays zero; the keys are %s", f.Name, t.Name, quote(strings.Join(names, ", ")))
+			return
+		}
+	}
+}

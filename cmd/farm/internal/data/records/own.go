@@ -1,0 +1,47 @@
+package records
+
+// A workbook or Parquet file that farm wrote also tells the record of each row: whether it is null, a
+// list or an object, and which keys it has. Its values pass the same conversion as those of other files.
+
+// spreadObject gives each cell of a row its member of the object that farm wrote there.
+func (b *tableReader) spreadObject(r *row) {
+	if b.positions == nil {
+		b.positions = map[string]int{}
+		for i, col := range b.columns {
+			b.positions[col.stored] = i
+		}
+	}
+	r.values = make([][]byte, len(b.columns))
+	for key, value := range members(r.exact) {
+		if i, ok := b.positions[keyText(key)]; ok {
+			r.values[i] = value
+		}
+	}
+}
+
+// takesWhole reports whether the function takes a record that farm wrote as one value, and not column by column.
+func (b *tableReader) takesWhole(record []byte) bool {
+	switch k := b.typ.Kind; {
+	case isNull(record):
+		return false
+	case record[0] == '{': // a command needs an argument for each column
+		return (k == Any || k == Map || b.typ.takesJSON()) && b.command == nil
+	case record[0] == '[':
+		return k == Any || k == List || b.typ.takesJSON()
+	default:
+		return k == Any || k.scalar()
+	}
+}
+
+// isVoid reports whether the record of a row has no values.
+func (r *row) isVoid() bool {
+	if r.exact == nil {
+		return r.empty()
+	}
+	for _, value := range members(r.exact) {
+		if !isNull(value) {
+			return false
+		}
+	}
+	return r.empty() && (isNull(r.exact) || r.exact[0] == '{')
+}

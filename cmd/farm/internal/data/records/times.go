@@ -1,0 +1,91 @@
+package records
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+// timePattern splits a time into its date, hours, minutes, seconds, fraction, half of the day, and
+// the sign, hours and minutes of its offset. The name of a zone is ambiguous, so it needs an offset before it.
+var timePattern = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?i)^(.+?)(?:(?:T|,? )(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?(?: ?([AP])M)?` +
+		` ?(?:Z|UTC|GMT|(?:UTC|GMT)?([+-])(\d\d)(?::?(\d\d))?(?: [A-Z]{3,5}| [+-]\d+)?)?)?$`)
+})
+
+// dateLayouts are the spellings of a date that have only one meaning.
+var dateLayouts = []string{
+	"2006-1-2", "2006/1/2", "2006.1.2", "20060102", "2.1.2006",
+	"2 Jan 2006", "2-Jan-2006", "2 January 2006", "Jan 2, 2006", "January 2, 2006", "Jan 2 2006", "January 2 2006",
+	"Mon, 2 Jan 2006", "Monday, 2 January 2006", "Monday, January 2, 2006",
+}
+
+// timeText returns a time in the notation of RFC 3339. A time without a zone is in UTC.
+func timeText(s string) (string, error) {
+	if _, err := time.Parse(time.RFC3339Nano, s); err == nil && s[len("2006-01-02T15")] == ':' && !strings.Contains(s, ",") {
+		return s, nil
+	}
+	m := timePattern().FindStringSubmatch(strings.Join(strings.Fields(s), " "))
+	if m == nil {
+		return "", notTime(s)
+	}
+	date, other := parseDate(m[1])
+	if other != nil {
+		return "", fmt.Errorf("%s can be %s or %s: write dates as 2024-01-31; or use a string, and read it with time.Parse",
+			quote(s), date.Format(time.DateOnly), other.Format(time.DateOnly))
+	}
+	number := func(i int) int {
+		n, _ := strconv.Atoi(m[i]) // a part that is absent is 0
+		return n
+	}
+	hour, half := number(2), strings.ToUpper(m[6])
+	if date == nil || hour > 23 || half != "" && hour > 12 || number(3) > 59 || number(4) > 59 || number(8) > 23 || number(9) > 59 {
+		return "", notTime(s)
+	}
+	switch half {
+	case "A":
+		hour %= 12
+	case "P":
+		hour = hour%12 + 12
+	}
+	text := fmt.Sprintf("%sT%02d:%02d:%02d", date.Format(time.DateOnly), hour, number(3), number(4))
+	if fraction := strings.TrimRight(m[5], "0"); fraction != "" {
+		text += "." + fraction
+	}
+	if number(8)+number(9) == 0 {
+		return text + "Z", nil
+	}
+	return fmt.Sprintf("%s%s%02d:%02d", text, m[7], number(8), number(9)), nil
+}
+
+func notTime(s string) error {
+	return fmt.Errorf("%s is not a time such as 2024-01-31 or 2024-01-31T18:00:00Z, which time.Time needs: use a string, and read it with time.Parse", quote(s))
+}
+
+// parseDate returns the date that a text means, or nil. other is its second meaning, if the day and the
+// month can change places.
+func parseDate(s string) (date, other *time.Time) {
+	parse := func(layout string) *time.Time {
+		if t, err := time.Parse(layout, s); err == nil {
+			return &t
+		}
+		return nil
+	}
+	for _, layout := range dateLayouts {
+		if date = parse(layout); date != nil {
+			return date, nil
+		}
+	}
+	s = strings.ReplaceAll(s, "-", "/")
+	date, other = parse("1/2/2006"), parse("2/1/2006")
+	switch {
+	case date == nil:
+		return other, nil
+	case other != nil && other.Equal(*date):
+		return date, nil
+	}
+	return date, other
+}
