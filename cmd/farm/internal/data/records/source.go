@@ -45,9 +45,6 @@ type RecordSource interface {
 type SourceOptions struct {
 	Sheet     string // the sheet of a workbook; empty: the user has not chosen one
 	MaxRecord int    // largest size of a row, in bytes
-	Path      string // of the file
-	// Needs reports whether the values of a column matter. A Source may return null for the others. nil: all do.
-	Needs func(column string) bool
 }
 
 // OpenSource opens a file of the given size as a Source.
@@ -148,7 +145,7 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 		r.closers = append(r.closers, f)
 		file = io.NewSectionReader(f, 0, size)
 	}
-	source, err := open(file, file.Size(), SourceOptions{o.Sheet, o.MaxRecord, r.name, o.needs})
+	source, err := open(file, file.Size(), SourceOptions{o.Sheet, o.MaxRecord})
 	if err != nil {
 		return nil, err
 	}

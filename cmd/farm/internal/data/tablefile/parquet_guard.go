@@ -125,7 +125,7 @@ func checkFooter(file io.ReaderAt, size int64) error {
 			return damaged(errors.New("a row group does not fit the columns"))
 		}
 	}
-	if rows != footer.NumRows && footer.NumRows != 0 { // some writers leave the total at 0
+	if rows != footer.NumRows {
 		return damaged(fmt.Errorf("the file claims %d rows, and its row groups %d", footer.NumRows, rows))
 	}
 	return nil
@@ -140,14 +140,11 @@ type pageChecker struct {
 
 // checkGroup returns an error if a page of a row group is not what its header claims, or if the
 // pages need too much memory.
-func (p *pageChecker) checkGroup(g *format.RowGroup, cursors []*cursor) error {
+func (p *pageChecker) checkGroup(g *format.RowGroup) error {
 	left := int64(MaxPageBytes)
 	for i := range g.Columns {
 		if other := g.Columns[i].FilePath; other != "" {
 			return fmt.Errorf("only describes other files, such as %.80q; name these instead", other)
-		}
-		if cursors[i].unused {
-			continue
 		}
 		need, err := p.checkColumn(&g.Columns[i].MetaData, left)
 		if err != nil {

@@ -17,13 +17,12 @@ import (
 
 // parquetFile is a records.Source of the rows of a Parquet file. It holds one page of each column.
 type parquetFile struct {
-	file       *parquet.File
-	checker    pageChecker
-	maxRecord  int
-	fields     []*field  // the columns of the table
-	cursors    []*cursor // the columns of the file, which splits lists and structs
-	names      []string
-	partitions []records.Cell // the values of the last columns, from the names of folders
+	file      *parquet.File
+	checker   pageChecker
+	maxRecord int
+	fields    []*field  // the columns of the table
+	cursors   []*cursor // the columns of the file, which splits lists and structs
+	names     []string
 
 	plan    *plan // nil unless farm wrote the file
 	header  *header
@@ -54,25 +53,7 @@ func OpenParquet(file io.ReaderAt, size int64, o records.SourceOptions) (_ recor
 	if len(p.fields) == 0 {
 		return nil, errors.New("has no columns")
 	}
-	if err := p.readUnits(); err != nil {
-		return nil, err
-	}
 	p.readPlan()
-	if p.names == nil {
-		return p, nil
-	}
-	if p.plan == nil || p.plan.Whole == "" && p.plan.Shape == records.ObjectShape {
-		p.addPartitions(o.Path)
-	}
-	if len(p.partitions) > 0 { // the rows are no longer the records that farm wrote
-		p.plan = nil
-	}
-	for i, f := range p.fields {
-		f.unused = p.plan == nil && o.Needs != nil && !o.Needs(p.names[i])
-		for _, c := range f.cursors {
-			c.unused = f.unused
-		}
-	}
 	return p, nil
 }
 
@@ -138,7 +119,7 @@ func (p *parquetFile) Next() (cells []records.Cell, number int, err error) {
 		}
 	}
 	p.left, p.number, p.size = p.left-1, p.number+1, 0
-	cells = make([]records.Cell, len(p.fields), len(p.fields)+len(p.partitions))
+	cells = make([]records.Cell, len(p.fields))
 	for i, f := range p.fields {
 		if cells[i], err = p.cell(f); err != nil {
 			return nil, 0, err
@@ -149,9 +130,6 @@ func (p *parquetFile) Next() (cells []records.Cell, number int, err error) {
 		}
 	}
 	for _, c := range p.cursors {
-		if c.unused {
-			continue
-		}
 		v, more, err := c.peek()
 		if err != nil {
 			return nil, 0, err
@@ -163,7 +141,7 @@ func (p *parquetFile) Next() (cells []records.Cell, number int, err error) {
 	if p.plan != nil {
 		p.record = p.recordOf(cells)
 	}
-	return append(cells, p.partitions...)[:len(p.names)], p.number, nil
+	return cells[:len(p.names)], p.number, nil
 }
 
 func (p *parquetFile) tooLong() error {
@@ -195,13 +173,11 @@ func (p *parquetFile) nextGroup() error {
 	if about.NumRows == 0 {
 		return nil
 	}
-	if err := p.checker.checkGroup(about, p.cursors); err != nil {
+	if err := p.checker.checkGroup(about); err != nil {
 		return err
 	}
 	for i, chunk := range group.ColumnChunks() {
-		if !p.cursors[i].unused {
-			p.cursors[i].pages = chunk.Pages()
-		}
+		p.cursors[i].pages = chunk.Pages()
 	}
 	p.left = about.NumRows
 	return nil
@@ -214,7 +190,6 @@ type cursor struct {
 	values parquet.ValueReader // of page
 	buffer [32]parquet.Value
 	unread []parquet.Value
-	unused bool // the work does not need the column
 }
 
 // peek returns the next value, which is valid until the next call after take. more is false at the end.
@@ -258,7 +233,7 @@ func (c *cursor) take() (parquet.Value, error) {
 
 func (c *cursor) close() error {
 	page, pages := c.page, c.pages
-	*c = cursor{unused: c.unused}
+	*c = cursor{}
 	parquet.Release(page)
 	if pages == nil {
 		return nil
@@ -273,7 +248,6 @@ type field struct {
 	children []*field
 	cursors  []*cursor                                 // of all values below it
 	convert  func(parquet.Value) (records.Cell, error) // nil if it has children
-	unused   bool                                      // the work does not need the column
 	wrapper  bool                                      // it stands for its only child
 	entry    bool                                      // it is repeated, and its children are the key and value of a map
 }
@@ -310,9 +284,6 @@ func (p *parquetFile) newField(c *parquet.Column, elements *[]format.SchemaEleme
 
 // cell reads the value of a field in the current row.
 func (p *parquetFile) cell(f *field) (records.Cell, error) {
-	if f.unused {
-		return null, nil
-	}
 	if f.convert != nil && !f.column.Repeated() {
 		return p.leaf(f)
 	}
