@@ -150,6 +150,10 @@ func (a *actions) chooseInputs(o *runOptions) error {
 	case detect && !slices.ContainsFunc(in.Paths, func(path string) bool { return records.FormatOf(path) != records.Auto }):
 		in.Format, in.Encoding = records.Text, cmp.Or(in.Encoding, "utf-8") // a NUL byte must not pass for UTF-16
 	}
+	in.Arguments = o.template.Columns
+	if o.tag { // it shows the whole row
+		in.Arguments = slices.Clone[[]string]
+	}
 	noColumns := in.Format == records.Text || in.sweep.given() && len(in.sweep.axes) == 0
 	if names := o.template.Names(); len(names) > 0 && noColumns && !o.template.NeedsColumns() {
 		a.io.Message("%s stays as it is, because the inputs have no columns; write {%s} to say that you mean this", names[0], names[0])

@@ -67,6 +67,9 @@ type ReaderOptions struct {
 	MaxRecord int                   // maximum size of a record and of its JSON, in bytes
 	Sheet     string                // the sheet of a workbook
 	Sources   map[Format]OpenSource // readers of the formats that are not text
+
+	// Arguments is nil unless the work is a command. It returns those columns of a table that the command needs.
+	Arguments func(columns []string) []string
 }
 
 // Arrays determines the meaning of a JSON array at the top level of a file.

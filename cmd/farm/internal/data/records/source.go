@@ -45,6 +45,8 @@ type RecordSource interface {
 type SourceOptions struct {
 	Sheet     string // the sheet of a workbook; empty: the user has not chosen one
 	MaxRecord int    // largest size of a row, in bytes
+	Path      string // of the file
+	Need      Need   // a Source may return null for values that the work does not need
 }
 
 // OpenSource opens a file of the given size as a Source.
@@ -141,7 +143,7 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 		r.closers = append(r.closers, f)
 		file = io.NewSectionReader(f, 0, size)
 	}
-	source, err := open(file, file.Size(), SourceOptions{o.Sheet, o.MaxRecord})
+	source, err := open(file, file.Size(), SourceOptions{o.Sheet, o.MaxRecord, r.name, o.need()})
 	if err != nil {
 		return nil, err
 	}

@@ -83,23 +83,34 @@ func decodeThrift(r *bufio.Reader, size int64, v any) error {
 	return thrift.NewDecoder(&checkedThrift{thriftReader: new(thrift.CompactProtocol).NewReader(r), size: size}).Decode(v)
 }
 
-// checkFooter checks the end of a file.
-func checkFooter(file io.ReaderAt, size int64) error {
+// checkFooter checks the end of a file, and returns the file in a form that the library accepts.
+func checkFooter(file *io.SectionReader) (*io.SectionReader, error) {
+	size := file.Size()
 	var end [8]byte
 	if _, err := file.ReadAt(end[:], size-8); size < 12 || err != nil && !errors.Is(err, io.EOF) || string(end[4:]) != "PAR1" {
-		return errors.New("is not a Parquet file: it has another format or is encrypted, or it is not complete; --format names another format")
+		return nil, errors.New("is not a Parquet file: it has another format or is encrypted, or it is not complete; --format names another format")
 	}
 	length := int64(binary.LittleEndian.Uint32(end[:]))
 	if length > size-12 {
-		return damaged(errors.New("the footer is larger than the file"))
+		return nil, damaged(errors.New("the footer is larger than the file"))
 	}
 	if length > MaxFooterBytes {
-		return fmt.Errorf("has a footer of %d bytes, and the limit is %d; write it with larger row groups: %w", length, MaxFooterBytes, records.ErrLimit)
+		return nil, fmt.Errorf("has a footer of %d bytes, and the limit is %d; write it with larger row groups: %w", length, MaxFooterBytes, records.ErrLimit)
 	}
 	var footer format.FileMetaData
-	if err := decodeThrift(bufio.NewReader(io.NewSectionReader(file, size-8-length, length)), length, &footer); err != nil {
-		return damaged(err)
+	err := decodeThrift(bufio.NewReader(io.NewSectionReader(file, size-8-length, length)), length, &footer)
+	if missing := new(thrift.MissingField); errors.As(err, &missing) {
+		footer = format.FileMetaData{}
+		file, err = decodeLeanFooter(file, length, &footer)
 	}
+	if err != nil {
+		return nil, damaged(err)
+	}
+	return file, checkSizes(&footer)
+}
+
+// checkSizes checks the numbers of columns and rows in a footer.
+func checkSizes(footer *format.FileMetaData) error {
 	var open []int32 // for each group around an element, the number of its further children
 	leaves := 0
 	for _, e := range footer.Schema {
@@ -125,7 +136,7 @@ func checkFooter(file io.ReaderAt, size int64) error {
 			return damaged(errors.New("a row group does not fit the columns"))
 		}
 	}
-	if rows != footer.NumRows {
+	if rows != footer.NumRows && footer.NumRows != 0 { // some programs leave the total at 0
 		return damaged(fmt.Errorf("the file claims %d rows, and its row groups %d", footer.NumRows, rows))
 	}
 	return nil
@@ -135,31 +146,31 @@ func checkFooter(file io.ReaderAt, size int64) error {
 type pageChecker struct {
 	file             io.ReaderAt
 	size             int64
+	left             int64 // memory for the further columns of the row group
 	packed, unpacked bytes.Buffer
 }
 
-// checkGroup returns an error if a page of a row group is not what its header claims, or if the
-// pages need too much memory.
-func (p *pageChecker) checkGroup(g *format.RowGroup) error {
-	left := int64(MaxPageBytes)
-	for i := range g.Columns {
-		if other := g.Columns[i].FilePath; other != "" {
-			return fmt.Errorf("only describes other files, such as %.80q; name these instead", other)
-		}
-		need, err := p.checkColumn(&g.Columns[i].MetaData, left)
-		if err != nil {
-			return err
-		}
-		left -= need
+// checkChunk returns an error if a page in a column of a row group is not what its header claims, or if the
+// pages need too much memory. It returns the file from which the library can read them, and adapts the chunk to it.
+func (p *pageChecker) checkChunk(chunk *format.ColumnChunk) (io.ReaderAt, error) {
+	if chunk.FilePath != "" {
+		return nil, fmt.Errorf("only describes other files, such as %.80q; name these instead", chunk.FilePath)
 	}
-	return nil
+	patched := &patchedFile{file: p.file}
+	need, err := p.checkColumn(&chunk.MetaData, patched)
+	p.left -= need
+	chunk.MetaData.TotalCompressedSize += patched.growth
+	return patched, err
 }
+
+// patchBytes is about the memory that the new header of a page needs.
+const patchBytes = 128
 
 // valueBytes is about the memory that a decoded value needs besides its content.
 const valueBytes = 8
 
 // checkColumn checks the pages of one column of a row group, and returns the memory that they need.
-func (p *pageChecker) checkColumn(c *format.ColumnMetaData, limit int64) (int64, error) {
+func (p *pageChecker) checkColumn(c *format.ColumnMetaData, patched *patchedFile) (int64, error) {
 	unpack := unpackers[c.Codec]
 	if unpack == nil {
 		return 0, fmt.Errorf("has the compression %s; write it with snappy, zstd, gzip, brotli or lz4_raw", c.Codec)
@@ -168,17 +179,23 @@ func (p *pageChecker) checkColumn(c *format.ColumnMetaData, limit int64) (int64,
 	if start < 0 || size < 0 || size > p.size-start {
 		return 0, damaged(errors.New("a column is outside the file"))
 	}
-	r := bufio.NewReader(io.NewSectionReader(p.file, start, size))
-	var dictionary, largest int64
+	section := io.NewSectionReader(p.file, start, size)
+	r := bufio.NewReader(section)
+	position := func() int64 {
+		at, _ := section.Seek(0, io.SeekCurrent) // this cannot fail
+		return start + at - int64(r.Buffered())
+	}
+	var dictionary, largest, patches int64
 	for {
 		if _, err := r.Peek(1); errors.Is(err, io.EOF) {
-			return dictionary + largest, nil
+			return dictionary + largest + patches, nil
 		}
 		var h format.PageHeader
+		headerStart := position()
 		if err := decodeThrift(r, min(size, MaxFooterBytes), &h); err != nil {
 			return 0, damaged(err)
 		}
-		v2 := h.DataPageHeaderV2.V
+		headerLength, v2 := position()-headerStart, h.DataPageHeaderV2.V
 		need := int64(max(h.UncompressedPageSize, h.CompressedPageSize)) +
 			valueBytes*int64(max(h.DataPageHeader.V.NumValues, v2.NumValues, h.DictionaryPageHeader.V.NumValues))
 		if h.Type == format.DictionaryPage {
@@ -186,7 +203,7 @@ func (p *pageChecker) checkColumn(c *format.ColumnMetaData, limit int64) (int64,
 		} else {
 			largest = max(largest, need)
 		}
-		if dictionary+largest > limit {
+		if dictionary+largest+patches > p.left {
 			return 0, fmt.Errorf("needs more than %d bytes for one page of each column; write it with smaller pages or row groups: %w", MaxPageBytes, records.ErrLimit)
 		}
 		p.packed.Reset()
@@ -197,7 +214,18 @@ func (p *pageChecker) checkColumn(c *format.ColumnMetaData, limit int64) (int64,
 		if levels < 0 || levels > p.packed.Len() || levels > int(h.UncompressedPageSize) {
 			return 0, damaged(errors.New("a page has wrong sizes"))
 		}
-		if v2.IsCompressed.Valid && !v2.IsCompressed.V || levels == p.packed.Len() {
+		if v2.IsCompressed.Valid && !v2.IsCompressed.V {
+			continue
+		}
+		if h.Type == format.DataPageV2 && levels == p.packed.Len() {
+			header, err := uncompressedHeader(h)
+			if err != nil {
+				return 0, err
+			}
+			patched.replace(headerStart, headerLength, header)
+			patches += patchBytes
+		}
+		if levels == p.packed.Len() {
 			continue
 		}
 		claimed := int(h.UncompressedPageSize) - levels

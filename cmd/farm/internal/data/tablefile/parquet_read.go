@@ -15,7 +15,7 @@ import (
 	"farm/cmd/farm/internal/data/records"
 )
 
-// parquetFile is a records.Source of the rows of a Parquet file. It holds one page of each column.
+// parquetFile is a records.Source of the rows of a Parquet file. It holds one page of each column that the work needs.
 type parquetFile struct {
 	file      *parquet.File
 	checker   pageChecker
@@ -23,6 +23,8 @@ type parquetFile struct {
 	fields    []*field  // the columns of the table
 	cursors   []*cursor // the columns of the file, which splits lists and structs
 	names     []string
+	rows      int64
+	notes     []string
 
 	plan    *plan // nil unless farm wrote the file
 	header  *header
@@ -38,10 +40,11 @@ type parquetFile struct {
 // OpenParquet opens a Parquet file.
 func OpenParquet(file io.ReaderAt, size int64, o records.SourceOptions) (_ records.Source, err error) {
 	defer recoverDamage(&err)
-	if err := checkFooter(file, size); err != nil {
+	checked, err := checkFooter(io.NewSectionReader(file, 0, size))
+	if err != nil {
 		return nil, err
 	}
-	f, err := parquet.OpenFile(file, size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
+	f, err := parquet.OpenFile(checked, checked.Size(), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
 	if err != nil {
 		return nil, damaged(err)
 	}
@@ -53,7 +56,20 @@ func OpenParquet(file io.ReaderAt, size int64, o records.SourceOptions) (_ recor
 	if len(p.fields) == 0 {
 		return nil, errors.New("has no columns")
 	}
+	for _, group := range f.Metadata().RowGroups {
+		p.rows += group.NumRows
+	}
+	frame := p.readPandas()
+	if !p.applyArrow() {
+		frame.applyTypes(p)
+	}
 	p.readPlan()
+	if p.names != nil {
+		p.chooseColumns(o, frame)
+	}
+	if p.plan != nil {
+		p.preparePlan()
+	}
 	return p, nil
 }
 
@@ -75,15 +91,20 @@ func (p *parquetFile) readPlan() {
 	if json.Unmarshal([]byte(note), &plan) != nil || plan.Whole != "" && (len(p.names) < 2 || plan.Whole != p.names[len(p.names)-1]) {
 		return
 	}
-	if p.file.NumRows() == 0 { // its only column is there because the format needs one
+	if p.rows == 0 { // its only column is there because the format needs one
 		p.names = nil
 		return
 	}
 	if plan.Whole != "" {
 		p.names = p.names[:len(p.names)-1]
 	}
-	p.plan, p.header, p.omitted = &plan, newHeader(p.names), make([]bool, len(p.names))
-	for _, name := range plan.Omitted {
+	p.plan = &plan
+}
+
+// preparePlan applies the plan to the columns that the table has.
+func (p *parquetFile) preparePlan() {
+	p.header, p.omitted = newHeader(p.names), make([]bool, len(p.names))
+	for _, name := range p.plan.Omitted {
 		if i, ok := p.header.index[name]; ok {
 			p.omitted[i] = true
 		}
@@ -96,8 +117,8 @@ func (p *parquetFile) Columns() []string { return p.names }
 // Layout names the format.
 func (p *parquetFile) Layout() string { return "Parquet" }
 
-// Notes returns nothing, because the reader guesses nothing.
-func (p *parquetFile) Notes() []string { return nil }
+// Notes returns the remarks for the user.
+func (p *parquetFile) Notes() []string { return p.notes }
 
 // Record returns the record that farm wrote into the latest row, or nil.
 func (p *parquetFile) Record() json.RawMessage { return p.record }
@@ -130,6 +151,9 @@ func (p *parquetFile) Next() (cells []records.Cell, number int, err error) {
 		}
 	}
 	for _, c := range p.cursors {
+		if !c.used {
+			continue
+		}
 		v, more, err := c.peek()
 		if err != nil {
 			return nil, 0, err
@@ -154,7 +178,11 @@ func (p *parquetFile) recordOf(cells []records.Cell) json.RawMessage {
 		return appendJSON(nil, last)
 	}
 	cells = cells[:len(p.names)]
-	if p.plan.Nulls && !slices.ContainsFunc(cells, func(c records.Cell) bool { return c != null }) {
+	hasValue := false
+	for i, c := range cells {
+		hasValue = hasValue || c != null && p.fields[i].computed == nil
+	}
+	if p.plan.Nulls && !hasValue {
 		return json.RawMessage("null")
 	}
 	return p.header.record(p.plan.Shape, cells, func(i int) bool { return p.omitted[i] && cells[i] == null })
@@ -173,11 +201,16 @@ func (p *parquetFile) nextGroup() error {
 	if about.NumRows == 0 {
 		return nil
 	}
-	if err := p.checker.checkGroup(about); err != nil {
-		return err
-	}
+	p.checker.left = MaxPageBytes
 	for i, chunk := range group.ColumnChunks() {
-		p.cursors[i].pages = chunk.Pages()
+		if !p.cursors[i].used {
+			continue
+		}
+		pages, err := p.checker.checkChunk(&about.Columns[i])
+		if err != nil {
+			return err
+		}
+		p.cursors[i].pages = chunk.(*parquet.FileColumnChunk).PagesFrom(pages)
 	}
 	p.left = about.NumRows
 	return nil
@@ -185,6 +218,7 @@ func (p *parquetFile) nextGroup() error {
 
 // cursor reads the values of one column of a row group.
 type cursor struct {
+	used   bool // the work needs the column
 	pages  parquet.Pages
 	page   parquet.Page
 	values parquet.ValueReader // of page
@@ -233,7 +267,7 @@ func (c *cursor) take() (parquet.Value, error) {
 
 func (c *cursor) close() error {
 	page, pages := c.page, c.pages
-	*c = cursor{}
+	*c = cursor{used: c.used}
 	parquet.Release(page)
 	if pages == nil {
 		return nil
@@ -243,23 +277,33 @@ func (c *cursor) close() error {
 
 // field is a column, or a part of a nested one.
 type field struct {
-	column   *parquet.Column
-	key      []byte // its name in JSON, with a colon
+	name     string
+	column   *parquet.Column // nil if the file does not store the field
+	key      []byte          // its name in JSON, with a colon
 	children []*field
-	cursors  []*cursor                                 // of all values below it
+	cursors  []*cursor                                 // of the values below it
 	convert  func(parquet.Value) (records.Cell, error) // nil if it has children
 	wrapper  bool                                      // it stands for its only child
 	entry    bool                                      // it is repeated, and its children are the key and value of a map
+
+	logical    format.LogicalTypeValue    // nil if it has children, or only a stored type
+	computed   func(row int) records.Cell // if set, it gives the values instead of the file
+	isDuration bool
+	isKey      bool // of a map
 }
 
 // newField describes a column. elements begins with its part of the schema, which newField removes.
 func (p *parquetFile) newField(c *parquet.Column, elements *[]format.SchemaElement) *field {
 	e := &(*elements)[0]
 	*elements = (*elements)[1:]
-	f := &field{column: c, key: append(appendString(nil, c.Name()), ':')}
+	f := &field{name: c.Name(), column: c, key: append(appendString(nil, c.Name()), ':')}
 	first := len(p.cursors)
 	if c.Leaf() {
-		f.convert, p.cursors = converter(c, e), append(p.cursors, &cursor{})
+		f.logical = logicalType(c, e)
+		f.convert, p.cursors = converter(f.logical), append(p.cursors, &cursor{})
+	}
+	if c.Leaf() && e.ConvertedType.Valid && e.ConvertedType.V == deprecated.Interval {
+		f.convert, f.isDuration = intervalOf, true
 	}
 	for _, child := range c.Columns() {
 		f.children = append(f.children, p.newField(child, elements))
@@ -284,6 +328,9 @@ func (p *parquetFile) newField(c *parquet.Column, elements *[]format.SchemaEleme
 
 // cell reads the value of a field in the current row.
 func (p *parquetFile) cell(f *field) (records.Cell, error) {
+	if f.computed != nil {
+		return f.computed(p.number), nil
+	}
 	if f.convert != nil && !f.column.Repeated() {
 		return p.leaf(f)
 	}

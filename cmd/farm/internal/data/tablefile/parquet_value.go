@@ -22,12 +22,18 @@ const maxDecimalDigits = 1000
 
 const secondsOfDay = 24 * 60 * 60
 
-// converter returns the function that turns the values of a column into cells.
-func converter(c *parquet.Column, e *format.SchemaElement) func(parquet.Value) (records.Cell, error) {
-	logical := e.LogicalType.Value
-	if t := c.Type().LogicalType(); logical == nil && t != nil { // the library translates the types of old files
-		logical = t.Value
+var errNotText = errors.New("the value holds bytes that are not text: use []byte")
+
+// logicalType returns the meaning that the schema gives to the values of a column, or nil.
+func logicalType(c *parquet.Column, e *format.SchemaElement) format.LogicalTypeValue {
+	if t := c.Type().LogicalType(); e.LogicalType.Value == nil && t != nil { // the library translates the types of old files
+		return t.Value
 	}
+	return e.LogicalType.Value
+}
+
+// converter returns the function that turns the values of a type into cells.
+func converter(logical format.LogicalTypeValue) func(parquet.Value) (records.Cell, error) {
 	switch t := logical.(type) {
 	case *format.StringType, *format.EnumType:
 		return textOf
@@ -99,10 +105,10 @@ func plainOf(v parquet.Value, logical format.LogicalTypeValue) records.Cell {
 	case *format.DateType:
 		return timeCell(time.Unix(integerOf(v)*secondsOfDay, 0).UTC().Format(dateLayout))
 	case *format.TimeType:
-		return records.Cell{Text: timeOf(v, t.Unit).Format(clockLayout)}
+		return clockCell(timeOf(v, t.Unit))
 	case *format.TimestampType:
 		if t.IsAdjustedToUTC {
-			return records.Cell{Text: timeOf(v, t.Unit).Format(time.RFC3339Nano)}
+			return momentCell(timeOf(v, t.Unit))
 		}
 		return timeCell(timeOf(v, t.Unit).Format(dateTimeLayout))
 	case *format.UUIDType:
@@ -120,19 +126,11 @@ func plainOf(v parquet.Value, logical format.LogicalTypeValue) records.Cell {
 		return floatCell(float64(v.Float()), 32)
 	case parquet.Double:
 		return floatCell(v.Double(), 64)
-	case parquet.Int96: // the timestamp of Spark: nanoseconds of the day, and the Julian day
-		const julian1970 = 2_440_588
-		n := v.Int96()
-		return timeCell(time.Unix((int64(n[2])-julian1970)*secondsOfDay, int64(n[1])<<32|int64(n[0])).UTC().Format(dateTimeLayout))
+	case parquet.Int96:
+		return timeCell(sparkTimeOf(v).Format(dateTimeLayout))
 	default:
 		return records.Cell{Kind: records.BytesCell, Text: string(v.ByteArray())}
 	}
-}
-
-func timeOf(v parquet.Value, unit format.TimeUnit) time.Time {
-	step := unit.Value.Duration()
-	n, perSecond := integerOf(v), int64(time.Second/step)
-	return time.Unix(n/perSecond, n%perSecond*int64(step)).UTC()
 }
 
 // halfFloat returns the value of a float of 16 bits.

@@ -1,0 +1,120 @@
+package records
+
+import (
+	"slices"
+	"strings"
+)
+
+// Need tells a Source what the work needs of a row, or of a part of it. The zero Need takes everything as it is.
+type Need struct {
+	typ       *Type                           // nil: unknown
+	arguments func(columns []string) []string // nil unless the work is a command
+	keepsAll  bool                            // the records also have the columns without a field
+	strict    bool                            // a member without a field is an error
+}
+
+// need returns what the work needs of a row.
+func (o *ReaderOptions) need() Need {
+	return Need{typ: o.Type, arguments: o.Arguments, keepsAll: o.KeepAll, strict: o.Strict}
+}
+
+func (n Need) kind() Kind {
+	if n.typ == nil {
+		return Other
+	}
+	return n.typ.Kind
+}
+
+func (n Need) of(t *Type) Need {
+	n.typ = t
+	return n
+}
+
+// Columns returns those columns of a table that its records must have.
+func (n Need) Columns(all []string) []string {
+	if n.arguments == nil || n.keepsAll {
+		return all
+	}
+	return n.arguments(all)
+}
+
+// Column returns the need for a column of a row, and reports whether its values matter.
+func (n Need) Column(name string) (Need, bool) {
+	switch {
+	case n.kind().scalar():
+		return n, true
+	case n.kind() == List:
+		return n.Element(), true
+	}
+	member, used := n.Member(name)
+	// Numbered columns can fill fields in their order, and a column of values can stand for records that are null.
+	return member, used || bareName(name) == "column" || name == valueColumn
+}
+
+// Member returns the need for a member of an object, and reports whether its values matter. It errs towards yes.
+func (n Need) Member(name string) (Need, bool) {
+	if n.kind() != Struct {
+		return n.Element(), true
+	}
+	if f := n.typ.field(name); f != nil {
+		return n.of(f.Type), true
+	}
+	bare := bareName(name)
+	i := slices.IndexFunc(n.typ.Fields, func(f Field) bool {
+		return strings.EqualFold(bareName(f.Name), bare) || f.Tag != "" && strings.EqualFold(bareName(f.Tag), bare)
+	})
+	if i >= 0 {
+		return n.of(n.typ.Fields[i].Type), true
+	}
+	return n.of(nil), n.keepsAll || n.strict || bare == ""
+}
+
+// bareName returns the letters and digits of a name, without the number that tells equal names apart.
+func bareName(name string) string {
+	words := strings.FieldsFunc(name, func(r rune) bool { return !isAlphanumeric(r) })
+	return strings.TrimRight(strings.Join(words, ""), "0123456789")
+}
+
+// Element returns the need for the elements of a list or the values of a map.
+func (n Need) Element() Need {
+	switch n.kind() {
+	case Any:
+		return n
+	case List, Map:
+		return n.of(n.typ.Elem)
+	default:
+		return n.of(nil)
+	}
+}
+
+// Welcomes reports whether the work has a place for a column that the file does not store among the others.
+func (n Need) Welcomes(column string) bool {
+	if n.kind() == Struct {
+		member, used := n.Member(column)
+		return used && (member.typ != nil || n.keepsAll)
+	}
+	return n.kind() != List && !n.kind().scalar()
+}
+
+// ChoosesColumns reports whether the work takes its columns by their names, and not a row as a whole.
+func (n Need) ChoosesColumns(all []string) bool {
+	const unnamed = "\x00" // no command line can contain it
+	return n.kind() == Struct || n.arguments != nil && len(n.arguments(append(slices.Clip(all), unnamed))) <= len(all)
+}
+
+// IsCommand reports whether the value becomes an argument of a command, or a part of one.
+func (n Need) IsCommand() bool { return n.arguments != nil }
+
+// TakesAny reports whether the work takes a value of any type.
+func (n Need) TakesAny() bool { return n.kind() == Any }
+
+// TakesText reports whether the work takes a text, or a value that farm reads from one.
+func (n Need) TakesText() bool { return n.kind().scalar() && n.kind() != Bytes }
+
+// TakesNumber reports whether the work takes a number.
+func (n Need) TakesNumber() bool { return n.kind() == Integer || n.kind() == Float }
+
+// TakesDuration reports whether the work takes a time.Duration.
+func (n Need) TakesDuration() bool {
+	return n.typ != nil && strings.TrimLeft(n.typ.Name, "*") == "time.Duration"
+}
