@@ -15,7 +15,11 @@ type Need struct {
 
 // need returns what the work needs of a row.
 func (o *ReaderOptions) need() Need {
-	return Need{typ: o.Type, arguments: o.Arguments, keepsAll: o.KeepAll, strict: o.Strict}
+	n := Need{typ: o.Type, arguments: o.Arguments, keepsAll: o.KeepAll, strict: o.Strict}
+	if o.Type.takesJSON() { // it takes a row as an object
+		return n.of(&Type{Kind: Any})
+	}
+	return n
 }
 
 func (n Need) kind() Kind {
