@@ -280,6 +280,9 @@ func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	res, err := t.do(ctx, main, call)
 	res.Submissions = t.submissions.close()
 	l.condition = t.condition(main, len(res.Submissions) > 0)
+	if err == nil {
+		t.displayTexts(ctx, main, &res)
+	}
 	l.guests.clearVars()
 	if err != nil || r.Discard || len(l.guests.used) > 0 {
 		t.invalidateVars()

@@ -32,12 +32,12 @@ func TextsOf(list []byte, field string) (texts []string, ok bool) {
 	return texts, ok
 }
 
-// BarsOf returns the keys and the numbers of a map. It reports false for any other value.
+// BarsOf returns the keys and the numbers of a map, with numeric keys in their order. It reports false for any other value.
 func BarsOf(object []byte) (labels []string, y []float64, ok bool) {
 	if !isObject(object) {
 		return nil, nil, isNull(object)
 	}
-	for key, value := range members(object) {
+	for key, value := range shownMembers(object) {
 		n, isNumber := number(value)
 		if !isNumber && !isNull(value) {
 			return nil, nil, false
@@ -45,6 +45,14 @@ func BarsOf(object []byte) (labels []string, y []float64, ok bool) {
 		labels, y = append(labels, unquote(key, MaxCellBytes)), append(y, n)
 	}
 	return labels, y, true
+}
+
+// KeysOf returns the keys of an object, in the order of its JSON.
+func KeysOf(object []byte) (keys []string) {
+	for key := range members(object) {
+		keys = append(keys, unquote(key, MaxCellBytes))
+	}
+	return keys
 }
 
 func (c Chart) checkBars() error {

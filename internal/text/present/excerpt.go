@@ -74,7 +74,7 @@ func excerptOf(v Value) *excerpt {
 // positions.
 func pickRows(data []byte, head, tail int) (labels []string, rows []json.RawMessage) {
 	i := 0
-	for key, row := range members(data) {
+	for key, row := range shownMembers(data) {
 		if i < head || i >= tail {
 			label := strconv.Itoa(i)
 			if key != nil {

@@ -34,9 +34,12 @@ func isString(value []byte) bool { return len(value) > 0 && value[0] == '"' }
 func isNull(value []byte) bool   { return string(value) == "null" }
 
 // members returns the complete members of a list or object. Their keys are JSON, and nil in a list.
-func members(value []byte) iter.Seq2[[]byte, []byte] {
+func members(value []byte) iter.Seq2[[]byte, []byte] { return complete(partialMembers(value)) }
+
+// complete returns the keys and values of the members that have their end.
+func complete(all iter.Seq[member]) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, member []byte) bool) {
-		for m := range partialMembers(value) {
+		for m := range all {
 			if !m.whole || !yield(m.key, m.value) {
 				return
 			}

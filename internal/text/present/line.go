@@ -58,7 +58,7 @@ func (w *lineWriter) value(data []byte, whole bool, depth int) {
 func (w *lineWriter) members(data []byte, whole bool, depth int, brackets string) {
 	w.WriteByte(brackets[0])
 	written, omitted, separator := 0, 0, ""
-	for m := range partialMembers(data) {
+	for m := range orderedMembers(data) {
 		if omitted > 0 || written == maxLineMembers || depth == maxDepth || w.Len() >= w.limit || !m.whole && !isList(m.value) && !isObject(m.value) && !isString(m.value) {
 			omitted++
 			continue

@@ -1,6 +1,7 @@
 package present
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 )
@@ -53,6 +54,9 @@ func Render(v Value) Output {
 	}
 	if e := excerptOf(v); e != nil {
 		return Output{Text: Clip(e.text(), MaxTextBytes-len(cutMark)), HTML: e.html()}
+	}
+	if data, cut := v.forPeople(); v.Shown != "" && isString(data) && !cut { // the text of a method String
+		return Output{Text: cmp.Or(Clip(Visible(unquote(data, maxLineBytes)), maxLineBytes), `""`)}
 	}
 	return Output{Text: Line(v, maxLineBytes)}
 }

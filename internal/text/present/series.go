@@ -46,7 +46,7 @@ func SeriesOf(name string, v Value) ([]Series, error) {
 		return []Series{{Name: name}}, nil
 	}
 	var c columns
-	for key, element := range members(data) {
+	for key, element := range shownMembers(data) {
 		if isList(data) {
 			c.addRow(element)
 		} else if isList(element) {
@@ -95,7 +95,7 @@ func (c *columns) addRow(row []byte) {
 		c.add(nil, c.rows, row)
 	}
 	i := 0
-	for key, field := range members(row) {
+	for key, field := range shownMembers(row) {
 		if key == nil {
 			key = strconv.AppendInt(nil, int64(i), 10)
 		}

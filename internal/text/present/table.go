@@ -47,7 +47,7 @@ func NewTable(list []json.RawMessage) *Table {
 	return t
 }
 
-// eachField calls do for the fields of an object, in their order. Any other value is one field.
+// eachField calls do for the fields of an object, in the order of displays. Any other value is one field.
 func eachField(value []byte, do func(key, field []byte)) {
 	if !isObject(value) {
 		if len(value) > 0 {
@@ -55,7 +55,7 @@ func eachField(value []byte, do func(key, field []byte)) {
 		}
 		return
 	}
-	for key, field := range members(value) {
+	for key, field := range shownMembers(value) {
 		do(key, field)
 	}
 }

@@ -1,0 +1,55 @@
+package live
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"farm/engine/cell"
+	ns "farm/namespace"
+	"farm/namespace/value"
+)
+
+// maxStringTime limits the time for all calls of String that the display of a result needs.
+const maxStringTime = 3 * time.Second
+
+// displayTexts lets the methods String of a cell's value write its display. It runs after the commit, and makes
+// the next run decode the variables again, so the methods cannot change the namespace. If one of them fails,
+// the display stays as it is.
+func (t *tx) displayTexts(ctx context.Context, u *unit, res *ns.RunResult) {
+	hasString := func(v cell.Var) bool { return value.HasString(t.inst.vars[v.Name].v) }
+	if u == nil || res.JSON == nil || t.run.Call != "" || !t.inst.eng.CompiledSeesMethods() || !slices.ContainsFunc(u.Out, hasString) {
+		return
+	}
+	limit := maxStringTime
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	defer t.invalidateVars()
+	list := make([]json.RawMessage, len(u.Out))
+	err := t.inst.eng.CallCompiled(ctx, func() error {
+		for i, v := range u.Out {
+			list[i] = value.DisplayWithMethods(t.inst.vars[v.Name].v, value.DefaultViewBytes)
+		}
+		return nil
+	})
+	if err != nil || t.inst.eng.Broken() {
+		t.live.spent = t.live.spent || t.inst.eng.Broken()
+		return
+	}
+	if slices.ContainsFunc(list, func(shown json.RawMessage) bool { return shown == nil }) {
+		return
+	}
+	display := list[0]
+	if len(list) > 1 {
+		display = jsonArray(list)
+	}
+	res.Display = string(display)
+	if bytes.Equal(display, res.JSON) {
+		res.Display = ""
+	}
+}
