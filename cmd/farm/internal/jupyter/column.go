@@ -50,6 +50,28 @@ func (r *run) column(path string) (column, error) {
 	return c, nil
 }
 
+// labelType returns the type of the column's values, or nil. For a map it returns the type of the keys and reports
+// true, but only for numbers, whose order does not depend on their texts. variable is the type of the variable.
+func (c column) labelType(variable types.Type) (label types.Type, isKey bool) {
+	if variable == nil {
+		return nil, false
+	}
+	switch u := variable.Underlying().(type) {
+	case *types.Map:
+		if key, ok := u.Key().Underlying().(*types.Basic); ok && key.Info()&types.IsNumeric != 0 {
+			return u.Key(), true
+		}
+	case interface{ Elem() types.Type }:
+		if c.field.inGo == "" {
+			return u.Elem(), false
+		}
+		if found, _, _ := types.LookupFieldOrMethod(u.Elem(), true, nil, c.field.inGo); found != nil {
+			return found.Type(), false
+		}
+	}
+	return nil, false
+}
+
 // fieldsOf returns the fields of a struct, or of the structs in a list. Embedded fields come last.
 func fieldsOf(t types.Type, seen map[types.Type]bool) []field {
 	if t == nil || seen[t] {

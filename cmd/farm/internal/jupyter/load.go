@@ -2,7 +2,13 @@ package jupyter
 
 import (
 	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/data/datafile"
 	"farm/cmd/farm/internal/data/records"
 	"farm/namespace"
@@ -10,36 +16,90 @@ import (
 
 // load runs %load.
 func (r *run) load(s step) error {
-	name, value := s.args[0], datafile.NewValue(r.io, s.args[1:])
-	if err := value.Read("%load", s.flags); err != nil {
+	name := s.args[0]
+	if err := checkName(name); err != nil {
 		return err
 	}
-	if _, err := value.CheckInputs(); err != nil {
-		return err
-	}
-	items, err := r.items(r.name)
+	value, rereadable, err := openData(r.io, s, s.args[1:])
 	if err != nil {
 		return err
 	}
-	var typ *records.Type
-	if declared, err := namespace.VariableType(items, name); err == nil {
-		typ = records.TypeOf(declared)
-	} else if !errors.Is(err, namespace.ErrNoVariable) {
+	typ, err := r.declaredType(name)
+	if err != nil {
 		return err
+	}
+	var found *inferred
+	if typ == nil && rereadable {
+		if found, err = r.infer(s, name, value.Paths); err != nil {
+			return err
+		}
+		typ = found.typ
 	}
 	value.ReadAs(typ)
 	if err := value.ReadFiles(r.work); err != nil {
 		return err
 	}
-	set := r.namespace().SetJSON
+	if found != nil {
+		if err := r.declare(name, found); err != nil {
+			return err
+		}
+	}
 	if value.Strict {
-		set = r.namespace().SetJSONStrict
+		return r.namespace().SetJSONStrict(r.wait, name, value.JSON)
 	}
-	if err := set(r.wait, name, value.JSON); err != nil {
-		return err
-	}
-	if typ == nil && value.SawTable && value.JSON[1] == '{' {
-		r.out.note("%s had no type, so its rows are maps. For typed columns, declare it as a list of structs before %%load.", name)
-	}
-	return nil
+	return r.namespace().SetJSON(r.wait, name, value.JSON)
 }
+
+// declaredType returns the type that the user has given to a variable. It returns nil if the variable does not
+// exist, or has the type that %load has inferred.
+func (r *run) declaredType(name string) (*records.Type, error) {
+	items, err := r.items(r.name)
+	if err != nil {
+		return nil, err
+	}
+	declared, err := namespace.VariableType(items, name)
+	if errors.Is(err, namespace.ErrNoVariable) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	n, err := r.notes(r.work)
+	if err != nil || n.Inferred[name].Hash == hashOfType(declared) {
+		return nil, err
+	}
+	return records.TypeOf(declared), nil
+}
+
+// openData prepares the reading of files with the flags of %load. It reports whether they can be read twice.
+func openData(streams *console.Streams, s step, paths []string) (value *datafile.Value, rereadable bool, err error) {
+	value = datafile.NewValue(streams, paths)
+	if err := value.Read("%load", s.flags); err != nil {
+		return nil, false, err
+	}
+	rereadable, err = value.CheckInputs()
+	if err == nil {
+		return value, rereadable, nil
+	}
+	for _, path := range value.Paths {
+		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			return nil, false, cmdline.MissingFile(&noFileError{path, err})
+		}
+	}
+	return nil, false, err
+}
+
+// noFileError describes a missing file. It names the folder, because a notebook does not show that.
+type noFileError struct {
+	path string
+	err  error
+}
+
+func (e *noFileError) Error() string {
+	dir, err := os.Getwd()
+	if err != nil || filepath.IsAbs(e.path) {
+		return "there is no file " + e.path
+	}
+	return fmt.Sprintf("there is no file %s in the folder %s", e.path, dir)
+}
+
+func (e *noFileError) Unwrap() error { return e.err }

@@ -127,8 +127,6 @@ func TestTablesPicturesAndCharts(t *testing.T) {
 	table := c.run("type Row struct{ Name string; X int; Y *float64 }\nvar rows []Row\n%load --missing NA rows 'my rows.csv'\nrows").form("text/html")
 	contains(t, table, "<table", "&lt;b&gt;", "2.5")
 	c.fails("%load rows 'my rows.csv'", "line 3", "NA")
-	c.fails("%load rows absent.csv", "absent.csv")
-	c.run("%load untyped 'my rows.csv'\nlen(untyped)", "declare it", "\n2")
 
 	encoded := c.run(`import "image"; image.NewGray(image.Rect(0, 0, 3, 2))`).form("image/png")
 	if picture := must(png.Decode(base64.NewDecoder(base64.StdEncoding, strings.NewReader(encoded))))(t); picture.Bounds().Dx() != 3 {

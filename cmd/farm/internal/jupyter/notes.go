@@ -31,6 +31,8 @@ type notes struct {
 	// Scattered has the TARGETS of each list, until %%px runs in other ones. They are empty if %scatter has
 	// not finished.
 	Scattered map[string]string `json:"scattered"`
+	// Inferred describes the types that %load has declared, by variable.
+	Inferred map[string]inferredNote `json:"inferred"`
 
 	// Created identifies the namespace whose versions the following fields describe.
 	Created time.Time `json:"created"`
@@ -45,7 +47,7 @@ type notes struct {
 
 // readNotes returns the notes of a notebook's namespace. They are empty at first.
 func readNotes(ctx context.Context, in *tasks.Namespace) (*notes, error) {
-	n := &notes{Scattered: map[string]string{}, Before: map[uint64]uint64{}, Restored: map[uint64]uint64{}}
+	n := &notes{Scattered: map[string]string{}, Inferred: map[string]inferredNote{}, Before: map[uint64]uint64{}, Restored: map[uint64]uint64{}}
 	var text string
 	err := in.Get(ctx, notesVariable, &text)
 	if errors.Is(err, tasks.ErrNotFound) {
@@ -53,7 +55,7 @@ func readNotes(ctx context.Context, in *tasks.Namespace) (*notes, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if json.Unmarshal([]byte(text), n) != nil || n.Scattered == nil || n.Before == nil || n.Restored == nil {
+	if json.Unmarshal([]byte(text), n) != nil || n.Scattered == nil || n.Inferred == nil || n.Before == nil || n.Restored == nil {
 		return nil, fmt.Errorf("the kernel's notes are damaged; remove the namespace %s", in.Name())
 	}
 	return n, nil

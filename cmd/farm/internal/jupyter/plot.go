@@ -65,7 +65,7 @@ func (r *run) setX(s step, chart *present.Chart, path string) ([]float64, error)
 	texts, isText := c.texts()
 	if chart.Kind == present.BarChart && isText {
 		chart.Labels = texts
-		return nil, nil
+		return nil, r.nameLabels(chart, c)
 	}
 	if x, ok := present.TimesOf(texts); ok {
 		chart.XTime = true
@@ -84,7 +84,35 @@ func (r *run) setX(s step, chart *present.Chart, path string) ([]float64, error)
 	for _, n := range series[0].Y {
 		chart.Labels = append(chart.Labels, strconv.FormatFloat(n, 'f', -1, 64))
 	}
-	return nil, nil
+	return nil, r.nameLabels(chart, c)
+}
+
+// nameLabels replaces the labels of bars by the texts of their method String, if they have one. Only a cell
+// can call that, so the texts come from the display of the variable.
+func (r *run) nameLabels(chart *present.Chart, c column) error {
+	if len(chart.Labels) > present.MaxBars {
+		return nil // SVG refuses the chart
+	}
+	scope, err := r.scope(r.name)
+	if err != nil {
+		return err
+	}
+	label, isKey := c.labelType(scope.typeOf(c.variable))
+	if label == nil || !hasMethods(label, "String") {
+		return nil
+	}
+	info, err := r.runTask(r.name, c.variable, ignoreEvent)
+	if err != nil {
+		return err
+	}
+	texts, _ := present.TextsOf([]byte(info.Shown), c.field.inJSON)
+	if isKey {
+		texts = present.KeysOf([]byte(info.Shown))
+	}
+	if len(texts) == len(chart.Labels) {
+		chart.Labels = texts
+	}
+	return nil
 }
 
 // addSeries adds the numbers of an argument to a chart. A bar chart without an X takes its labels from a map.
@@ -99,7 +127,7 @@ func (r *run) addSeries(s step, chart *present.Chart, path string, x []float64) 
 			return s.usageError("a bar chart needs a map of numbers, or labels as X and numbers as Y")
 		}
 		chart.Labels, chart.Series = labels, []present.Series{{Name: path, Y: y}}
-		return nil
+		return r.nameLabels(chart, c)
 	}
 	series, err := c.series()
 	for _, one := range series {

@@ -1,0 +1,150 @@
+package jupyter
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"go/format"
+	"go/types"
+	"io"
+	"maps"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/data/records"
+)
+
+// rowSuffix follows the name of a variable in the name of the type that %load declares for its rows.
+const rowSuffix = "Row"
+
+// inferred is a type that %load has found for a variable.
+type inferred struct {
+	declaration string // source of a cell
+	typ         *records.Type
+	noted       inferredNote
+	remarks     []string
+}
+
+// inferredNote lets a later %load of the variable see that the user has not changed its type.
+type inferredNote struct {
+	Hash string `json:"hash"`          // see hashOfType
+	Row  string `json:"row,omitempty"` // the name of the type of the rows
+}
+
+// hashOfType identifies a type together with the definition of its elements.
+func hashOfType(t types.Type) string {
+	text := types.TypeString(t, nil)
+	if list, ok := t.(*types.Slice); ok {
+		text += " " + types.TypeString(list.Elem().Underlying(), nil)
+	}
+	hash := sha256.Sum256([]byte(text))
+	return fmt.Sprintf("%x", hash[:8])
+}
+
+// infer reads files without a type, and returns a type for their content. It changes nothing.
+func (r *run) infer(s step, name string, paths []string) (*inferred, error) {
+	// The second reading prints the notes about the files.
+	value, _, err := openData(&console.Streams{In: r.io.In, Out: io.Discard, Err: io.Discard}, s, paths)
+	if err != nil {
+		return nil, err
+	}
+	value.ReadAs(nil)
+	if err := value.ReadFiles(r.work); err != nil {
+		return nil, err
+	}
+	before, err := r.scope(r.name)
+	if err != nil {
+		return nil, err
+	}
+	n, err := r.notes(r.work)
+	if err != nil {
+		return nil, err
+	}
+	imports := map[string]string{} // the local name for each path
+	inference := records.Inference{Table: value.SawTable, Qualify: func(p string) string {
+		imports[p] = before.nameForImport(p, name)
+		return imports[p]
+	}}
+	source, isRow := inference.Infer(value.JSON)
+	found := &inferred{remarks: inference.Notes}
+	text := importsText(imports)
+	if isRow {
+		found.noted.Row = before.nameForRow(name, n.Inferred[name])
+		text += fmt.Sprintf("type %s %s\n", found.noted.Row, source)
+		source = "[]" + found.noted.Row
+	}
+	formatted, err := format.Source(fmt.Appendf(nil, "%svar %s %s", text, name, source))
+	if err != nil {
+		return nil, err
+	}
+	found.declaration = strings.ReplaceAll(string(formatted), "\n\n", "\n")
+	after, err := r.scopeAfter(r.name, found.declaration)
+	if err != nil {
+		return nil, fmt.Errorf("the type of the data does not fit the namespace, so declare %s yourself: %w\n%s", name, err, found.declaration)
+	}
+	found.typ, found.noted.Hash = records.TypeOf(after.typeOf(name)), hashOfType(after.typeOf(name))
+	return found, nil
+}
+
+// declare declares a variable with its inferred type, and shows the declaration.
+func (r *run) declare(name string, found *inferred) error {
+	before, err := r.scope(r.name)
+	if err != nil {
+		return err
+	}
+	if t := before.typeOf(name); t == nil || hashOfType(t) != found.noted.Hash {
+		if _, err := r.runTask(r.name, found.declaration, ignoreEvent); err != nil {
+			return r.explain(err, r.name, found.declaration)
+		}
+	}
+	fmt.Fprintln(r.io.Out, console.Visible(found.declaration))
+	for _, remark := range found.remarks {
+		r.io.Message("%s", remark)
+	}
+	return r.changeNotes(r.wait, func(n *notes) {
+		maps.DeleteFunc(n.Inferred, func(variable string, _ inferredNote) bool { return before.typeOf(variable) == nil })
+		n.Inferred[name] = found.noted
+	})
+}
+
+// importsText returns the import declarations for local names by their paths.
+func importsText(imports map[string]string) (text string) {
+	for _, p := range slices.Sorted(maps.Keys(imports)) {
+		if imports[p] == path.Base(p) {
+			text += fmt.Sprintf("import %q\n", p)
+		} else {
+			text += fmt.Sprintf("import %s %q\n", imports[p], p)
+		}
+	}
+	return text
+}
+
+// nameForImport returns a name under which a cell that declares a variable can import a package.
+func (s *scope) nameForImport(importPath, variable string) string {
+	return firstName(path.Base(importPath), func(name string) bool {
+		return name != variable && (s.imports[name] == importPath || s.isFree(name))
+	})
+}
+
+// nameForRow returns the name for the type of a variable's rows. It replaces only the type that %load has declared.
+func (s *scope) nameForRow(variable string, earlier inferredNote) string {
+	if earlier.Row != "" && s.typeOf(variable) != nil {
+		return earlier.Row
+	}
+	return firstName(variable+rowSuffix, s.isFree)
+}
+
+func (s *scope) isFree(name string) bool {
+	return s.imports[name] == "" && s.pkg.Scope().Lookup(name) == nil
+}
+
+// firstName returns the first of base, base2, base3 and so on that suits.
+func firstName(base string, suits func(string) bool) string {
+	name := base
+	for n := 2; !suits(name); n++ {
+		name = base + strconv.Itoa(n)
+	}
+	return name
+}

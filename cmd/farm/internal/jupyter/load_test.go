@@ -1,0 +1,70 @@
+package jupyter
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+)
+
+func (c *client) write(name, content string) {
+	check(c.t, os.WriteFile(filepath.Join(c.dir, name), []byte(content), 0o600))
+}
+
+func TestLoadInfersAType(t *testing.T) {
+	c := open(t)
+	c.write("sales.csv", "at,zip,unit price,Count\n2024-01-01T00:00:00Z,01067,2.5,1\n2024-01-05T00:00:00Z,10115,,3\n")
+	const declaration = "import \"time\"\ntype salesRow struct {\n\tAt        time.Time `json:\"at\"`\n\tZip       string    `json:\"zip\"`\n" +
+		"\tUnitPrice *float64  `json:\"unit price\"`\n\tCount     int\n}\nvar sales []salesRow"
+	contains(t, c.run("%load sales sales.csv\n%plot line sales.at sales.Count", declaration).form("image/svg+xml"), ">2024-01-03<")
+	c.shows("func total() float64 { return *sales[0].UnitPrice * float64(sales[1].Count) }\ntotal()", "7.5")
+	c.shows("%load sales sales.csv", declaration)
+
+	// An inferred type follows the file, also in a new kernel. A declared one stays.
+	c.write("more.csv", "n\n1\nNA\n")
+	c.run("%load more more.csv", "N string", `--missing "NA"`)
+	c.reopen()
+	c.run("%load --missing NA more more.csv\n*more[0].N + 1", "type moreRow struct", "N *int", "\n2")
+	c.run("var more []map[string]string")
+	c.shows("%load more more.csv\nmore[1][\"n\"]", `"NA"`)
+
+	c.write("names.json", `[{"when": "2024-01-01T00:00:00Z", "id": "12", "tags": ["a"]}]`)
+	c.run("%reset\ntime, namesRow := 1, 2\n%load names names.json\nnames[0].Id + names[0].Tags[0]", `import time2 "time"`, "var names []namesRow2", `"12a"`)
+	c.write("lines.txt", "1\n2.5\n")
+	c.run("%load lines lines.txt\n%plot hist lines", "var lines []float64")
+
+	c.fails("%load other sale.csv", "there is no file sale.csv in the folder ", "; did you mean sales.csv?")
+	c.write("bad.csv", "a,b\n\"1,234\",x\n")
+	c.fails("%load other bad.csv", "--decimal")
+	c.fails("other", "undefined: other")
+}
+
+func TestDisplaysUseStringAndTheOrderOfNumbers(t *testing.T) {
+	c := open(t)
+	c.run(`import "time"
+type Size int
+func (s Size) String() string { return []string{"small", "medium", "large"}[s] }
+type Shirt struct{ Size Size; Sold int }
+shirts := []Shirt{{2, 5}, {0, 7}}
+byMonth, byHour := map[time.Month]int{10: 1, 2: 2, 1: 3}, map[int]int{10: 1, 9: 2, 11: 3}`)
+	c.shows("90 * time.Second", "1m30s")
+	c.shows("shirts", "    Size  Sold\n0  large     5\n1  small     7")
+	c.shows("byHour", "    value\n 9      2\n10      1\n11      3")
+	for arguments, want := range map[string][]string{
+		"byHour": {"9", "10", "11"}, "byMonth": {"January", "February", "October"}, "shirts.Size shirts.Sold": {"large", "small"},
+	} {
+		var labels []string
+		for _, m := range regexp.MustCompile(`>(\w+)</text>`).FindAllStringSubmatch(c.run("%plot bar "+arguments).form("image/svg+xml"), -1) {
+			if slices.Contains(want, m[1]) {
+				labels = append(labels, m[1])
+			}
+		}
+		if !slices.Equal(labels, want) {
+			t.Errorf("%s has the labels %q, want %q", arguments, labels, want)
+		}
+	}
+	c.run("n := 1")
+	c.run("%plot bar byMonth")
+	c.run("%undo", "Took back the change of n.")
+}
