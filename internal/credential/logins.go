@@ -39,7 +39,8 @@ const (
 // ConfigVariable is the environment variable that replaces ~/.config/farm.
 const ConfigVariable = "FARM_CONFIG_DIR"
 
-func configFolder() (string, error) {
+// ConfigFolder returns the folder in which farm keeps the files of this user. It may not exist.
+func ConfigFolder() (string, error) {
 	if dir := os.Getenv(ConfigVariable); dir != "" {
 		return dir, nil
 	}
@@ -114,7 +115,7 @@ func FromEnvironment() (*Token, error) {
 
 // runningFolders returns the folders in which local farms may have announced themselves.
 func runningFolders() (out []string) {
-	if dir, err := configFolder(); err == nil {
+	if dir, err := ConfigFolder(); err == nil {
 		out = append(out, dir)
 	}
 	dir, _ := os.Getwd()
@@ -147,7 +148,7 @@ func readRunning(path string) *Token {
 // calls withdraw or ends. It skips folders in which it cannot write.
 func Announce(t Token, dir string, addrs []string) (withdraw func()) {
 	folders := []string{dir}
-	if config, err := configFolder(); err == nil {
+	if config, err := ConfigFolder(); err == nil {
 		folders = append(folders, config)
 	}
 	files := map[string]*os.File{}
@@ -185,7 +186,7 @@ func writeLocked(path string, t Token) (*os.File, error) {
 }
 
 func findLogin(addrs []string) (*Token, error) {
-	dir, err := configFolder()
+	dir, err := ConfigFolder()
 	for i := 0; err == nil && i < len(addrs); i++ {
 		path := filepath.Join(dir, loginsFolder, fileName(addrs[i]))
 		if _, missing := os.Stat(path); missing == nil {
@@ -202,7 +203,7 @@ func WriteFile(path string, t Token) error { return durable.WriteFile(path, []by
 // SaveLogin stores the token of the farm at addrs, and makes that farm the default. It returns the
 // folder that has the token.
 func SaveLogin(t Token, addrs []string) (string, error) {
-	dir, err := configFolder()
+	dir, err := ConfigFolder()
 	if err != nil {
 		return "", err
 	}
@@ -220,7 +221,7 @@ func SaveLogin(t Token, addrs []string) (string, error) {
 
 // DefaultFarm returns the addresses of the newest login, or nil if the user has logged out.
 func DefaultFarm() []string {
-	dir, err := configFolder()
+	dir, err := ConfigFolder()
 	if err != nil {
 		return nil
 	}
@@ -236,7 +237,7 @@ func DefaultFarm() []string {
 // fs.ErrNotExist if there is none.
 func RemoveLogin(addrs []string) error {
 	token, _ := findLogin(addrs) // a damaged file gives the zero token, so damaged files are removed too
-	dir, err := configFolder()
+	dir, err := ConfigFolder()
 	if token == nil || err != nil {
 		return fs.ErrNotExist
 	}

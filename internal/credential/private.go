@@ -16,7 +16,7 @@ func Places() []string {
 	if dir, err := os.UserConfigDir(); err == nil {
 		places = append(places, filepath.Join(dir, "farm")) // also if ConfigVariable replaces it
 	}
-	if dir, err := configFolder(); err == nil {
+	if dir, err := ConfigFolder(); err == nil {
 		_ = os.MkdirAll(dir, 0o700) // a user who cannot create it has no logins
 	}
 	places = slices.DeleteFunc(places, func(path string) bool { _, err := os.Stat(path); return err != nil })

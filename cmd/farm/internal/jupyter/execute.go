@@ -125,6 +125,9 @@ func (k *kernel) runSteps(r *run, code string, silent bool) (err error) {
 			k.log.Message("%v", err)
 		}
 	})()
+	if err := r.prepare(k.link.localFolder()); err != nil {
+		return err
+	}
 	if !silent {
 		if err := r.greet(steps[0]); err != nil {
 			return err

@@ -16,7 +16,7 @@ import (
 
 type object = protocol.Object
 
-// checkEvery is the interval at which the kernel checks whether the processes that it depends on still run.
+// checkEvery is the interval at which the kernel checks its notebook, and the processes that it depends on.
 const checkEvery = time.Second
 
 // Causes of the end of a kernel.
@@ -32,7 +32,7 @@ type kernel struct {
 	end     context.CancelCauseFunc
 	running atomic.Pointer[run] // nil between cells
 
-	// Only the goroutine of the shell channel uses these fields.
+	// Only the goroutine of the shell channel uses these fields, except for notebook.follow.
 	notebook *notebook
 	count    int       // number of the last cell
 	failedAt time.Time // cells that arrived before this time do not run
@@ -46,7 +46,8 @@ func (a *actions) runKernel(ctx context.Context, connectionFile, addr, nsPrefix 
 	}
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	k := &kernel{log: a.io, link: newLink(a.farm, addr), end: end, notebook: openNotebook(config, connectionFile, nsPrefix)}
+	n := openNotebook(config, connectionFile, nsPrefix)
+	k := &kernel{log: a.io, link: newLink(a.farm, addr, n.localFarm()), end: end, notebook: n}
 	defer k.link.close()
 	defer a.io.OnInterrupt(k.interrupt)()
 	server, err := protocol.Listen(config, a.io.Message)
@@ -58,14 +59,12 @@ func (a *actions) runKernel(ctx context.Context, connectionFile, addr, nsPrefix 
 	var all sync.WaitGroup
 	all.Go(func() { serve(ctx, server.Shell, k.answerShell) })
 	all.Go(func() { serve(ctx, server.Control, k.answerControl) })
+	all.Go(func() { k.followFile(ctx) })
 	if os.Getenv("JPY_PARENT_PID") != "" {
 		all.Go(func() { k.endWithParent(ctx) })
 	}
 	all.Wait()
-	if errors.Is(context.Cause(ctx), errRestart) {
-		return nil
-	}
-	return k.notebook.close(k.link)
+	return n.close(k.link, errors.Is(context.Cause(ctx), errRestart))
 }
 
 // serve answers the requests of a channel one after the other.
@@ -151,6 +150,15 @@ func (k *kernel) interrupt() {
 	if r := k.running.Load(); r != nil {
 		r.interrupt()
 	}
+}
+
+// followFile records the saves and renames of the notebook, of which Jupyter tells a kernel nothing.
+func (k *kernel) followFile(ctx context.Context) {
+	every(ctx, checkEvery, func() {
+		if err := k.notebook.follow(); err != nil {
+			k.log.Message("%v", err)
+		}
+	})
 }
 
 // endWithParent ends the kernel if the process that has started it dies.

@@ -3,6 +3,7 @@ package jupyter
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -15,25 +16,50 @@ import (
 type link struct {
 	farm *connect.Connector
 	addr string
+	home string // the folder of the local farm that has the notebook's values, or ""
 
 	mu    sync.Mutex
 	conns []*connect.Connection // the last is for new cells; a running cell can still use an earlier one
-	local bool                  // the farm is a local one
+	local string                // the folder of the farm if that is a local one
 	// A connection that has started a local farm waits for its other users when it is closed, until this
 	// context ends. Jupyter would kill a kernel that waits.
 	ctx    context.Context
 	cancel context.CancelFunc
 }
 
-func newLink(farm *connect.Connector, addr string) *link { return &link{farm: farm, addr: addr} }
+func newLink(farm *connect.Connector, addr, home string) *link {
+	return &link{farm: farm, addr: addr, home: home}
+}
+
+// findLocal returns the folder of the local farm that the kernel uses, or "" for another farm. A notebook
+// that was moved stays with the farm that has its values.
+func (l *link) findLocal() (string, error) {
+	if l.addr == "" && l.home != "" && connect.IsTrustedFolder(l.home) {
+		return l.home, nil
+	}
+	if connect.OrLogin(l.addr) != "" {
+		return "", nil
+	}
+	dir, _ := connect.FindFolder()
+	return filepath.Abs(dir)
+}
+
+// localFolder returns the folder of the farm of the last get, or "" if that is not a local one.
+func (l *link) localFolder() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.local
+}
 
 // get returns the connection. It starts a local farm if that does not run.
-func (l *link) get() (*connect.Connection, error) {
+func (l *link) get() (conn *connect.Connection, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.conns) == 0 {
-		l.local = connect.OrLogin(l.addr) == ""
-	} else if !l.local || l.isRunning() {
+		if l.local, err = l.findLocal(); err != nil {
+			return nil, err
+		}
+	} else if l.local == "" || l.isRunning() {
 		return l.conns[len(l.conns)-1], nil
 	}
 	if l.ctx == nil {
@@ -41,7 +67,11 @@ func (l *link) get() (*connect.Connection, error) {
 	}
 	// A local farm ends with the process that has started it, such as the kernel of another notebook. It
 	// keeps its addresses if they are free, so a running cell finds it again.
-	conn, err := l.farm.Connect(l.ctx, l.addr)
+	if l.local != "" {
+		conn, err = l.farm.ConnectLocal(l.ctx, l.local)
+	} else {
+		conn, err = l.farm.Connect(l.ctx, l.addr)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -51,8 +81,7 @@ func (l *link) get() (*connect.Connection, error) {
 
 // isRunning reports whether a process runs the local farm.
 func (l *link) isRunning() bool {
-	dir, _ := connect.FindFolder()
-	attached, err := localfarm.Attach(l.ctx, dir)
+	attached, err := localfarm.Attach(l.ctx, l.local)
 	if err == nil {
 		attached.Release()
 	}

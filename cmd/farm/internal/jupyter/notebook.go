@@ -1,33 +1,35 @@
 package jupyter
 
 import (
-	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/jupyter/catalog"
 	"farm/cmd/farm/internal/jupyter/protocol"
 	"farm/cmd/farm/internal/view"
 	"farm/internal/work/names"
 	"farm/tasks"
 )
 
-// maxStem is the number of characters of a notebook's file name in the name of its namespace.
-const maxStem = 40
-
 // notebook is the kernel's knowledge of its notebook and of that notebook's namespace.
 type notebook struct {
+	prefix    string // begins the name of own
 	own       string // the namespace that belongs to the notebook
 	temporary bool   // the kernel has no notebook file, so it removes that namespace at its end
 	memo      string // path of the file that keeps the choice of %ns for a restarted kernel
+
+	catalog *catalog.Catalog         // nil if the user has no folder for it
+	entry   *catalog.Notebook        // nil if the kernel has no notebook file, or the catalog does not work
+	trouble error                    // the reason why it does not work, until the user knows that
+	used    map[string]*catalog.Mark // the namespaces that the kernel keeps batch runs out of
+	copies  map[string]string        // the temporary copies that a batch run has of such namespaces
 
 	name    string        // the namespace in which cells run
 	greeted bool          // the user knows whether that has content
@@ -35,7 +37,9 @@ type notebook struct {
 }
 
 func openNotebook(config protocol.Config, connectionFile, prefix string) *notebook {
-	n := &notebook{own: prefix + ownName(config), temporary: config.Notebook == "", memo: connectionFile + ".namespace"}
+	n := &notebook{prefix: prefix, own: prefix + ownName(config), temporary: config.Notebook == "", memo: connectionFile + ".namespace",
+		used: map[string]*catalog.Mark{}, copies: map[string]string{}}
+	n.trouble = n.identify(config)
 	n.name = n.own
 	if chosen, err := os.ReadFile(n.memo); err == nil && names.Name.Valid(string(chosen)) {
 		n.name = string(chosen)
@@ -43,28 +47,18 @@ func openNotebook(config protocol.Config, connectionFile, prefix string) *notebo
 	return n
 }
 
-// ownName returns the name of a notebook's namespace, without the prefix. Jupyter gives a restarted kernel
-// the same connection file, so the name stays the same.
-func ownName(config protocol.Config) string {
-	if config.Notebook == "" {
-		hash := sha256.Sum256([]byte("namespace " + config.Key))
-		return fmt.Sprintf("tmp-%x", hash[:8])
+// close ends the use of the notebook. Without a restart, it removes the things that only a restarted kernel would need.
+func (n *notebook) close(farm *link, restart bool) error {
+	for _, mark := range n.used {
+		defer mark.Release()
 	}
-	stem := strings.Map(func(r rune) rune {
-		if names.Name.Valid(string(r)) {
-			return r
-		}
-		return '-'
-	}, strings.TrimSuffix(filepath.Base(config.Notebook), ".ipynb"))
-	// The users of a JupyterHub can have the same paths.
-	hash := sha256.Sum256(fmt.Appendf(nil, "%q %q", cmp.Or(os.Getenv("JUPYTERHUB_USER"), os.Getenv("USER")), config.Notebook))
-	return fmt.Sprintf("%s-%x", stem[:min(len(stem), maxStem)], hash[:5])
-}
-
-// close removes the things that only a restarted kernel would need.
-func (n *notebook) close(farm *link) error {
-	os.Remove(n.memo)
-	if !n.temporary {
+	if !restart {
+		os.Remove(n.memo)
+	}
+	if n.entry != nil {
+		return n.entry.Close(restart)
+	}
+	if restart || !n.temporary {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), endTimeout)
@@ -73,7 +67,26 @@ func (n *notebook) close(farm *link) error {
 	if conn == nil {
 		return nil
 	}
-	return dropWithEngines(ctx, conn, n.own)
+	err := dropWithEngines(ctx, conn, n.own)
+	for _, copied := range n.copies {
+		err = errors.Join(err, dropWithEngines(ctx, conn, copied))
+	}
+	return err
+}
+
+// prepare makes sure that the steps of a cell run in the right namespace. localFarm is the folder of the farm, or "".
+func (r *run) prepare(localFarm string) error {
+	if r.trouble != nil && !r.temporary {
+		r.io.Message("the kernel knows this notebook only by its path, so do not rename it or run it with nbconvert: %v", r.trouble)
+		r.trouble = nil
+	}
+	if err := r.follow(); err != nil {
+		r.io.Message("the notebook may lose its values if you rename it: %v", err)
+	}
+	if err := r.settle(localFarm); err != nil {
+		return err
+	}
+	return r.claim()
 }
 
 // dropWithEngines removes a namespace, its notes, and the namespaces that %%px has created for it.
@@ -136,11 +149,11 @@ func (r *run) selectNamespace(s step) error {
 		return cmdline.UsageErrorf("the name is too long for a notebook, which adds endings such as %s to it", notesMark)
 	}
 	r.name = s.args[0]
-	if err := os.WriteFile(r.memo, []byte(r.name), 0o600); err != nil {
+	if err := errors.Join(os.WriteFile(r.memo, []byte(r.name), 0o600), r.noteChosen(r.name)); err != nil {
 		r.io.Message("a restarted kernel will not return to this namespace: %v", err)
 	}
 	r.out.note("Cells now run in the namespace %s.", r.name)
-	return nil
+	return r.claim()
 }
 
 // reset runs %reset.
