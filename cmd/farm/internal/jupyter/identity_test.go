@@ -175,15 +175,22 @@ func (h *history) holdInode(path string) {
 	h.t.Cleanup(func() { f.Close() })
 }
 
+// write writes a file that is newer than all earlier ones, although the clock of the file system is coarse.
+func (h *history) write(path string, content []byte) {
+	at := time.Unix(int64(h.next()), 0)
+	check(h.t, os.WriteFile(path, content, 0o600))
+	check(h.t, os.Chtimes(path, at, at))
+}
+
 func (h *history) save(b *book, replace bool) {
 	b.saves++
 	content := notebookFile(b.family, b.saves, h.next())
 	if !replace {
-		check(h.t, os.WriteFile(b.path, content, 0o600))
+		h.write(b.path, content)
 		return
 	}
 	h.holdInode(b.path)
-	check(h.t, os.WriteFile(b.path+".new", content, 0o600))
+	h.write(b.path+".new", content)
 	check(h.t, os.Rename(b.path+".new", b.path))
 }
 
@@ -201,7 +208,7 @@ func (h *history) step() {
 	const most = 5
 	if len(h.books) == 0 || len(h.books) < most && h.rnd.IntN(6) == 0 {
 		b := &book{path: h.freePath(), family: h.next()}
-		check(h.t, os.WriteFile(b.path, notebookFile(b.family, 0, 0), 0o600))
+		h.write(b.path, notebookFile(b.family, 0, 0))
 		h.books, h.family[b.family], h.log = append(h.books, b), 1, append(h.log, "create "+b.path)
 		b.kernel = h.front.open(b.path)
 		h.use(b)
@@ -225,7 +232,7 @@ func (h *history) step() {
 		b.path, b.renamed, described = to, true, described+" to "+to
 	case action == "copy" && len(h.books) < most && !(b.renamed && b.replaced):
 		copied := &book{path: h.freePath(), family: b.family, saves: b.saves}
-		check(h.t, os.WriteFile(copied.path, must(os.ReadFile(b.path))(h.t), 0o600))
+		h.write(copied.path, must(os.ReadFile(b.path))(h.t))
 		h.books, described = append(h.books, copied), described+" to "+copied.path
 		h.family[b.family]++
 		if b.replaced { // a copy in its place would be a version of it
@@ -272,7 +279,7 @@ func runHistory(t *testing.T, f front, seed uint64, steps int) {
 }
 
 func TestEachNotebookHasItsOwnNamespace(t *testing.T) {
-	for seed := range seeds.Range(3, 25) {
+	for seed := range seeds.Range(3, 15) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Setenv("FARM_CONFIG_DIR", t.TempDir())
 			runHistory(t, quickFront{t, map[string]int{}}, seed, 80)

@@ -77,7 +77,7 @@ func (n *notebook) close(farm *link, restart bool) error {
 // prepare makes sure that the steps of a cell run in the right namespace. localFarm is the folder of the farm, or "".
 func (r *run) prepare(localFarm string) error {
 	if r.trouble != nil && !r.temporary {
-		r.io.Message("the kernel knows this notebook only by its path, so do not rename it or run it with nbconvert: %v", r.trouble)
+		r.io.Message("the kernel knows this notebook only by its path, so a rename or a batch run can take its values: %v", r.trouble)
 		r.trouble = nil
 	}
 	if err := r.follow(); err != nil {
