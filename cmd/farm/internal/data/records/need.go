@@ -30,6 +30,9 @@ func (n Need) kind() Kind {
 }
 
 func (n Need) of(t *Type) Need {
+	if t != nil {
+		t = t.complete()
+	}
 	n.typ = t
 	return n
 }
