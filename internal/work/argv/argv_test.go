@@ -152,3 +152,12 @@ func TestNames(t *testing.T) {
 		t.Errorf("%q, %v", template.Names(), err)
 	}
 }
+
+func TestMentions(t *testing.T) {
+	for arg, want := range map[string]bool{"{a}": true, "x{a/.}y": true, "{}": false, "a": false, "{{a}}": false, "{ab}": false} {
+		template, err := Parse([]string{"echo", arg}, false)
+		if err != nil || template.Mentions("a") != want {
+			t.Errorf("%s: want %t; %v", arg, want, err)
+		}
+	}
+}

@@ -6,23 +6,18 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"pgregory.net/rapid"
-
-	"farm/internal/work/argv"
 )
 
-func command(t *testing.T, line string) ReaderOptions {
-	t.Helper()
-	template, err := argv.Parse(strings.Fields(line), false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ReaderOptions{Command: template}
-}
+// command is a Command that mentions these columns.
+type command []string
+
+func (c command) Mentions(column string) bool { return slices.Contains(c, column) }
 
 func TestUnusedHeadersAreReported(t *testing.T) {
 	const pairs, second, advice = "a.fq,b.fq\nc.fq,d.fq\n", `{"a.fq":"c.fq","b.fq":"d.fq"}`, "--header none"
@@ -30,13 +25,11 @@ func TestUnusedHeadersAreReported(t *testing.T) {
 		{text: pairs, want: second, says: advice},
 		{text: pairs, typ: "map[string]string{}", want: second, says: advice},
 		{text: pairs, typ: "[]string{}", want: `["c.fq","d.fq"]`, says: advice},
-		{text: pairs, o: command(t, "echo {}"), want: second, says: advice},
-		{text: pairs, o: command(t, "echo"), want: second, says: advice},
-		{text: "a\nx\n", o: command(t, "echo {} {{a}}"), want: `{"a":"x"}`, says: advice},
-		{text: pairs, o: command(t, "echo {} {a.fq/}"), want: second},
+		{text: pairs, o: ReaderOptions{Command: command{}}, want: second, says: advice},
+		{text: pairs, o: ReaderOptions{Command: command{"a.fq"}}, want: second},
 		{text: pairs, o: ReaderOptions{Header: 1}, want: second},
-		{text: "# made today\n" + pairs, o: command(t, "echo {}"), want: second, says: `line 2 ("a.fq, b.fq") is the header`},
-		{text: "name,n\nx,1\n", o: command(t, "echo {}"), want: `{"name":"x","n":"1"}`, says: advice},
+		{text: "# made today\n" + pairs, o: ReaderOptions{Command: command{}}, want: second, says: `line 2 ("a.fq, b.fq") is the header`},
+		{text: "name,n\nx,1\n", o: ReaderOptions{Command: command{}}, want: `{"name":"x","n":"1"}`, says: advice},
 		{text: "name,town\nx,y\n", want: `{"name":"x","town":"y"}`},
 		{text: "who,day\nx,2024-01-31\n", want: `{"who":"x","day":"2024-01-31"}`},
 		{text: "ann,NA\nbob,1\n", want: `{"ann":"bob","NA":"1"}`, says: advice},
@@ -48,11 +41,12 @@ func TestUnusedHeadersAreReported(t *testing.T) {
 }
 
 func TestCellsForCommands(t *testing.T) {
-	o := command(t, "echo {} {a}")
+	o := ReaderOptions{Command: command{"a"}}
 	missing := o
 	missing.Missing = []string{"#N/A"}
 	for _, c := range []example{
 		{text: ",a\n,1\nx,2\n", o: o, want: `{"column1":"","a":"1"} {"column1":"x","a":"2"}`},
+		{text: "a,b\n,kg\nx,1\ny,2\n", o: o, want: `{"a":"","b":"kg"} {"a":"x","b":"1"} {"a":"y","b":"2"}`, says: "line 2 has words above numbers"},
 		{text: "a,b,\n1,2,\n", o: o, want: `{"a":"1","b":"2"}`},
 		{text: "a,b\n#N/A,1\n", o: o, want: `{"a":"#N/A","b":"1"}`, says: `--missing "#N/A"`},
 		{text: "a,b\n#N/A,1\n", o: missing, want: `{"a":null,"b":"1"}`},

@@ -42,6 +42,26 @@ func (b *tableReader) noteUnusedHeader(names []Cell, data []row) {
 	b.r.note("line %d (%s) is the header, not a record%s", b.header, quote(header.text()), advice)
 }
 
+// noteUnits reports a first row of words above numbers, such as the units of the columns.
+func (b *tableReader) noteUnits(data []row) {
+	const leastBelow = 2 // rows that show what a column holds
+	if b.header == 0 || len(data) <= leastBelow {
+		return
+	}
+	if first := &data[0]; len(first.cells) > 1 && !slices.ContainsFunc(first.cells, isValue) && first.standsAboveValues(data[1:]) {
+		b.r.note("line %d has words above numbers, and farm reads it as a record: remove the line if it holds units or names", first.line)
+	}
+}
+
+// isValue reports whether a cell holds a number, a time or another value that is not a word.
+func isValue(c Cell) bool {
+	if _, ok := parseNumber(c.Text); ok || c.Kind != TextCell {
+		return c.Text != ""
+	}
+	_, err := timeText(c.Text)
+	return err == nil
+}
+
 // usualNames are frequent names of columns, and rare as values.
 var usualNames = []string{"id", "name", "key", "value", "file", "filename", "path", "url", "date", "title", "label", "text"}
 
@@ -52,13 +72,6 @@ func (r *row) hasUsualName() bool {
 
 // standsAboveValues reports whether a word of r stands above a column of numbers or times.
 func (r *row) standsAboveValues(rows []row) bool {
-	isValue := func(c Cell) bool {
-		if _, ok := parseNumber(c.Text); ok || c.Kind != TextCell {
-			return true
-		}
-		_, err := timeText(c.Text)
-		return err == nil
-	}
 	for i, name := range r.cells {
 		filled := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return i >= len(r.cells) || r.cells[i].Text == "" })
 		hasText := slices.ContainsFunc(filled, func(r row) bool { return !isValue(r.cells[i]) })

@@ -134,6 +134,7 @@ func (b *tableReader) begin(names []Cell, rows []row, o *ReaderOptions) error {
 	b.learn(b.data(rows))
 	b.findSparse(b.data(rows))
 	b.noteUnusedHeader(names, b.data(rows))
+	b.noteUnits(b.data(rows))
 	return nil
 }
 

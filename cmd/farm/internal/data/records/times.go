@@ -75,8 +75,8 @@ func parseDate(s string) (date, other *time.Time) {
 		return nil
 	}
 	for _, layout := range dateLayouts {
-		if date = parse(layout); date != nil {
-			return date, nil
+		if t := parse(layout); t != nil {
+			return t, nil
 		}
 	}
 	s = strings.ReplaceAll(s, "-", "/")

@@ -19,7 +19,6 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/cmd/farm/internal/data/records"
-	"farm/internal/work/argv"
 )
 
 // parameter returns the description of a type in Go syntax, in which Time stands for time.Time.
@@ -155,9 +154,12 @@ func wantOutcome(t *testing.T, got, lines, message string) {
 	}
 }
 
+// wholeRow is a command that takes all values of a row.
+type wholeRow struct{}
+
+func (wholeRow) Mentions(string) bool { return false }
+
 func TestOwnFilesFollowTheRulesOfCells(t *testing.T) {
-	template, err := argv.Parse([]string{"echo", "{}"}, false)
-	must(t, err)
 	for _, f := range formats {
 		for _, c := range []struct{ lines, goType, want, message string }{
 			{`{"a":1,"b":2}` + "\n" + `{"a":3}`, "struct{ A, B int }", `{"A":1,"B":2}`, "use *int"},
@@ -168,7 +170,7 @@ func TestOwnFilesFollowTheRulesOfCells(t *testing.T) {
 			{`{" a":" x ","b":"aGk=","c":""}`, "struct{ A string; B []byte; C *string }", `{"A":" x ","B":"aGk=","C":""}`, ""},
 			{`{"a":1,"b":2}` + "\n" + `{"b":3}`, "", `{"a":1,"b":2} {"a":null,"b":3}`, ""},
 		} {
-			o := records.ReaderOptions{Command: template}
+			o := records.ReaderOptions{Command: wholeRow{}}
 			if c.goType != "" {
 				o = records.ReaderOptions{Type: parameter(t, c.goType)}
 			}
