@@ -197,6 +197,8 @@ var limitTables = []struct {
 		{"magics and pieces of code in one cell", "cmd/farm/internal/jupyter.maxSteps", "number"},
 		{"namespaces of %%px", "cmd/farm/internal/jupyter.maxTargets", "number"},
 		{"JSON of a variable for %plot", "cmd/farm/internal/jupyter.maxPlotted", "bytes"},
+		{"notebooks that the kernels of a user recognize", "cmd/farm/internal/jupyter/catalog.maxEntries", "number"},
+		{"fields of a struct that %load infers", "cmd/farm/internal/data/records.maxInferredFields", "number"},
 		{"message to the kernel", "cmd/farm/internal/jupyter/protocol.MaxMessage", "bytes"},
 	}},
 	{"Backups", []limit{
