@@ -25,6 +25,8 @@ type Allowance struct {
 	// Hidden lists files and folders that no task may reach. The places where this user keeps farm's tokens are
 	// always hidden.
 	Hidden []string
+	// PassEnv names the variables of this process that commands inherit besides the usual search paths.
+	PassEnv []string
 	// WorkDir is the folder in which the worker creates one for its cache and for the private folders of tasks. Several
 	// workers can have the same. Default: /var/tmp.
 	WorkDir     string
@@ -55,6 +57,9 @@ func (a Allowance) parse() (c allowance, err error) {
 		return c, err
 	}
 	if c.grants, err = sandbox.ParseGrants(a.Grants); err != nil {
+		return c, err
+	}
+	if err := command.CheckPassed(a.PassEnv); err != nil {
 		return c, err
 	}
 	switch {
@@ -115,7 +120,7 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 	if slices.Contains(allowed.kinds, kinds.Command) {
 		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}})
 		w.agent.Add(command.New(w.cells.Shared, command.Config{Worker: cfg.ID, HasGPUs: len(cfg.offer().Units["gpu"]) > 0, Dir: w.dir,
-			Grants: allowed.grants, Commands: w.commands}))
+			Passed: cfg.Allow.PassEnv, Grants: allowed.grants, Commands: w.commands}))
 	}
 	return nil
 }

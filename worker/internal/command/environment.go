@@ -1,9 +1,7 @@
 package command
 
 import (
-	"cmp"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,23 +13,24 @@ import (
 const gpuResource = "gpu"
 
 var (
-	gpuVariables = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"}
+	folderVariables = []string{"PWD", "HOME", "TMPDIR"}
+	gpuVariables    = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"}
 	// threadVariables keep libraries from starting a thread for each processor of the machine.
 	threadVariables = []string{"FARM_CPUS", "OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "GOMAXPROCS"}
 )
 
-// commonVariables returns the variables that all commands of a worker get. Only the search paths come from the
-// worker's own environment, which can contain its token.
+// commonVariables returns the variables that all commands of a worker get. Those that they inherit replace farm's defaults.
 func commonVariables(cfg Config) []string {
-	env := []string{
-		"PATH=" + cmp.Or(os.Getenv("PATH"), "/usr/local/bin:/usr/bin:/bin"), "LANG=C.UTF-8", "TZ=UTC", "FARM_WORKER=" + cfg.Worker,
+	defaults := []string{
+		"PATH=/usr/local/bin:/usr/bin:/bin", "LANG=C.UTF-8", "TZ=UTC", "FARM_WORKER=" + cfg.Worker,
 		"PYTHONUNBUFFERED=1",        // so that "farm logs -f" shows each line
 		"PYTHONDONTWRITEBYTECODE=1", // a cache beside a shared module would be an output of every input
 	}
-	if path := os.Getenv("LD_LIBRARY_PATH"); path != "" {
-		env = append(env, "LD_LIBRARY_PATH="+path)
+	inherited := slices.DeleteFunc(inheritedVariables(cfg), func(v string) bool { return v == "PATH=" })
+	for _, v := range inherited {
+		defaults = setVariable(defaults, len(defaults), v)
 	}
-	return env
+	return defaults
 }
 
 // environment returns the variables of the attempt. Those of the task replace farm's own.
@@ -59,13 +58,19 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 	}
 	own := len(env)
 	for _, v := range a.Work.Env {
-		prefix := v[:strings.IndexByte(v, '=')+1]
-		if i := slices.IndexFunc(env[:own], func(old string) bool { return strings.HasPrefix(old, prefix) }); i >= 0 {
-			env[i] = v
-		} else {
-			env = append(env, v)
-		}
+		env = setVariable(env, own, v)
 	}
+	return env
+}
+
+// setVariable adds v, which has the form NAME=VALUE, to env. It replaces a variable of that name among the first n.
+func setVariable(env []string, n int, v string) []string {
+	prefix := v[:strings.IndexByte(v, '=')+1]
+	i := slices.IndexFunc(env[:n], func(old string) bool { return strings.HasPrefix(old, prefix) })
+	if i < 0 {
+		return append(env, v)
+	}
+	env[i] = v
 	return env
 }
 

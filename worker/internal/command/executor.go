@@ -16,8 +16,9 @@ import (
 
 // Config configures an Executor.
 type Config struct {
-	Worker   string // ID of the worker, for messages
-	HasGPUs  bool   // the worker offers the resource "gpu"
+	Worker   string   // ID of the worker, for messages
+	HasGPUs  bool     // the worker offers the resource "gpu"
+	Passed   []string // names of the variables that commands inherit besides the search paths; see CheckPassed
 	Dir      *workdir.Dir
 	Grants   sandbox.Grants // all that the worker offers
 	Commands *sandbox.Commands

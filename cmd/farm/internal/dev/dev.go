@@ -18,6 +18,7 @@ import (
 	"farm/internal/resources/offer"
 	"farm/localfarm"
 	"farm/tasks"
+	"farm/worker"
 )
 
 type actions struct {
@@ -36,6 +37,7 @@ type devOptions struct {
 	dir, logStore string
 	workDir       string
 	grants        []string
+	passEnv       []string
 	open          bool
 	offer         offer.Offer
 }
@@ -59,6 +61,7 @@ func (a *actions) devCommand() *cli.Command {
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb (default: wal)", Destination: &o.logStore},
 			&cli.BoolFlag{Name: "open", Usage: "accept clients without a token, such as programs built with an earlier version of farm", Destination: &o.open},
 			cmdline.GrantFlag(&o.grants),
+			cmdline.PassEnvFlag(&o.passEnv),
 			&cli.StringFlag{Name: "work-dir", Usage: "keep the cache and the private folders of programs and commands below `FOLDER` (default: /var/tmp)", Destination: &o.workDir},
 		}, cmdline.OfferFlags(&o.offer)...),
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
@@ -66,6 +69,9 @@ func (a *actions) devCommand() *cli.Command {
 				return cmdline.UsageErrorf("dev: -n and --slots cannot be negative")
 			}
 			if err := o.offer.Check(); err != nil {
+				return cmdline.UsageErrorf("dev: %v", err)
+			}
+			if err := (worker.Allowance{PassEnv: o.passEnv}).Check(!o.open); err != nil {
 				return cmdline.UsageErrorf("dev: %v", err)
 			}
 			return a.runDev(c.Context, &o)
@@ -91,6 +97,9 @@ func (a *actions) runDev(ctx context.Context, o *devOptions) error {
 	}}
 	if o.slots > 0 {
 		opt.Args = append(opt.Args, "--slots", strconv.Itoa(o.slots))
+	}
+	for _, name := range o.passEnv {
+		opt.Args = append(opt.Args, "--pass-env", name)
 	}
 	if o.logStore != "" {
 		opt.Args = append(opt.Args, "--log-store", o.logStore)

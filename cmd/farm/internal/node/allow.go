@@ -29,6 +29,7 @@ func allowFlags(a *worker.Allowance) []cli.Flag {
 			return nil
 		})},
 		cmdline.GrantFlag(&a.Grants),
+		cmdline.PassEnvFlag(&a.PassEnv),
 		cmdline.RepeatedFlag("hide", "keep the file or folder at `PATH` from commands, like farm's own data and tokens; may be repeated", &a.Hidden),
 		&cli.StringFlag{Name: "work-dir", Usage: "keep the cache and the private folders of programs and commands below `FOLDER` (default: /var/tmp)", Destination: &a.WorkDir},
 		size("cache-size", "cache up to `SIZE` of programs and shared files (default: 4GiB)", &a.CacheBytes),
