@@ -69,8 +69,9 @@ func (o Offer) String() string {
 //	gpu=2,   only the unit 2
 //	gpu=,    no unit
 //
-// visibleGPUs is the value of CUDA_VISIBLE_DEVICES. If gpu has this value, it is a list also without a comma.
-func ParseUnits(texts []string, visibleGPUs string) (map[string][]string, error) {
+// If variables such as CUDA_VISIBLE_DEVICES limit the GPUs of the process, gpu has only those devices. The name of
+// the only device is then a list also without a comma.
+func ParseUnits(texts []string, env LookupEnv) (map[string][]string, error) {
 	values, name := map[string][]string{}, ""
 	for _, text := range texts {
 		for i, field := range strings.Split(text, ",") {
@@ -89,7 +90,13 @@ func ParseUnits(texts []string, visibleGPUs string) (map[string][]string, error)
 	}
 	all := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		units, err := unitsOf(name, values[name], visibleGPUs)
+		var units []string
+		var err error
+		if name == gpuResource {
+			units, err = gpusOf(values[name], env)
+		} else {
+			units, err = unitsOf(name, values[name])
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -101,11 +108,11 @@ func ParseUnits(texts []string, visibleGPUs string) (map[string][]string, error)
 }
 
 // unitsOf returns the units of a resource. fields are the parts of its value between commas.
-func unitsOf(name string, fields []string, visibleGPUs string) ([]string, error) {
+func unitsOf(name string, fields []string) ([]string, error) {
 	if err := resources.CheckCount(name, 1); err != nil {
 		return nil, err
 	}
-	if len(fields) > 1 || name == "gpu" && visibleGPUs != "" && fields[0] == visibleGPUs {
+	if len(fields) > 1 {
 		return slices.DeleteFunc(fields, func(s string) bool { return s == "" }), nil
 	}
 	n, err := strconv.Atoi(fields[0])

@@ -7,13 +7,11 @@ import (
 )
 
 func TestParseUnits(t *testing.T) {
-	const visibleGPUs = "3"
 	for texts, want := range map[string]string{
 		"gpu=2":                               "map[gpu:[0 1]]",
 		"gpu=0,2 fpga=1":                      "map[fpga:[0] gpu:[0 2]]",
 		"gpu=0,2,fpga=2,,seat=1":              "map[fpga:[2] gpu:[0 2] seat:[0]]",
 		"gpu=MIG-GPU-5c1e/1/0,":               "map[gpu:[MIG-GPU-5c1e/1/0]]",
-		"gpu=3 fpga=3":                        "map[fpga:[0 1 2] gpu:[3]]",
 		"gpu=,":                               "map[]",
 		"gpu=4096":                            " 4095]]",
 		"gpu=4097":                            "use 1 to 4096",
@@ -28,7 +26,7 @@ func TestParseUnits(t *testing.T) {
 		"memory=2":                            "not a counted resource",
 		"a=1,b=1,c=1,d=1,e=1,f=1,g=1,h=1,i=1": "the limit is 8",
 	} {
-		units, err := ParseUnits(strings.Fields(texts), visibleGPUs)
+		units, err := ParseUnits(strings.Fields(texts), environment(""))
 		got := fmt.Sprint(units)
 		if err != nil {
 			got = err.Error()

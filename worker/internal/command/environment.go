@@ -9,12 +9,8 @@ import (
 	"farm/worker/internal/workdir"
 )
 
-// gpuResource is the counted resource whose units GPU libraries learn from gpuVariables.
-const gpuResource = "gpu"
-
 var (
 	folderVariables = []string{"PWD", "HOME", "TMPDIR"}
-	gpuVariables    = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"}
 	// threadVariables keep libraries from starting a thread for each processor of the machine.
 	threadVariables = []string{"FARM_CPUS", "OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "GOMAXPROCS"}
 )
@@ -51,10 +47,8 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 	for _, name := range slices.Sorted(maps.Keys(a.Grant.Units)) {
 		env = append(env, "FARM_RESOURCE_"+strings.Map(inVariable, strings.ToUpper(name))+"="+strings.Join(a.Grant.Units[name], ","))
 	}
-	if x.cfg.HasGPUs { // an empty list hides the GPUs of other tasks
-		for _, name := range gpuVariables {
-			env = append(env, name+"="+strings.Join(a.Grant.Units[gpuResource], ","))
-		}
+	if x.cfg.HasGPUs {
+		env = append(env, showGPUs(a.Grant.Units[gpuResource])...)
 	}
 	own := len(env)
 	for _, v := range a.Work.Env {

@@ -48,7 +48,7 @@ func CheckPassed(variables []string) error {
 
 // inheritedVariables returns the variables of this process that commands get, as NAME=VALUE.
 func inheritedVariables(cfg Config) (env []string) {
-	for _, name := range slices.Concat(searchPaths, cfg.Passed) {
+	for _, name := range slices.Concat(searchPaths, inheritedGPUVariables(cfg), cfg.Passed) {
 		if value, ok := os.LookupEnv(name); ok {
 			env = append(env, name+"="+value)
 		}

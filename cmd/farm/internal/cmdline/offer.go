@@ -29,7 +29,7 @@ func OfferFlags(o *offer.Offer) []cli.Flag {
 		&cli.GenericFlag{Name: "resource", Usage: "offer a counted resource as `NAME=COUNT`, or as a list of its units such as gpu=0,2; may be repeated",
 			Value: Setter(func(text string) (err error) {
 				counted = append(counted, text)
-				o.Units, err = offer.ParseUnits(counted, os.Getenv("CUDA_VISIBLE_DEVICES"))
+				o.Units, err = offer.ParseUnits(counted, os.LookupEnv)
 				return invalid(err)
 			})},
 	}

@@ -39,11 +39,14 @@ func TestOfferSettings(t *testing.T) {
 	t.Setenv("SLURM_CPUS_ON_NODE", "1")
 	t.Setenv("SLURM_MEM_PER_NODE", "64")
 	t.Setenv("SLURM_STEP_TASKS_PER_NODE", "")
-	t.Setenv("CUDA_VISIBLE_DEVICES", "3")
+	for _, name := range []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES"} {
+		t.Setenv(name, "0,2,3")
+	}
 	for args, want := range map[string]string{
 		"":                                    "memory=64MiB (SLURM_MEM_PER_NODE)\nok join=a:1 slots=1 cpus=1 memory=32MiB\n",
 		"--config " + config:                  "ok join=a:1 slots=6 cpus=6 memory=20GiB gpu=2 seat=5\n",
-		"--resource gpu=3 --config " + config: "memory=20GiB gpu=1\n",
+		"--resource gpu=3 --config " + config: "memory=20GiB gpu=3\n",
+		"--resource gpu=4":                    "more than the 3 that this process may use",
 		"--cpus 4096 --memory 64TiB":          "slots=4096 cpus=4096 memory=64TiB\n",
 		"--cpus 4097":                         "1 to 4096 CPUs",
 		"--cpus -1":                           "1 to 4096 CPUs",
