@@ -39,6 +39,7 @@ func detect(root fs.FS, getenv func(string) string, usable int) Machine {
 	m.limitCPUs(groupCPUs(root), "cgroup")
 	m.limitMemory(groupMemory(root), "cgroup")
 	m.limitBySlurm(getenv)
+	m.limitByBatchSystems(root, getenv)
 	limits := readFile(root, "proc/self/limits")
 	m.limitMemory(positive(fieldAfter(limits, "Max data size")), "ulimit -d")
 	if n := positive(fieldAfter(limits, "Max address space")); n > 0 {
