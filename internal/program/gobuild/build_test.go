@@ -278,6 +278,28 @@ func TestFlagsOfTheUser(t *testing.T) {
 	}
 }
 
+func TestProgramsAreForTheOldestProcessors(t *testing.T) {
+	dir := tree{
+		"go.mod": goMod,
+		"a.go":   "package main\n\nfunc main() { println(processors) }\n",
+		"old.go": "//go:build !amd64.v2 && !arm64.v8.1\n\npackage main\n\nconst processors = \"all processors\"\n",
+		"new.go": "//go:build amd64.v2 || arm64.v8.1\n\npackage main\n\nconst processors = \"new processors\"\n",
+	}.write(t, t.TempDir())
+	t.Setenv("GOAMD64", "v3")
+	t.Setenv("GOARM64", "v9.0")
+	p := load(t, dir)
+	for _, arch := range []string{"amd64", "arm64"} {
+		list, err := p.list(t.Context(), arch, nil, "-find", ".")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if ignored := strings.Join(list[0].IgnoredGoFiles, " "); ignored != "new.go" {
+			t.Fatalf("a build for %s leaves out %q, want new.go", arch, ignored)
+		}
+	}
+	wantParts(t, output(t, build(t, dir)), "all processors")
+}
+
 func TestOtherArchitecture(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("FARM_TEST_TOOLS") != "required" {

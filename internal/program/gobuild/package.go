@@ -211,6 +211,7 @@ func (p *Package) run(ctx context.Context, in invocation) ([]byte, error) {
 		args = append(args, "-overlay="+overlay)
 	}
 	env := append(rootEnv(p.root), "GOOS=linux", "GOARCH="+in.arch, "CGO_ENABLED=0")
+	env = append(env, oldestProcessors...)
 	if !p.tool.hasModule() {
 		env = append(env, "GOWORK=off")
 	}

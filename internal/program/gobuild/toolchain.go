@@ -25,6 +25,10 @@ const stopDelay = 3 * time.Second
 // ErrNoGo means that the go command is missing or too old.
 var ErrNoGo = errors.New("a program needs Go " + runtimesrc.MinGo[2:] + " or later on this machine (https://go.dev/dl)")
 
+// oldestProcessors replaces the user's choice of an instruction set. A worker states only its architecture, so a
+// program must start on every processor of that architecture.
+var oldestProcessors = []string{"GOAMD64=v1", "GOARM64=v8.0"}
+
 // toolchain is the Go that the go command selects in a folder.
 type toolchain struct {
 	command string // path of its go command
