@@ -150,6 +150,11 @@ func putSchedule(q *api.PutSchedule, old *scheduler.Schedule, now int64) (*sched
 	if s.GetTask() == nil {
 		return nil, errors.New("the schedule has no task")
 	}
+	if old == nil || old.Zone != s.Zone {
+		if err := cron.CheckNewZone(s.Zone); err != nil {
+			return nil, err
+		}
+	}
 	p, err := newPlan(s.Spec, s.Zone)
 	if err != nil {
 		return nil, err

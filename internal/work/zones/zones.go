@@ -19,6 +19,7 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -166,6 +167,14 @@ func Load(name string) (*time.Location, error) {
 		return time.LoadLocation(name)
 	}
 	return time.LoadLocationFromTZData(name, rules)
+}
+
+// Portable reports whether the name of a zone means the same on all machines that have it. The names localtime and
+// posixrules are settings of a machine. Only some systems have the folders posix and right, or accept a path
+// such as ./UTC.
+func Portable(name string) bool {
+	first, _, _ := strings.Cut(strings.ToLower(name), "/")
+	return name == "" || fs.ValidPath(name) && !slices.Contains([]string{"localtime", "posixrules", "posix", "right"}, first)
 }
 
 // Describe names the database that is in use, and the built-in one.
