@@ -52,6 +52,8 @@ type ClusterOptions struct {
 	Env      []string // additional environment variables of the nodes
 	// NodeArgs, if set, returns further arguments for node i.
 	NodeArgs func(i int) []string
+	// NodeSlots, if set, returns the slots of node i in a farm of n nodes. Otherwise each node has one for each CPU.
+	NodeSlots func(i, n int) int
 	// Open makes the farm accept clients without a token. Otherwise Start secures it, also if it
 	// was open before, and only programs of this user find the token.
 	Open bool
@@ -209,6 +211,9 @@ func (c *Cluster) startProcess(i int) error {
 	}
 	for _, grant := range c.opt.Grants {
 		args = append(args, "--grant", grant)
+	}
+	if c.opt.NodeSlots != nil {
+		args = append(args, "--slots", strconv.Itoa(c.opt.NodeSlots(i, len(c.nodes))))
 	}
 	if c.opt.NodeArgs != nil {
 		args = append(args, c.opt.NodeArgs(i)...)

@@ -73,6 +73,9 @@ func TestDevOffersTheMachineOnce(t *testing.T) {
 		return err == nil
 	})
 	u.want(0, "3 5120 [2]", "submit", "--cpus", "3", "--memory", "5GiB", "--resource", "gpu=1", "-c", readsResources)
+	if slots := u.want(0, "", "status", "-o", "{{range .workers}}{{.slots}}{{end}}"); slots != "111" {
+		t.Errorf("the nodes have the slots %s for three CPUs", slots)
+	}
 	u.want(0, "", "worker", "drain", "n1")
 	large := u.want(0, "", "submit", "--detach", "--cpus", "1", "-c", "1")
 	u.want(0, "42", "submit", "-c", "6*7")

@@ -137,7 +137,7 @@ func OfferOnce(o offer.Offer) func(node int) []string {
 // startLocal starts the farm in dir. Closing the connection stops the farm.
 func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, error) {
 	f.io.Message("starting a local farm of three nodes in %s for this command (\"farm dev\" keeps one running)", dir)
-	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, AnyPorts: true, NodeArgs: OfferOnce(offer.Offer{})})
+	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, AnyPorts: true, NodeArgs: OfferOnce(offer.Offer{}), NodeSlots: ShareCPUs(offer.Offer{})})
 	if err != nil {
 		return nil, fmt.Errorf("start a local farm: %w", err)
 	}

@@ -57,7 +57,7 @@ func (a *actions) devCommand() *cli.Command {
 		Flags: append([]cli.Flag{
 			&cli.IntFlag{Name: "n", Usage: "start `N` nodes (default: as many as the folder has, or 3)", Destination: &o.nodes},
 			&cli.StringFlag{Name: "dir", Usage: "store data and logs in `FOLDER`", Value: connect.LocalDir, Destination: &o.dir},
-			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time on each node (default: the number of CPUs)", Destination: &o.slots},
+			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time on each node (default: the nodes share the CPUs)", Destination: &o.slots},
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb (default: wal)", Destination: &o.logStore},
 			&cli.BoolFlag{Name: "open", Usage: "accept clients without a token, such as programs built with an earlier version of farm", Destination: &o.open},
 			cmdline.GrantFlag(&o.grants),
@@ -97,6 +97,8 @@ func (a *actions) runDev(ctx context.Context, o *devOptions) error {
 	}}
 	if o.slots > 0 {
 		opt.Args = append(opt.Args, "--slots", strconv.Itoa(o.slots))
+	} else {
+		opt.NodeSlots = connect.ShareCPUs(o.offer)
 	}
 	for _, name := range o.passEnv {
 		opt.Args = append(opt.Args, "--pass-env", name)

@@ -1,0 +1,20 @@
+package connect
+
+import "farm/internal/resources/offer"
+
+// ShareCPUs returns the slots with which the nodes of a local farm together run one attempt for each CPU. Each node
+// needs a slot. The first one gets all others, because only it runs the tasks that ask for resources. It also
+// gets enough to use its counted resources, as far as there are CPUs for them.
+func ShareCPUs(stated offer.Offer) func(node, nodes int) int {
+	o, _ := offer.Detect().Complete(stated, 0, offer.NodeReserve)
+	least := 1
+	for _, units := range o.Units {
+		least = max(least, min(len(units), o.CPUs))
+	}
+	return func(node, nodes int) int {
+		if node > 0 {
+			return 1
+		}
+		return max(o.CPUs-(nodes-1), least)
+	}
+}

@@ -1,0 +1,31 @@
+package connect
+
+import (
+	"slices"
+	"testing"
+
+	"farm/internal/resources/offer"
+)
+
+func TestShareCPUs(t *testing.T) {
+	gpus := map[string][]string{"gpu": {"0", "1", "2"}}
+	for _, c := range []struct {
+		stated offer.Offer
+		want   []int
+	}{
+		{offer.Offer{}, []int{offer.Detect().CPUs}},
+		{offer.Offer{CPUs: 16}, []int{14, 1, 1}},
+		{offer.Offer{CPUs: 8}, []int{4, 1, 1, 1, 1}},
+		{offer.Offer{CPUs: 2}, []int{1, 1, 1}},
+		{offer.Offer{CPUs: 4, Units: gpus}, []int{3, 1, 1}},
+		{offer.Offer{CPUs: 2, Units: gpus}, []int{2, 1, 1}},
+	} {
+		var got []int
+		for node := range c.want {
+			got = append(got, ShareCPUs(c.stated)(node, len(c.want)))
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%v: %v, want %v", c.stated, got, c.want)
+		}
+	}
+}
