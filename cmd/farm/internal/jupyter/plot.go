@@ -2,6 +2,7 @@ package jupyter
 
 import (
 	"fmt"
+	"go/types"
 	"strconv"
 
 	"github.com/urfave/cli/v2"
@@ -98,7 +99,7 @@ func (r *run) nameLabels(chart *present.Chart, c column) error {
 		return err
 	}
 	label, isKey := c.labelType(scope.typeOf(c.variable))
-	if label == nil || !hasMethods(label, "String") {
+	if label == nil || !hasString(label) {
 		return nil
 	}
 	info, err := r.runTask(r.name, c.variable, ignoreEvent)
@@ -113,6 +114,12 @@ func (r *run) nameLabels(chart *present.Chart, c column) error {
 		chart.Labels = texts
 	}
 	return nil
+}
+
+// hasString reports whether t is a concrete type with a method String.
+func hasString(t types.Type) bool {
+	method, _, _ := types.LookupFieldOrMethod(t, true, nil, "String")
+	return method != nil && !types.IsInterface(t)
 }
 
 // addSeries adds the numbers of an argument to a chart. A bar chart without an X takes its labels from a map.

@@ -37,6 +37,12 @@ func (n Need) of(t *Type) Need {
 	return n
 }
 
+// WholeRow returns the need of the same work for records that have all columns.
+func (n Need) WholeRow() Need {
+	n.keepsAll = true
+	return n
+}
+
 // Columns returns those columns of a table that its records must have.
 func (n Need) Columns(all []string) []string {
 	if n.arguments == nil || n.keepsAll {

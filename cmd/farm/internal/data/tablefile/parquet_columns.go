@@ -67,6 +67,7 @@ func (p *parquetFile) dropColumns(row records.Need, frame *pandasFrame) {
 	for _, name := range row.Columns(namesOf(p.fields)) {
 		kept[name] = true
 	}
+	p.hasUnnamed = slices.ContainsFunc(p.fields, func(f *field) bool { return !kept[f.name] })
 	isChosen := row.ChoosesColumns(namesOf(p.fields)) || len(p.fields) == 1
 	p.fields = slices.DeleteFunc(p.fields, func(f *field) bool {
 		if isChosen || !frame.isRowNumber(f.name) {

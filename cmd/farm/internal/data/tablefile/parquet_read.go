@@ -26,6 +26,8 @@ type parquetFile struct {
 	rows      int64
 	notes     []string
 
+	hasUnnamed bool // the table lacks columns, because the command does not name them
+
 	plan    *plan // nil unless farm wrote the file
 	header  *header
 	omitted []bool // by column
@@ -38,7 +40,46 @@ type parquetFile struct {
 }
 
 // OpenParquet opens a Parquet file.
-func OpenParquet(file io.ReaderAt, size int64, o records.SourceOptions) (_ records.Source, err error) {
+func OpenParquet(file io.ReaderAt, size int64, o records.SourceOptions) (records.Source, error) {
+	p, err := openParquet(file, size, o)
+	if err != nil {
+		return nil, err
+	}
+	if !p.hasUnnamed {
+		return p, nil
+	}
+	// "farm job results --with-inputs" shows the whole rows of a command, so they stay whole if that is possible.
+	o.Need = o.Need.WholeRow()
+	if err := readThrough(file, size, o); err != nil {
+		p.note("the inputs have only the columns that the command names, because with the others the file %v", err)
+		return p, nil
+	}
+	whole, err := openParquet(file, size, o)
+	if err != nil {
+		return nil, err
+	}
+	return whole, nil
+}
+
+// readThrough returns the first error in the rows of a file.
+func readThrough(file io.ReaderAt, size int64, o records.SourceOptions) error {
+	p, err := openParquet(file, size, o)
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	for {
+		_, _, err := p.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func openParquet(file io.ReaderAt, size int64, o records.SourceOptions) (_ *parquetFile, err error) {
 	defer recoverDamage(&err)
 	checked, err := checkFooter(io.NewSectionReader(file, 0, size))
 	if err != nil {

@@ -1,7 +1,6 @@
 package tablefile
 
 import (
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -38,29 +37,6 @@ var namedStyles = []namedStyle{
 // style returns the number of the style for a mark.
 func (m mark) style() int {
 	return slices.IndexFunc(namedStyles, func(s namedStyle) bool { return s.mark == m })
-}
-
-// styleSheet returns the part of a workbook that defines namedStyles. The header is bold.
-func styleSheet() string {
-	var bases, formats, names strings.Builder
-	for i, s := range namedStyles {
-		font, builtIn := 0, ""
-		if s.mark.header {
-			font = 1
-		}
-		if i == 0 {
-			builtIn = ` builtinId="0"`
-		}
-		fmt.Fprintf(&bases, `<xf numFmtId="0" fontId="%d" fillId="0" borderId="0"/>`, font)
-		fmt.Fprintf(&formats, `<xf numFmtId="0" fontId="%d" fillId="0" borderId="0" xfId="%d"/>`, font, i)
-		fmt.Fprintf(&names, `<cellStyle name="%s" xfId="%d"%s/>`, s.name, i, builtIn)
-	}
-	return fmt.Sprintf(`<styleSheet xmlns="%s">`+
-		`<fonts count="2"><font><sz val="11"/><name val="Calibri"/></font><font><b/><sz val="11"/><name val="Calibri"/></font></fonts>`+
-		`<fills count="2"><fill><patternFill patternType="none"/></fill><fill><patternFill patternType="gray125"/></fill></fills>`+
-		`<borders count="1"><border><left/><right/><top/><bottom/><diagonal/></border></borders>`+
-		`<cellStyleXfs count="%[2]d">%[3]s</cellStyleXfs><cellXfs count="%[2]d">%[4]s</cellXfs><cellStyles count="%[2]d">%[5]s</cellStyles></styleSheet>`,
-		sheetSchema, len(namedStyles), &bases, &formats, &names)
 }
 
 // display is what the number in a cell stands for.
