@@ -30,6 +30,7 @@ func Register(name string, function any) {
 	if len(functions) == 0 {
 		symbol := runtime.FuncForPC(reflect.ValueOf(function).Pointer()).Name()
 		userpackage.Set(strings.TrimSuffix(symbol, "."+name))
+		userSymbols = append(userSymbols, strings.TrimSuffix(symbol, name))
 	}
 	functions[name] = function
 }
@@ -42,14 +43,20 @@ func OnlyComputes() { onlyComputes = true }
 
 // server answers the requests for calls.
 type server struct {
-	baseline    baseline
+	first       *protocol.Request // nil before it has arrived
+	goroutines  goroutines
+	files       files
 	folders     *snapshot // nil if the worker prepares them for the next call anyway
+	prepared    time.Time // when the last request with a prepared folder arrived
+	forOneCall  bool      // the worker prepares the folder again after this request
+	calls       int
 	allocations gcpace.AllocationCounter
 	lastYield   time.Time
 }
 
 func serveCalls() {
-	s := &server{baseline: newBaseline()}
+	servingGoroutine = goroutineID()
+	s := &server{files: newFiles(), goroutines: newGoroutines()}
 	s.allocations.Take()
 	worker.ready()
 	for {
@@ -62,8 +69,9 @@ func serveCalls() {
 }
 
 // answer calls a function for the inputs of a request, and sends the response. It stops after a call that has
-// panicked or left something behind, because the next one could fail for that.
+// panicked or left something harmful behind, because the next one could fail for that.
 func (s *server) answer(req *protocol.Request) {
+	s.admit(req)
 	resp, finished := &protocol.Response{Number: req.Number}, false
 	defer func() {
 		if !finished {
@@ -90,21 +98,15 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 	if len(inputs) == 0 && len(c.args) == 0 {
 		inputs = [][]byte{nil}
 	}
-	switch req.Folder {
-	case protocol.FolderPrepared:
-		s.folders = takeSnapshot()
-	case protocol.FolderForOneCall:
-		s.folders = nil
-		returnHome()
-	case protocol.FolderUnchanged:
-	}
+	s.enterFolder(req)
 	resp.Type, resp.Results = c.resultType(), make([]protocol.Result, 0, len(inputs))
-	task, announced, size := &Task{Request: req}, time.Now(), 0
+	task, announced, size, dirty := &Task{Request: req}, time.Now(), 0, false
 	current.Store(task)
 	for i, input := range inputs {
 		worker.callMu.Lock()
 		task.input, task.submitted = req.Skipped+i, false
-		if i > 0 && !onlyComputes && s.folders.changed() {
+		task.abandon = s.abandoner(resp)
+		if dirty {
 			_, _ = worker.call(protocol.FrameClean, emptyBody) // the worker ends the process if it fails
 			s.folders, announced = takeSnapshot(), time.Now()
 		} else if i > 0 && time.Since(announced) >= inputInterval {
@@ -113,14 +115,16 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 		}
 		worker.callMu.Unlock()
 		r := c.call(input)
+		last := i == len(inputs)-1
+		dirty = s.checkFolder(task, last)
 		resp.Results = append(resp.Results, r)
 		size += len(r.JSON) + len(r.Encoded) + len(r.Error) + len(r.Missing)
-		resp.Spent = size > protocol.MaxResults || s.baseline.leftBehind(i == len(inputs)-1 || i%filesInterval == filesInterval-1)
+		resp.Spent = size > protocol.MaxResults || s.leftBehind(dirty, last)
 		if resp.Spent {
 			return
 		}
 	}
-	resp.Tidy = !s.folders.changed()
+	resp.Tidy, resp.Lingering = !dirty, s.goroutines.lingering
 }
 
 // abortion describes why a call has not returned. The deferred function that has recovered must call it.

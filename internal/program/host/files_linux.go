@@ -5,9 +5,6 @@ import (
 	"unsafe"
 )
 
-// watchedFiles is the number of descriptors that openFiles looks at. The kernel hands out the lowest free one.
-const watchedFiles = 128
-
 // openFiles counts the open descriptors with one system call. The sandbox hides the list in /proc.
 func openFiles() (n int) {
 	const closed = 0x20 // POLLNVAL
@@ -34,5 +31,18 @@ func stampOf(path string) stamp {
 	if syscall.Lstat(path, &s) != nil {
 		return stamp{}
 	}
+	return newStamp(&s)
+}
+
+// stampOfOpen returns zero for a closed descriptor.
+func stampOfOpen(fd int) stamp {
+	var s syscall.Stat_t
+	if syscall.Fstat(fd, &s) != nil {
+		return stamp{}
+	}
+	return newStamp(&s)
+}
+
+func newStamp(s *syscall.Stat_t) stamp {
 	return stamp{s.Ino, s.Mode, s.Size, s.Mtim.Nano(), s.Ctim.Nano()}
 }

@@ -7,3 +7,5 @@ package host
 func openFiles() int { return 0 }
 
 func stampOf(string) stamp { return stamp{} }
+
+func stampOfOpen(int) stamp { return stamp{} }

@@ -23,7 +23,8 @@ import (
 	"farm/internal/wire/frame"
 )
 
-// exitProtocol is the exit code of a process that has lost its worker.
+// exitProtocol is the exit code of a process that has lost its worker, or that cannot serve a request. Unless that is
+// its first one, every worker repeats it in a new process.
 const exitProtocol = 121
 
 var (
@@ -45,7 +46,9 @@ func init() {
 	if setting.Main {
 		worker.ready()
 		current.Store(&Task{Request: worker.nextRequest()})
+		return
 	}
+	beforeInit = takeSnapshot()
 }
 
 // Serve answers requests until the worker ends the process. It returns if the function main has to run instead.

@@ -1,105 +1,106 @@
 package host
 
 import (
-	"io/fs"
+	"maps"
 	"os"
-	"path/filepath"
-	"runtime"
 	"slices"
 	"time"
+
+	"farm/internal/program/protocol"
 )
 
-// This file finds what a call has left behind, at so little cost that it can do so after each call.
+// This file decides whether a process can go on after what its calls have left behind.
+//
+// Goroutines and open files last within a job. But the worker restores the private folder for each input, and credits
+// files, checkpoints and subtasks to the running call. So a process ends if it would lose a file that it needs. And if a
+// lingering goroutine may have acted in the name of a later call, that call is abandoned, and runs again in a new process.
 
-const (
-	// filesInterval is the number of calls after which the open files are counted.
-	filesInterval = 64
-	// goroutineGrace is the time that the goroutines of a call have to end after it has returned.
-	goroutineGrace = 2 * time.Millisecond
-	// clockStep exceeds the steps in which any file system records the time of a change.
-	clockStep = 3 * time.Second
-)
+// filesInterval is the number of calls after which the process looks for leaked descriptors.
+const filesInterval = 16
 
-// The private folder, and the folder for temporary files.
-var (
-	home, _ = os.Getwd()
-	temp    = os.TempDir()
-)
-
-// baseline describes the process before its first call.
-type baseline struct{ goroutines, files int }
-
-func newBaseline() baseline {
-	time.Sleep(time.Nanosecond) // the first timer opens the descriptors of the runtime's poller
-	return baseline{goroutines: runtime.NumGoroutine(), files: openFiles()}
+// admit ends the process unless it can serve a request. Only an earlier worker sends one that it cannot serve.
+func (s *server) admit(req *protocol.Request) {
+	if s.first == nil {
+		s.first = &protocol.Request{Job: req.Job, Args: req.Args, Units: req.Units, ScheduledFor: req.ScheduledFor}
+	}
+	same := req.Job == s.first.Job && req.ScheduledFor == s.first.ScheduledFor &&
+		maps.Equal(req.Args, s.first.Args) && maps.EqualFunc(req.Units, s.first.Units, slices.Equal)
+	if !same {
+		os.Exit(exitProtocol)
+	}
 }
 
-// leftBehind reports whether the process has more goroutines than before its first call, or with files also whether it
-// has more open files.
-func (b baseline) leftBehind(files bool) bool {
-	for wait := goroutineGrace / 64; runtime.NumGoroutine() > b.goroutines; wait *= 2 {
-		runtime.Gosched()
-		if runtime.NumGoroutine() <= b.goroutines {
-			break
+// enterFolder records the state of the private folder at the start of a request. It ends the process if the worker has
+// removed files that it needs, or if a goroutine has already written into the prepared folder.
+func (s *server) enterFolder(req *protocol.Request) {
+	s.forOneCall = req.Folder == protocol.FolderForOneCall
+	if req.Folder == protocol.FolderUnchanged {
+		return
+	}
+	s.prepared = time.Now()
+	if s.calls > 0 && s.files.fragile {
+		os.Exit(exitProtocol)
+	}
+	if s.forOneCall && s.calls > 0 && !s.goroutines.lingering {
+		s.folders = nil
+		returnHome()
+		return
+	}
+	s.folders = takeSnapshot()
+	if s.goroutines.lingering && slices.ContainsFunc(s.folders.entries, func(e entry) bool { return e.stamp.writtenSince(s.prepared) }) {
+		os.Exit(exitProtocol)
+	}
+}
+
+// abandoner returns the value of Task.abandon for the next call. Its caller must hold callMu.
+func (s *server) abandoner(resp *protocol.Response) func() {
+	if !s.goroutines.lingering {
+		return nil
+	}
+	earlier := &protocol.Response{Number: resp.Number, Type: resp.Type, Results: resp.Results, Spent: true}
+	return func() {
+		if len(earlier.Results) == 0 {
+			os.Exit(exitProtocol)
 		}
-		if wait >= goroutineGrace {
-			return true
-		}
-		time.Sleep(wait)
+		worker.send(protocol.FrameResponse, earlier.Append)
+		time.Sleep(1<<63 - 1) // until the worker ends the process
 	}
-	return files && openFiles() > b.files
 }
 
-// returnHome undoes a change of the working directory. If a call has made the folder unusable, the worker replaces the
-// process.
-func returnHome() { _ = os.Chdir(home) }
-
-// entry is a file or a folder, as it was when the snapshot was taken.
-type entry struct {
-	path  string
-	stamp stamp
-}
-
-// stamp is the state of an inode. It is zero for a missing file.
-type stamp struct {
-	inode                   uint64
-	mode                    uint32
-	size, modified, changed int64
-}
-
-// snapshot describes the folders of a call at its start. A new or removed file changes the time of its folder.
-type snapshot struct {
-	entries []entry
-	failed  bool // the entries are incomplete
-}
-
-func takeSnapshot() *snapshot {
-	returnHome()
-	s := &snapshot{}
-	for _, root := range []string{".", temp} { // "." also shows a change of the working directory
-		s.failed = filepath.WalkDir(root, s.add) != nil || s.failed
+// checkFolder reports whether the private folder may have changed during a call. It abandons the call if a goroutine of an
+// earlier one may be the cause.
+func (s *server) checkFolder(task *Task, last bool) (dirty bool) {
+	if onlyComputes && !last || !s.folders.changed() {
+		return false
 	}
-	return s
-}
-
-func (s *snapshot) add(path string, d fs.DirEntry, err error) error {
-	if err != nil {
-		return err
+	if task.abandon != nil {
+		worker.callMu.Lock()
+		task.abandon()
 	}
-	// A change right now might leave a recent time as it is. The worker has already given its files an earlier one.
-	now := stampOf(path)
-	if d.IsDir() && time.Since(time.Unix(0, now.modified)).Abs() < clockStep {
-		err = os.Chtimes(path, time.Time{}, time.Now().Add(-time.Hour))
-		now = stampOf(path)
+	return true
+}
+
+// leftBehind reports whether the process must end after a call. dirty is the result of checkFolder, and last is true at
+// the end of a request.
+func (s *server) leftBehind(dirty, last bool) bool {
+	s.calls++
+	if !setting.Lasting && (dirty || last) && !isEmpty(temp) {
+		s.files.fragile = true
 	}
-	s.entries = append(s.entries, entry{path, now})
-	return err
+	switch {
+	case dirty && s.files.fragile:
+		return true
+	case !setting.Lasting:
+		return s.goroutines.remain() || (last || s.calls%filesInterval == 0) && s.files.remain()
+	case last && s.first.Job == "": // the next task may have nothing to do with this one
+		return s.goroutines.remain() || s.files.remain()
+	}
+	s.goroutines.update(dirty || last && s.forOneCall)
+	switch {
+	case s.goroutines.leak(), (last || s.calls%filesInterval == 0) && s.files.leak():
+		return true
+	case dirty && s.folders != nil && s.goroutines.lingering: // the next call would probably be abandoned
+		return true
+	}
+	return dirty && s.files.holdsWritten(s.prepared)
 }
-
-// changed reports whether a call has changed the folders or the working directory, or whether that is unknown.
-func (s *snapshot) changed() bool {
-	return s == nil || s.failed || slices.ContainsFunc(s.entries, func(e entry) bool { return stampOf(e.path) != e.stamp })
-}
-
-// Home returns the path of the private folder.
-func Home() string { return home }

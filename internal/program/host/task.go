@@ -24,6 +24,8 @@ type Task struct {
 	// The connection's callMu guards these fields.
 	input     int  // index of the present input in the task
 	submitted bool // the call for this input has submitted a task
+	// abandon is set if the present call runs beside goroutines of earlier ones. It does not return.
+	abandon func()
 }
 
 // errNoTask is the error for a process that no worker has started, and for a goroutine that outlasts its call.
@@ -86,6 +88,8 @@ func (t *Task) call(frameType byte, data []byte) ([]byte, error) {
 	switch {
 	case current.Load() != t:
 		return nil, errNoTask
+	case t.abandon != nil && len(data) > 0 && goroutineID() != servingGoroutine: // the data may be that of another input
+		t.abandon()
 	case frameType == protocol.FrameSubmit:
 		t.submitted = true
 	case t.submitted && len(data) > 0:

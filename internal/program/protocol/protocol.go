@@ -63,15 +63,17 @@ type Setting struct {
 	StackBytes int  // limit of each goroutine
 	// ReadsOptions reports whether the worker reads farm.Options in FrameSubmit. Earlier workers would ignore them.
 	ReadsOptions bool
+	// Lasting reports whether the worker keeps the temporary folder between calls, and reads Response.Lingering.
+	Lasting bool
 }
 
 // String returns the value of Variable.
-func (s Setting) String() string { return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions) }
+func (s Setting) String() string { return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting) }
 
 // ParseSetting is the opposite of String. It ignores what a later worker appends.
 func ParseSetting(text string) (s Setting, ok bool) {
 	const required = 2 // an earlier worker sets no further fields
-	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions)
+	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting)
 	return s, n >= required
 }
 
@@ -157,6 +159,8 @@ type Response struct {
 	Spent     bool   // the process must not be used again
 	Tidy      bool   // the folders are as the worker has prepared them
 	Allocated int64  // bytes that it has allocated for the request
+	// Lingering reports whether goroutines that calls have started still run the user's code. It needs Setting.Lasting.
+	Lingering bool
 }
 
 // Append appends the body of the frame.
@@ -166,6 +170,9 @@ func (r *Response) Append(b []byte) []byte {
 	for i := range r.Results {
 		x := &r.Results[i]
 		b = wire.AppendString(wire.AppendString(wire.AppendBytes(wire.AppendBytes(b, x.JSON), x.Encoded), x.Missing), x.Error)
+	}
+	if r.Lingering { // an earlier worker refuses further fields
+		b = wire.AppendBool(b, true)
 	}
 	return b
 }
@@ -182,5 +189,6 @@ func ReadResponse(body []byte, most int) (*Response, error) {
 	for i := range r.Results {
 		r.Results[i] = Result{in.Bytes(), in.Bytes(), in.String(), in.String()}
 	}
+	r.Lingering = len(in.Rest()) > 0 && in.Bool()
 	return r, in.Done()
 }

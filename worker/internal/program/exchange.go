@@ -27,8 +27,8 @@ const (
 	maxTypeBytes = 1 << 10
 )
 
-// errStale reports that a process from the pool had died, or has broken the protocol. An earlier task can be the cause,
-// so the attempt begins again in a new process.
+// errStale reports that a process from the pool had died, has broken the protocol, or has failed under the remains of its
+// calls. An earlier task can be the cause, so the attempt begins again in a new process.
 var errStale = errors.New("the process from the pool is unusable")
 
 // exchange is one request to a process, with all frames up to its response.
@@ -211,6 +211,10 @@ func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
 		return true, &refusal{failure: outcome.TooManyResults(c.resultBytes, outcome.MaxLargeResults)}
 	}
 	c.results.Type, c.tidy = resp.Type, resp.Tidy && c.request.Folder != protocol.FolderForOneCall
+	c.lingering = resp.Lingering
+	if len(resp.Results) < waiting {
+		c.subtasks.dropFrom(len(c.results.JSON))
+	}
 	c.request.Inputs, c.request.Skipped = c.request.Inputs[min(len(resp.Results), waiting):], len(c.results.JSON)
 	return resp.Spent, nil
 }

@@ -62,7 +62,7 @@ func (x *execution) Start(a *attempts.Attempt) {
 	if at := taskopts.ScheduledFor(a.Task); !at.IsZero() {
 		x.request.ScheduledFor = at.UnixNano()
 	}
-	x.identity.facts = factsOf(&x.request)
+	x.identity.facts, x.identity.spec = factsOf(&x.request), a.JobSpec
 	if x.request.Call != "" {
 		x.attach(x.takeIdle(x.identity))
 	}
@@ -164,8 +164,12 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 		}
 		began := time.Now()
 		x.attempt.Ran, x.attempt.Witness = true, x.process.witness
+		before := x.process.remains()
 		if f, err = x.useProcess(); err == nil {
 			err = x.checkSignals(f, time.Since(began))
+		}
+		if x.mayBlame(before, f, err) {
+			f, err = nil, errStale
 		}
 		if f != nil || err != nil || !x.process.tidy {
 			err = x.attempt.CheckFolder(x.process.folder, err)
@@ -251,6 +255,7 @@ func (x *execution) prepare() (err error) {
 	if p.folder, err = x.attempt.TakeFolder(x.ctx, x.cfg.Dir, x.contents()); err != nil {
 		return err
 	}
+	p.folder.KeepTemp()
 	if err = x.start(p); err != nil {
 		return x.attempt.CheckFolder(p.folder, x.explain(err, p))
 	}
@@ -279,6 +284,7 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	a, p := &x.attempt, x.process
 	p.output.Resume(subprocess.OutputOf(x.Agent, a.Attempt), a.Stdout, a.Stderr)
 	p.meter.Begin()
+	before := p.remains()
 	f, spent, err := x.exchange(p)
 	if f != nil || err != nil {
 		p.kill()
@@ -290,8 +296,12 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	if f == nil && err == nil && p.meter.Exceeded() && p.meter.AllocatedBytes() > x.memory {
 		f = outcome.OutOfMemory(x.memory)
 	}
-	if spent || f != nil || p.meter.Resident()-p.meter.Fresh.Resident > x.cfg.Limits.RecycleBytes || p.death == nil && !p.meter.Suits(x.identity.memory) {
+	p.grown = p.meter.Resident()-p.meter.Fresh.Resident > x.cfg.Limits.RecycleBytes || p.death == nil && !p.meter.Suits(x.identity.memory)
+	if spent || f != nil || !x.mayLast(p) {
 		p.kill()
+	}
+	if before.goroutines {
+		p.output.Annotate(foreignOutput)
 	}
 	a.Stdout, a.Stderr = p.output.End(false)
 	// The reason for log.Fatal in a function is in standard error, which a job does not show. Its end is unknown after a cut.

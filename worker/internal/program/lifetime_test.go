@@ -94,6 +94,9 @@ func (l *leader) CloseSend() error {
 	return nil
 }
 
+// folderBytes is what a program can write on a machine.
+const folderBytes = 8 << 20
+
 // machine is a worker for programs with one slot, without a farm.
 type machine struct {
 	user
@@ -119,7 +122,7 @@ func startMachineWith(t *testing.T, drainTimeout, slowSender time.Duration) *mac
 	m.must(err)
 	log := slog.New(slog.DiscardHandler)
 	g := agent.New(agent.Config{ID: "w", Slots: 1, Log: log, Dial: m.dial, Chunks: m.sample, ReturnAfter: time.Hour, DrainTimeout: drainTimeout, Patience: time.Hour})
-	dir, err := workdir.Open(workdir.Config{Path: t.TempDir(), Download: g.Download})
+	dir, err := workdir.Open(workdir.Config{Path: t.TempDir(), FolderBytes: folderBytes, Download: g.Download})
 	m.must(err)
 	common := runner.Shared{Agent: g, Log: log, Stored: outcome.Limits{OutputBytes: 1 << 10}, Budget: outcome.NewBudget(1 << 30), SlowSender: slowSender}
 	m.executor = program.New(common, program.Config{Slots: 1, Dir: dir,

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"farm/api"
 	"farm/internal/program/protocol"
 	"farm/internal/sys/openfiles"
 )
@@ -15,7 +16,7 @@ const (
 	IdleTime = time.Minute
 	// IdlePerSlot is the number of waiting processes for each slot of the worker.
 	IdlePerSlot = openfiles.IdlePrograms
-	// idleCPU is the processor time after which a waiting process ends. It has concealed a goroutine, or init has started one.
+	// idleCPU is the processor time after which a waiting process ends. A goroutine keeps computing in it.
 	idleCPU = 200 * time.Millisecond
 	// idleBytes is the resident memory that a waiting process can hold while an attempt has booked memory.
 	idleBytes = 48 << 20
@@ -30,6 +31,8 @@ type identity struct {
 	cpus               int
 	memory             int64 // for which the tasks ask, or 0
 	facts              facts
+	// spec tells apart the jobs that have had one ID, because the leader sends it again after a job has ended.
+	spec *api.JobSpec
 }
 
 // facts has what package farm tells a program about more than one task. The program may keep it in a cache.

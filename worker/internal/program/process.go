@@ -43,6 +43,8 @@ type process struct {
 	killsBefore uint64            // result of confine.MemoryKills at its start
 	cpu         time.Duration     // its processor time up to which attempts have reported it
 	tidy        bool              // it claims that its folder needs no preparation for a task without input files
+	lingering   bool              // as in its last response
+	grown       bool              // its calls have left it with much memory
 	requests    uint64            // number of the last one
 	buf         []byte            // for requests
 
@@ -65,7 +67,7 @@ func (x *execution) start(p *process) (err error) {
 		return err
 	}
 	processors := cmp.Or(min(p.identity.cpus, runtime.NumCPU()), runtime.GOMAXPROCS(0))
-	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true}
+	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true}
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,
@@ -136,6 +138,9 @@ func (p *process) watch() {
 	exceeded := func(err error) {
 		p.exceeded.Store(&err)
 		p.child.Kill()
+	}
+	if err := p.folder.CheckUse(p.child.HiddenBytes); err != nil {
+		exceeded(err)
 	}
 	p.stopWatch = p.folder.Watch(p.child.HiddenBytes, exceeded)
 	if time.Since(p.hiddenAt) > time.Second { // short watches end before their first measurement, and cleaning frees no open file

@@ -47,6 +47,18 @@ func (s *subtasks) fromOthersThan(failed []outcome.InputError) bool {
 	})
 }
 
+// dropFrom removes the tasks of an input whose call was abandoned, because its next call submits them again.
+func (s *subtasks) dropFrom(input int) {
+	first := slices.Index(s.inputs, input)
+	if first < 0 {
+		return
+	}
+	for _, request := range s.list[first:] {
+		s.bytes -= proto.Size(request)
+	}
+	s.list, s.inputs = s.list[:first], s.inputs[:first]
+}
+
 // submit adds the subtask in the body of a frame, and returns its ID. An invalid one fails the task.
 func (x *execution) submit(body []byte) (string, error) {
 	r, s := wire.NewReader(body), &x.subtasks

@@ -266,6 +266,16 @@ func (r *Output) SendPending() {
 	}
 }
 
+// Annotate adds a line to standard error if the attempt has written anything.
+func (r *Output) Annotate(line string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.drain()
+	if r.streams[0].Total+r.streams[1].Total > 0 {
+		r.streams[1].add([]byte(line+"\n"), r.limit)
+	}
+}
+
 // Begin starts to collect the output of a new attempt.
 func (r *Output) Begin(out OutputFunc) { r.Resume(out, Capture{}, Capture{}) }
 

@@ -26,8 +26,8 @@ func (f *Folder) Mark() error {
 		f.mark = f.dir.newPath() + markSuffix
 	case vanished(f.mark, nil):
 		f.swept = false // shared files can be missing too
-	case f.shared != nil:
-		return nil // it stays as old as they are
+	case f.shared != nil, f.lasting != nil:
+		return nil // it stays as old as the files that remain
 	default:
 		return f.dateMark()
 	}

@@ -31,6 +31,7 @@ type Folder struct {
 	work, temp stamp  // of the two directories when they were new
 	swept      bool   // no process has had the folder since the last sweep
 	bloated    bool   // see bloatedBytes
+	lasting    *watch // state of CheckUse; nil unless KeepTemp applies
 	idleSince  time.Time
 	idleStamps [2]stamp
 
@@ -120,6 +121,10 @@ func (f *Folder) Path() string { return f.path }
 // Temp is like Path, for TMPDIR. It is outside Path.
 func (f *Folder) Temp() string { return f.path + tempSuffix }
 
+// KeepTemp makes Prepare and Clean leave the temporary folder as it is, until Release. The caller must then also
+// call CheckUse between calls.
+func (f *Folder) KeepTemp() { f.lasting = &watch{Folder: f, checked: time.Now()} }
+
 var errReplaced = &TaskError{Err: errors.New("the task has removed or replaced its folder")}
 
 // enterOwn opens one of the two directories of a folder.
@@ -153,6 +158,9 @@ func (f *Folder) Clean() error {
 	defer f.dir.forgetUse(f)
 	f.input, f.links = nil, nil
 	f.sweeps++
+	if f.lasting != nil {
+		return f.sweepOwn(f.Path(), f.work, f.shared)
+	}
 	return cmp.Or(f.sweepOwn(f.Path(), f.work, f.shared), f.sweepOwn(f.Temp(), f.temp, nil))
 }
 
@@ -201,6 +209,7 @@ func (f *Folder) sweep(folder openFolder, prefix string, keep map[string]*placed
 // exist afterwards. The directories wait for another call under a new name, which is much faster than removing and
 // creating them.
 func (f *Folder) Release() {
+	f.lasting = nil
 	if f.Clean() != nil || f.bloated {
 		f.Remove()
 		return

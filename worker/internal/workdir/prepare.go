@@ -44,8 +44,8 @@ func newSum() *maphash.Hash {
 	return h
 }
 
-// Prepare gives the folder exactly these contents, and empties the temporary folder. After an error the
-// caller must call Remove.
+// Prepare gives the folder exactly these contents, and empties the temporary folder unless KeepTemp applies. After an
+// error the caller must call Remove.
 func (f *Folder) Prepare(ctx context.Context, c Contents) error {
 	key := keyOf(c.Shared)
 	if key != f.sharedKey {

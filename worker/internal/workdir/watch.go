@@ -63,11 +63,25 @@ func (f *Folder) Watch(hidden func() int64, exceeded func(error)) (stop func()) 
 	}
 }
 
+// CheckUse returns the error that Watch would pass on. Temporary files can pile up during calls that are too short for
+// Watch. It needs KeepTemp, and measures no more often than Watch does.
+func (f *Folder) CheckUse(hidden func() int64) error {
+	w, now := f.lasting, time.Now()
+	if now.Sub(w.checked) < watchInterval {
+		return nil
+	}
+	w.hidden = hidden
+	err := w.check(now)
+	w.checked = time.Now()
+	return err
+}
+
 type watch struct {
 	*Folder
 	hidden   func() int64
 	exceeded func(error)
 	stopped  atomic.Bool
+	checked  time.Time // when CheckUse has last looked
 
 	mu    sync.Mutex // held during a tick
 	timer *time.Timer

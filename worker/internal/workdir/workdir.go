@@ -58,7 +58,7 @@ var ErrInUse = errors.New("another worker uses this directory")
 type Config struct {
 	Path        string // created if necessary; only one process can use it
 	CacheBytes  int64  // executables and shared bundles; those in use can exceed it
-	FolderBytes int64  // what one call can write into its folder and its temporary folder
+	FolderBytes int64  // what a call can have written in its folder and its temporary folder
 	Slots       int    // of the worker; at most so many unused folders keep their shared files
 	Log         *slog.Logger
 	// Download opens a value of the farm, like agent.Agent.Download.

@@ -27,6 +27,10 @@ func init() {
 		panic("in init")
 	case "print":
 		fmt.Println("in init")
+	case "file":
+		os.WriteFile("of-init", nil, 0o600)
+	case "temp":
+		os.WriteFile(filepath.Join(os.TempDir(), "of-init"), nil, 0o600)
 	case "arg":
 		fmt.Println(farm.Arg("a"))
 	}
@@ -76,17 +80,15 @@ func Leave(what string) string {
 	return process()
 }
 
-// Soil describes its folders, and then changes them.
+// Soil describes its folder, and then changes it.
 func Soil(how string) (string, error) {
 	var names []string
-	for _, root := range []string{".", os.TempDir()} {
-		filepath.WalkDir(root, func(path string, d os.DirEntry, _ error) error {
-			if content, _ := os.ReadFile(path); path != root {
-				names = append(names, path+"="+string(content))
-			}
-			return nil
-		})
-	}
+	filepath.WalkDir(".", func(path string, d os.DirEntry, _ error) error {
+		if content, _ := os.ReadFile(path); path != "." {
+			names = append(names, path+"="+string(content))
+		}
+		return nil
+	})
 	var err error
 	switch how {
 	case "create":

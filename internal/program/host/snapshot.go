@@ -1,0 +1,77 @@
+package host
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// clockStep exceeds the steps in which any file system records the time of a change.
+const clockStep = 3 * time.Second
+
+// The private folder, and the folder for temporary files.
+var (
+	home, _ = os.Getwd()
+	temp    = os.TempDir()
+)
+
+// returnHome undoes a change of the working directory. If a call has made the folder unusable, the worker replaces the
+// process.
+func returnHome() { _ = os.Chdir(home) }
+
+// entry is a file or a folder, as it was when the snapshot was taken.
+type entry struct {
+	path  string
+	stamp stamp
+}
+
+// stamp is the state of an inode. It is zero for a missing file.
+type stamp struct {
+	inode                   uint64
+	mode                    uint32
+	size, modified, changed int64
+}
+
+// snapshot describes the private folder of a call at its start. A new or removed file changes the time of its folder.
+type snapshot struct {
+	entries []entry
+	failed  bool // the entries are incomplete
+}
+
+func takeSnapshot() *snapshot {
+	returnHome()
+	s := &snapshot{}
+	s.failed = filepath.WalkDir(".", s.add) != nil // "." also shows a change of the working directory
+	return s
+}
+
+func (s *snapshot) add(path string, d fs.DirEntry, err error) error {
+	if err != nil {
+		return err
+	}
+	// A change right now might leave a recent time as it is. The worker has already given its files an earlier one.
+	now := stampOf(path)
+	if d.IsDir() && time.Since(time.Unix(0, now.modified)).Abs() < clockStep {
+		err = os.Chtimes(path, time.Time{}, time.Now().Add(-time.Hour))
+		now = stampOf(path)
+	}
+	s.entries = append(s.entries, entry{path, now})
+	return err
+}
+
+// changed reports whether a call has changed the folder or the working directory, or whether that is unknown.
+func (s *snapshot) changed() bool {
+	return s == nil || s.failed || slices.ContainsFunc(s.entries, func(e entry) bool { return stampOf(e.path) != e.stamp })
+}
+
+// writtenSince reports whether a stamp is that of a regular file that the program has written after a time. The files of
+// the worker have an earlier time than that of their creation.
+func (s stamp) writtenSince(t time.Time) bool {
+	return s.mode&syscall.S_IFMT == syscall.S_IFREG && s.modified > t.Add(-clockStep).UnixNano()
+}
+
+// Home returns the path of the private folder.
+func Home() string { return home }

@@ -1,0 +1,51 @@
+package program
+
+import (
+	"errors"
+
+	"farm/internal/taskopts/batches"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/workdir"
+)
+
+// foreignOutput follows output that may not belong to its task.
+const foreignOutput = "farm: goroutines of earlier calls were still running in this process, so some of this output may be theirs"
+
+// remains lists what the earlier tasks of a job may have left in a process.
+type remains struct{ files, memory, goroutines bool }
+
+func (p *process) remains() remains {
+	return remains{files: p.requests > 0, memory: p.grown, goroutines: p.lingering}
+}
+
+// mayLast reports whether a process can serve another task with its remains. A goroutine could still change the files
+// that the worker is about to collect.
+func (x *execution) mayLast(p *process) bool {
+	if p.lingering && x.attempt.Work.KeepFiles {
+		return false
+	}
+	return !p.grown || x.request.Job != ""
+}
+
+// mayBlame reports whether remains can be the cause of the failure or the error with which an exchange has ended.
+func (x *execution) mayBlame(r remains, f *outcome.Failure, err error) bool {
+	if x.ctx.Err() != nil {
+		return false
+	}
+	if exceeded := x.process.exceeded.Load(); exceeded != nil {
+		_, tooLarge := errors.AsType[*workdir.TaskError](*exceeded)
+		return tooLarge && r.files
+	}
+	if f == nil || err != nil {
+		return false
+	}
+	switch f.Kind {
+	case outcome.Memory:
+		return r.memory || r.goroutines
+	case outcome.Crash, outcome.Exit:
+		return r.goroutines
+	case outcome.Timeout: // the farm divides a trial anyway
+		return r.goroutines && !batches.IsTrial(x.attempt.Work, x.attempt.Number)
+	}
+	return false
+}
