@@ -24,6 +24,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/leaderstream"
 	"farm/internal/program/gobuild"
+	"farm/internal/resources/offer"
 	"farm/internal/sys/openfiles"
 	"farm/internal/work/kinds"
 	"farm/namespace"
@@ -121,7 +122,9 @@ func startMachineWith(t *testing.T, drainTimeout, slowSender time.Duration) *mac
 	m.sample, err = sampleChunks()
 	m.must(err)
 	log := slog.New(slog.DiscardHandler)
-	g := agent.New(agent.Config{ID: "w", Slots: 1, Log: log, Dial: m.dial, Chunks: m.sample, ReturnAfter: time.Hour, DrainTimeout: drainTimeout, Patience: time.Hour})
+	var offers offer.Offer
+	offers.Memory = 1 << 30
+	g := agent.New(agent.Config{ID: "w", Slots: 1, Offers: offers, Log: log, Dial: m.dial, Chunks: m.sample, ReturnAfter: time.Hour, DrainTimeout: drainTimeout, Patience: time.Hour})
 	dir, err := workdir.Open(workdir.Config{Path: t.TempDir(), FolderBytes: folderBytes, Download: g.Download})
 	m.must(err)
 	common := runner.Shared{Agent: g, Log: log, Stored: outcome.Limits{OutputBytes: 1 << 10}, Budget: outcome.NewBudget(1 << 30), SlowSender: slowSender}

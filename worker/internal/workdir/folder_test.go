@@ -364,3 +364,15 @@ func BenchmarkCall(b *testing.B) {
 		})
 	}
 }
+
+func TestKeptTemporaryFilesCountUntilRelease(t *testing.T) {
+	r := newRig(t, Config{FolderBytes: 1 << 20})
+	f := r.prepared(Contents{})
+	f.KeepTemp()
+	tree{"a": incompressible(2 << 20)}.write(t, f.Temp())
+	must(t, f.Prepare(t.Context(), Contents{}))
+	f.lasting.checked = time.Time{}
+	expectTaskError(t, f.CheckUse(nil), false, "more than 1 MiB")
+	f.Release()
+	expectTree(t, r.prepared(Contents{}).Temp(), tree{})
+}
