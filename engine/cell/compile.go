@@ -196,6 +196,10 @@ func (c *Compiler) CompileCall(env *Env, fn string, alsoTouched ...string) (*Uni
 	if sig.TypeParams() != nil {
 		return nil, &SourceError{Msgs: []string{fmt.Sprintf("%s has type parameters: call a function without type parameters", fn)}}
 	}
+	if sig.Params().Len() > 0 && types.TypeString(types.Unalias(sig.Params().At(0).Type()), nil) == "context.Context" {
+		return nil, &SourceError{Msgs: []string{fmt.Sprintf("%s takes a context.Context, which farm gives only to programs, and not to cells or folds: "+
+			"remove the parameter, or add a function that calls it with context.Background()", fn)}}
+	}
 	parsed := c.newParsedCell(env, alsoTouched)
 	var in []Var
 	var args []string

@@ -7,14 +7,30 @@ import (
 	"go/token"
 	"go/types"
 	"slices"
+
+	"farm/internal/work/jsonfit"
 )
 
 // Signature returns the type of a function that tasks can call, or an error if no input can give its
-// parameters or no result can hold its values. As in a cell, the user's package has the name main.
+// parameters or no result can hold its values. It omits a first context, which is no part of an input.
+// As in a cell, the user's package has the name main.
 //
 // Signature reads only the declarations that determine the JSON of these types, so it is fast and needs no
-// data of the user's compiler. The types lack other methods, and unexported fields may have invalid types.
+// data of the user's compiler. The types lack other methods except Error, and unexported fields may have invalid types.
 func (p *Package) Signature(ctx context.Context, name string) (*types.Signature, error) {
+	sig, err := p.declaredSignature(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if jsonfit.TakesContext(sig) {
+		inputs := slices.Collect(sig.Params().Variables())[1:]
+		sig = types.NewSignatureType(nil, nil, nil, types.NewTuple(inputs...), sig.Results(), sig.Variadic())
+	}
+	return sig, p.checkSignature(name, sig)
+}
+
+// declaredSignature is Signature with all parameters, and without its checks of the types.
+func (p *Package) declaredSignature(ctx context.Context, name string) (*types.Signature, error) {
 	if err := p.CheckCall(ctx, name); err != nil {
 		return nil, err
 	}
@@ -36,20 +52,23 @@ func (p *Package) Signature(ctx context.Context, name string) (*types.Signature,
 	if !ok {
 		return nil, fmt.Errorf("farm cannot read the declaration of %s in %s", name, p.Dir)
 	}
-	return fn.Signature(), p.checkSignature(fn)
+	return fn.Signature(), nil
 }
 
-func (p *Package) checkSignature(fn *types.Func) error {
-	for v := range fn.Signature().Params().Variables() {
+func (p *Package) checkSignature(name string, sig *types.Signature) error {
+	for v := range sig.Params().Variables() {
+		if types.TypeString(types.Unalias(v.Type()), nil) == "context.Context" {
+			return fmt.Errorf("%s: farm gives %s a context.Context only as its first parameter", p.Fset.Position(v.Pos()), name)
+		}
 		i, isInterface := v.Type().Underlying().(*types.Interface)
 		if isInterface && i.NumMethods() > 0 || isNoData(v.Type()) {
 			return fmt.Errorf("%s: %s has a parameter of the type %s, which no input can give: add a function whose parameters are data, such as numbers, strings and structs, and let it call %[2]s",
-				p.Fset.Position(v.Pos()), fn.Name(), typeText(v.Type()))
+				p.Fset.Position(v.Pos()), name, typeText(v.Type()))
 		}
 	}
-	for v := range fn.Signature().Results().Variables() {
+	for _, v := range jsonfit.Values(sig) {
 		if isNoData(v.Type()) {
-			return fmt.Errorf("%s: %s returns the type %s, which cannot leave its process: return data, such as a slice or a struct", p.Fset.Position(v.Pos()), fn.Name(), typeText(v.Type()))
+			return fmt.Errorf("%s: %s returns the type %s, which cannot leave its process: return data, such as a slice or a struct", p.Fset.Position(v.Pos()), name, typeText(v.Type()))
 		}
 	}
 	return nil
@@ -67,7 +86,7 @@ func typeText(t types.Type) string {
 // CheckFoldable returns an error if the results of a function, whose type is from Signature, cannot reach a
 // fold exactly. A program can only name the types of the standard library in an interface.
 func (p *Package) CheckFoldable(name string, sig *types.Signature) error {
-	for v := range sig.Results().Variables() {
+	for _, v := range jsonfit.Values(sig) {
 		if part := unfoldable(v.Type(), map[types.Type]bool{}); part != nil {
 			return fmt.Errorf("%s: the result of %s contains the type %s, whose values cannot travel from a program to a fold: "+
 				"use data in place of functions, channels and your own interfaces", p.Fset.Position(v.Pos()), name, typeText(part))
@@ -166,7 +185,7 @@ func (o *outliner) keep(ctx context.Context, in *outline, d *decl) error {
 		}
 	}
 	for _, method := range in.methods[d.title()] {
-		if slices.Contains(jsonMethods, method.names[0]) {
+		if method.names[0] == "Error" || slices.Contains(jsonMethods, method.names[0]) {
 			if err := o.keep(ctx, in, method); err != nil {
 				return err
 			}

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"farm/internal/work/jsonfit"
 )
 
 const rowTypes = `
@@ -51,7 +53,7 @@ import (
 type Own struct{ N int }
 
 func F(row rows.Row, rate Rate, own Own) {}
-func Wait(ctx context.Context)           {}
+func Wait(n int, ctx context.Context)    {}
 func Lazy() iter.Seq[int]                { return nil }
 
 type Shapes struct{ All []interface{ Area() int } }
@@ -87,7 +89,7 @@ func Data() (map[string]any, error) { return nil, nil }
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
-	for name, want := range map[string]string{"Wait": "a.go:14:11: Wait has a parameter of the type context.Context", "Lazy": "Lazy returns the type iter.Seq[int]"} {
+	for name, want := range map[string]string{"Wait": "a.go:14:18: farm gives Wait a context.Context only as its first parameter", "Lazy": "Lazy returns the type iter.Seq[int]"} {
 		_, err := p.Signature(t.Context(), name)
 		wantParts(t, fmt.Sprint(err), want)
 	}
@@ -96,6 +98,40 @@ func Data() (map[string]any, error) { return nil, nil }
 			t.Fatal(err)
 		}
 		wantParts(t, fmt.Sprint(p.CheckFoldable(name, sig)), want)
+	}
+}
+
+func TestSignatureKnowsContextsAndErrors(t *testing.T) {
+	t.Parallel()
+	p := load(t, tree{"go.mod": goMod, "a.go": `package m
+
+import (
+	c "context"
+	"io/fs"
+)
+
+type Ctx = c.Context
+type Context struct{ N int }
+type Wrapped struct{ error }
+type Code int
+type Report struct{}
+
+func (Code) Error() string    { return "" }
+func (*Report) Error() float64 { return 0 }
+
+func Alias(Ctx, ...int) (int, *fs.PathError) { return 0, nil }
+func Own(Context) *Wrapped                   { return nil }
+func NeverNil(c.Context) (int, Code)         { return 0, 0 }
+func OtherMethod(c.Context, int) *Report     { return nil }
+`}.write(t, t.TempDir()))
+	for name, want := range map[string][2]int{"Alias": {1, 1}, "Own": {1, 0}, "NeverNil": {0, 2}, "OtherMethod": {1, 1}} {
+		sig, err := p.Signature(t.Context(), name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := [2]int{sig.Params().Len(), len(jsonfit.Values(sig))}; got != want {
+			t.Errorf("%s has %v inputs and values, want %v", name, got, want)
+		}
 	}
 }
 

@@ -28,7 +28,8 @@ var errorType = reflect.TypeFor[error]()
 // caller calls one function.
 type caller struct {
 	function reflect.Value
-	args     []reflect.Value // variables for the arguments
+	all      []reflect.Value // variables for the arguments
+	args     []reflect.Value // those that an input sets: all but a first context
 	methods  []bool          // for each of them: methods of its type read JSON
 	values   int             // results without a final error
 	options  value.ReadOptions
@@ -43,10 +44,17 @@ func newCaller(req *protocol.Request) (*caller, error) {
 	c := &caller{function: reflect.ValueOf(function), options: value.ReadOptions{Strict: req.Strict}, forFold: req.ForFold}
 	t := c.function.Type()
 	for in := range t.Ins() {
-		c.args, c.methods = append(c.args, reflect.New(in).Elem()), append(c.methods, value.HasUnmarshaler(in))
+		c.all = append(c.all, reflect.New(in).Elem())
+	}
+	c.args = c.all
+	if c.takesContext() {
+		c.args = c.all[1:]
+	}
+	for _, arg := range c.args {
+		c.methods = append(c.methods, value.HasUnmarshaler(arg.Type()))
 	}
 	c.values = t.NumOut()
-	if c.values > 0 && t.Out(c.values-1) == errorType {
+	if c.values > 0 && isError(t.Out(c.values-1)) {
 		c.values--
 	}
 	if c.forFold && c.values == 1 {
@@ -55,6 +63,18 @@ func newCaller(req *protocol.Request) (*caller, error) {
 		}
 	}
 	return c, nil
+}
+
+func (c *caller) takesContext() bool { return len(c.all) > 0 && c.all[0].Type() == contextType }
+
+// isError reports whether t is an error that can be nil, such as error or *MyError.
+func isError(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Interface, reflect.Pointer, reflect.Slice, reflect.Map, reflect.Func, reflect.Chan:
+		return t == errorType || t.Implements(errorType)
+	default:
+		return false
+	}
 }
 
 // unknownToFold returns a type in t that may have another name in a cell, or nil. The fold would then read the JSON of
@@ -110,11 +130,17 @@ func (c *caller) call(input []byte) protocol.Result {
 	if err := c.setArgs(input); err != nil {
 		return protocol.Result{Error: clip(badValue + ": " + err.Error())}
 	}
+	announceContext(c.takesContext())
+	if c.takesContext() {
+		ctx, end := callContext()
+		defer end()
+		c.all[0].Set(reflect.ValueOf(ctx))
+	}
 	var out []reflect.Value
 	if c.function.Type().IsVariadic() {
-		out = c.function.CallSlice(c.args)
+		out = c.function.CallSlice(c.all)
 	} else {
-		out = c.function.Call(c.args)
+		out = c.function.Call(c.all)
 	}
 	if len(out) > c.values && !out[c.values].IsNil() {
 		// fmt survives a nil pointer in the interface.

@@ -39,6 +39,9 @@ const (
 	FrameCheckpoint = 5 // the index of the input, and data to save or none to load; the reply has the loaded data
 	FrameSubmit     = 6 // the index of the input, and the JSON of a farm.Task with its Needs and Options; the reply has the ID
 	FrameClean      = 7 // the next input needs its folder as it was at the start; the reply is empty
+	// FrameContext says whether the following calls have a context. To end their attempt, the worker closes the pipe
+	// for requests, and waits a moment before it kills the process.
+	FrameContext = 8
 )
 
 // Unsendable takes the place of a task in FrameSubmit if JSON cannot represent that task. It makes the attempt fail. A
@@ -63,15 +66,19 @@ type Setting struct {
 	StackBytes int  // limit of each goroutine
 	// ReadsOptions reports whether the worker reads farm.Options in FrameSubmit. Earlier workers would ignore them.
 	ReadsOptions bool
+	// EndsContexts reports whether the worker knows FrameContext. Earlier workers kill the process at once.
+	EndsContexts bool
 }
 
 // String returns the value of Variable.
-func (s Setting) String() string { return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions) }
+func (s Setting) String() string {
+	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.EndsContexts)
+}
 
 // ParseSetting is the opposite of String. It ignores what a later worker appends.
 func ParseSetting(text string) (s Setting, ok bool) {
 	const required = 2 // an earlier worker sets no further fields
-	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions)
+	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.EndsContexts)
 	return s, n >= required
 }
 

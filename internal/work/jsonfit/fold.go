@@ -19,7 +19,7 @@ type Function struct {
 // One result reaches a parameter of its own type exactly. All others pass through JSON, and then fit only if each part
 // of the parameters gets a value. The warning is not empty if times lose their zones on that way.
 func CheckFold(call, fold Function) (warning string, err error) {
-	results := values(call.Signature)
+	results := valueTypes(call.Signature)
 	var parameters []types.Type
 	for v := range fold.Params().Variables() {
 		parameters = append(parameters, v.Type())

@@ -9,7 +9,7 @@ import (
 // returns "" if there is none.
 func Omitted(sig *types.Signature) string {
 	seen := map[types.Type]bool{}
-	for _, t := range values(sig) {
+	for _, t := range valueTypes(sig) {
 		if description := omitted(t, seen); description != "" {
 			return description
 		}
@@ -50,13 +50,10 @@ func embeddedText(t types.Type, embedded, lost *types.Var) string {
 	return fmt.Sprintf("%s embeds %s, so its JSON is that value alone, without the field %s; give the embedded field a name", text(t), text(embedded.Type()), lost.Name())
 }
 
-// values returns the types of a function's results, without a final error.
-func values(sig *types.Signature) (list []types.Type) {
-	for v := range sig.Results().Variables() {
+// valueTypes returns the types of Values.
+func valueTypes(sig *types.Signature) (list []types.Type) {
+	for _, v := range Values(sig) {
 		list = append(list, v.Type())
-	}
-	if n := len(list); n > 0 && id(list[n-1]) == "error" {
-		return list[:n-1]
 	}
 	return list
 }

@@ -25,6 +25,8 @@ const (
 	maxFrame = protocol.MaxResults + 2*protocol.MaxResult + 4<<20
 	// maxTypeBytes is the greatest size of the name of the results' type.
 	maxTypeBytes = 1 << 10
+	// contextGrace is the time that a call has to return after the end of its attempt has ended its context.
+	contextGrace = 2 * time.Second
 )
 
 // errStale reports that a process from the pool had died, or has broken the protocol. An earlier task can be the cause,
@@ -158,6 +160,10 @@ func (c *exchange) handle(t byte, body []byte) error {
 	case protocol.FrameNextInput:
 		c.link.NextInput()
 		return nil
+	case protocol.FrameContext:
+		r := wire.NewReader(body)
+		c.hasContext = r.Bool()
+		return r.Done()
 	case protocol.FrameCheckpoint:
 		return c.checkpoints.Add(c.link, protocol.FrameReply, body)
 	case protocol.FrameSubmit:
@@ -239,6 +245,9 @@ func (c *exchange) ending(err error) (*outcome.Failure, error) {
 				err = os.ErrDeadlineExceeded
 			}
 		}
+	}
+	if c.hasContext && errors.Is(err, os.ErrDeadlineExceeded) {
+		c.link.HangUp(contextGrace)
 	}
 	c.kill()
 	c.death.BrokeProtocol = broken

@@ -43,6 +43,7 @@ type process struct {
 	killsBefore uint64            // result of confine.MemoryKills at its start
 	cpu         time.Duration     // its processor time up to which attempts have reported it
 	tidy        bool              // it claims that its folder needs no preparation for a task without input files
+	hasContext  bool              // it claims that its present call has a context
 	requests    uint64            // number of the last one
 	buf         []byte            // for requests
 
@@ -65,7 +66,7 @@ func (x *execution) start(p *process) (err error) {
 		return err
 	}
 	processors := cmp.Or(min(p.identity.cpus, runtime.NumCPU()), runtime.GOMAXPROCS(0))
-	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true}
+	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, EndsContexts: true}
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,

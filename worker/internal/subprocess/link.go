@@ -3,6 +3,7 @@ package subprocess
 import (
 	"bufio"
 	"errors"
+	"io"
 	"os"
 	"sync"
 	"time"
@@ -186,6 +187,15 @@ func (l *Link) Grant(grace time.Duration) {
 	if l.interruption != Discarded {
 		l.SetDeadline(time.Now().Add(grace))
 	}
+}
+
+// HangUp closes the pipe for requests, and waits for a grace period that the child closes its end. It discards what the
+// child sends. It does not wait for an attempt that is discarded.
+func (l *Link) HangUp(grace time.Duration) {
+	l.SetDeadline(past)
+	l.Grant(grace)
+	_ = l.requests.Close()
+	_, _ = io.Copy(io.Discard, l.reader)
 }
 
 // Write sends a frame.

@@ -10,6 +10,7 @@ import (
 	"farm/cmd/farm/internal/data/datafile"
 	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/work/jsonfit"
 	"farm/internal/work/kinds"
 	"farm/namespace"
 )
@@ -103,8 +104,7 @@ func (a *actions) loadFolder(ctx context.Context, o *mapOptions) (work.Source, e
 	o.folder.WarnOfVariables(ctx, a.io, o.Call)
 	o.signature = sig
 	a.reportResultType(sig, o)
-	results := sig.Results()
-	o.noValues = results.Len() == 0 || results.Len() == 1 && results.At(0).Type().String() == "error"
+	o.noValues = len(jsonfit.Values(sig)) == 0
 	if o.detach {
 		o.folder.WarnOfLostFiles(ctx, a.io, o.Call, o.KeepFiles, o.Grants)
 	}

@@ -3,6 +3,8 @@ package job
 import (
 	"go/types"
 	"reflect"
+
+	"farm/internal/work/jsonfit"
 )
 
 // exportAdvice is the remedy for a result without exported fields.
@@ -11,7 +13,7 @@ const exportAdvice = "JSON has only the fields whose names begin with a capital 
 // reportHiddenResult tells the user if the result of a function is or contains a struct whose
 // data is lost because it has no exported field. It reports whether it did so.
 func (a *actions) reportHiddenResult(sig *types.Signature, call string) bool {
-	for result := range sig.Results().Variables() {
+	for _, result := range jsonfit.Values(sig) {
 		if t := hiddenStruct(result.Type(), map[types.Type]bool{}); t != nil {
 			name := types.TypeString(t, func(p *types.Package) string {
 				if p.Name() == "main" { // the user's package

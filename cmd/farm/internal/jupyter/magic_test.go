@@ -185,6 +185,15 @@ outs := "old"`)
 	c.fails("%map outs = divide ins", "divide(ins[1]) failed:\npanic: runtime error: integer divide by zero\nin divide:\n   2 | \treturn 1 / in.N")
 	c.run("%map hiddens = hide ins\nlen(hiddens)", "\n1000")
 	c.run("%map anys = vague ins\nanys[0].(int)", "\n1")
+	c.run(`type Fault struct{ text string }
+func (f *Fault) Error() string { return f.text }
+func check(n int) *Fault { if n < 0 { return &Fault{"below zero"} }; return nil }
+func twice(n int) (int, *Fault) { return 2 * n, check(n) }
+good, bad := []int{1, 21}, []int{1, -1}`)
+	c.run("%map doubled = twice good\ndoubled[1]", "\n42")
+	c.fails("%map doubled = twice bad", "twice(bad[1]) failed", "below zero")
+	c.run("%map faults = check good\nfaults[1] == nil", "\ntrue")
+	c.fails("%map faults = check bad", "check(bad[1]) failed", "below zero")
 	c.fails("%map outs = factor ins", "needs func(In) T")
 	c.fails("%map outs = convert factor", "not a list")
 	c.fails("%map outs = nope ins", "no function nope")

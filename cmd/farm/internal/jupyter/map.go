@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/console"
+	"farm/internal/work/jsonfit"
 	"farm/internal/work/wording"
 	"farm/tasks"
 )
@@ -83,8 +84,7 @@ func (s *scope) mappable(function string, element types.Type) (*types.Signature,
 	}
 	sig, ok := t.Underlying().(*types.Signature)
 	if ok = ok && sig.TypeParams().Len() == 0 && sig.Params().Len() == 1 && types.AssignableTo(element, sig.Params().At(0).Type()); ok {
-		results := sig.Results()
-		ok = results.Len() == 1 || results.Len() == 2 && types.Identical(results.At(1).Type(), types.Universe.Lookup("error").Type())
+		ok = sig.Results().Len() == 1 || len(jsonfit.Values(sig)) == 1
 	}
 	if !ok {
 		return nil, fmt.Errorf("%s has the type %s, but %%map needs func(%s) T or func(%[3]s) (T, error)", function, s.source(t), s.source(element))
@@ -110,24 +110,28 @@ func (s *scope) mapProgram(namespace, function string, element types.Type) strin
 			return aliases[p]
 		})
 	}
-	results := s.typeOf(function).Underlying().(*types.Signature).Results()
-	in, out, assigned := source(element), source(results.At(0).Type()), "out[0]"
-	if results.Len() == 2 {
-		assigned += ", err"
+	sig := s.typeOf(function).Underlying().(*types.Signature)
+	in, out := source(element), source(sig.Results().At(0).Type())
+	call := "out[0] = notebook.%s(in[0])"
+	switch { // a nil *MyError must not become an error
+	case len(jsonfit.Values(sig)) == 0:
+		call = "if e := notebook.%s(in[0]); e != nil { err = e }"
+	case sig.Results().Len() == 2:
+		call = "if v, e := notebook.%s(in[0]); e != nil { err = e } else { out[0] = v }"
 	}
 	fmt.Fprintf(&program, `func %s(part []byte) ([]byte, error) {
 	var in []%s
 	out := make([]%s, 1)
 	err := farm.InternalDecodePart(part, &in)
 	if err == nil {
-		%s = notebook.%s(in[0])
+		%s
 	}
 	if err != nil {
 		return nil, err
 	}
 	return farm.InternalEncodePart(&out)
 }
-`, mapCall, in, out, assigned, function)
+`, mapCall, in, out, fmt.Sprintf(call, function))
 	return program.String()
 }
 

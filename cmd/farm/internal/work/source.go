@@ -20,6 +20,7 @@ import (
 	"farm/cmd/farm/internal/data/records"
 	"farm/internal/nsimport"
 	"farm/internal/program/gobuild"
+	"farm/internal/work/jsonfit"
 	"farm/namespace"
 	"farm/tasks"
 )
@@ -201,6 +202,10 @@ func (s Source) CheckProgram(call, fold string) (*records.Type, error) {
 		}
 		if err != nil {
 			return nil, cmdline.UsageErrorf("%s declares no function %s that can be called", s.Name, fn)
+		}
+		if jsonfit.TakesContext(sig) {
+			return nil, cmdline.UsageErrorf("%s takes a context.Context, which farm gives only to programs, and %s is a cell: "+
+				"remove the parameter, or name the folder of the package instead of the file (see docs/programs.md)", fn, s.Name)
 		}
 		if fn == call {
 			inputs = records.Parameters(sig)

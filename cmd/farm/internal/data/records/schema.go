@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"farm/internal/work/jsonfit"
 )
 
 // Schema describes the JSON that the values of a Go type produce. Files with types take theirs from it.
@@ -41,10 +43,7 @@ func SchemaOf(t types.Type) *Schema { return new(schemaMaker).schema(t) }
 
 // ResultSchema returns the schema of a function's results, or nil if it returns no value.
 func ResultSchema(sig *types.Signature) *Schema {
-	results := slices.Collect(sig.Results().Variables())
-	if n := len(results); n > 0 && isErrorType(results[n-1].Type()) {
-		results = results[:n-1]
-	}
+	results := jsonfit.Values(sig)
 	s := variablesSchema(results)
 	if len(results) > 1 {
 		s.Tuple = true

@@ -68,6 +68,30 @@ func Facts(n int) string {
 func Function(n int) map[string]chan int { return map[string]chan int{"a": make(chan int)} }
 func ErrorValue(n int) (error, int)      { return errors.New("a value"), n }
 
+type Fault struct{ text string }
+
+func (f *Fault) Error() string { return f.text }
+
+type Faults []string
+
+func (f Faults) Error() string { return strings.Join(f, ", ") }
+
+// Code cannot be nil, so it is a value.
+type Code int
+
+func (c Code) Error() string { return "a code" }
+
+func OnlyFault(n int) *Fault {
+	if n < 0 {
+		return &Fault{"below zero"}
+	}
+	return nil
+}
+
+func WithFault(n int) (int, *Fault)       { return n, OnlyFault(n) }
+func WithFaults(f []string) (int, Faults) { return len(f), f }
+func WithCode(n int) (int, Code)          { return n, Code(n) }
+
 func Cycle(n int) *Point {
 	p := &Point{X: n}
 	if n == 1 {
