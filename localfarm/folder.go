@@ -12,8 +12,9 @@ import (
 	"regexp"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"farm/internal/net/ports"
-	"farm/internal/sys/filelock"
 	"farm/internal/sys/owner"
 )
 
@@ -76,19 +77,19 @@ func keepOwner(dir string) error { return owner.Of(dir).Give(dir, ownNames.Match
 
 // lockFile opens and locks a file without waiting. It returns ErrInUse if the file is
 // already locked.
-func lockFile(path string, how filelock.Mode) (*os.File, error) {
+func lockFile(path string, how int) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	// If root cannot give the file away, it can still use the lock.
 	_ = owner.Of(filepath.Dir(path)).Give(filepath.Dir(path), func(name string) bool { return name == filepath.Base(path) })
-	if err := filelock.Try(f, how); err != nil {
+	if err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB); err != nil {
 		unlock(f)
-		if errors.Is(err, filelock.ErrHeld) {
+		if errors.Is(err, unix.EWOULDBLOCK) {
 			return nil, ErrInUse
 		}
-		return nil, err
+		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 	return f, nil
 }
@@ -97,7 +98,7 @@ func lockFile(path string, how filelock.Mode) (*os.File, error) {
 func unlock(f *os.File) { _ = f.Close() }
 
 // waitLock is like lockFile, but waits for the lock until ctx ends.
-func waitLock(ctx context.Context, path string, how filelock.Mode) (*os.File, error) {
+func waitLock(ctx context.Context, path string, how int) (*os.File, error) {
 	for {
 		f, err := lockFile(path, how)
 		if !errors.Is(err, ErrInUse) {
@@ -138,11 +139,11 @@ func Attach(ctx context.Context, dir string) (*Attachment, error) {
 			return nil, ErrNotRunning
 		}
 		// A process that stops its farm holds this lock exclusively.
-		users, err := waitLock(ctx, filepath.Join(dir, "users"), filelock.Shared)
+		users, err := waitLock(ctx, filepath.Join(dir, "users"), unix.LOCK_SH)
 		if err != nil {
 			return nil, err
 		}
-		lock, err := lockFile(filepath.Join(dir, "lock"), filelock.Shared)
+		lock, err := lockFile(filepath.Join(dir, "lock"), unix.LOCK_SH)
 		if err == nil {
 			unlock(lock)
 			unlock(users)

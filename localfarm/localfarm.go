@@ -14,13 +14,13 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	"farm/internal/credential"
 	"farm/internal/net/ports"
-	"farm/internal/sys/filelock"
 	"farm/internal/sys/platform"
 	"farm/internal/sys/timerslack"
 	"farm/tasks"
@@ -52,8 +52,6 @@ type ClusterOptions struct {
 	Env      []string // additional environment variables of the nodes
 	// NodeArgs, if set, returns further arguments for node i.
 	NodeArgs func(i int) []string
-	// NodeSlots, if set, returns the slots of node i in a farm of n nodes. Otherwise each node has one for each CPU.
-	NodeSlots func(i, n int) int
 	// Open makes the farm accept clients without a token. Otherwise Start secures it, also if it
 	// was open before, and only programs of this user find the token.
 	Open bool
@@ -136,7 +134,7 @@ func (c *Cluster) openFolder() error {
 	if err := prepareFolder(c.opt.Dir); err != nil {
 		return err
 	}
-	if c.lock, err = lockFile(c.path("lock"), filelock.Exclusive); err != nil {
+	if c.lock, err = lockFile(c.path("lock"), unix.LOCK_EX); err != nil {
 		return fmt.Errorf("%s: %w", c.opt.Dir, err)
 	}
 	os.Remove(c.path("cluster.json")) // left by a farm that was killed
@@ -211,9 +209,6 @@ func (c *Cluster) startProcess(i int) error {
 	}
 	for _, grant := range c.opt.Grants {
 		args = append(args, "--grant", grant)
-	}
-	if c.opt.NodeSlots != nil {
-		args = append(args, "--slots", strconv.Itoa(c.opt.NodeSlots(i, len(c.nodes))))
 	}
 	if c.opt.NodeArgs != nil {
 		args = append(args, c.opt.NodeArgs(i)...)
@@ -457,7 +452,7 @@ func (c *Cluster) Resume(i int) error { return c.process(i).signal(syscall.SIGCO
 
 // WaitUnused waits until no other process uses the farm. New users must wait until Stop.
 func (c *Cluster) WaitUnused(ctx context.Context) error {
-	f, err := waitLock(ctx, c.path("users"), filelock.Exclusive)
+	f, err := waitLock(ctx, c.path("users"), unix.LOCK_EX)
 	if err != nil {
 		return err
 	}

@@ -211,5 +211,5 @@ func (rc *resolvedCell) hoistProgramVars() error {
 		vars[n] = expr
 	}
 	rc.declareVars(drop, imps, vars)
-	return rc.separateOldVars(nil)
+	return nil
 }

@@ -42,9 +42,6 @@ func (rc *resolvedCell) check() (*checkedCell, error) {
 	for _, n := range cc.alsoTouched {
 		seeds[n] = true
 	}
-	for _, r := range cc.redeclared {
-		seeds[r.Old.Name] = true
-	}
 	for _, s := range cc.stmts {
 		for n := range gosrc.Mentions(s) {
 			seeds[n] = true
@@ -78,15 +75,13 @@ func (rc *resolvedCell) check() (*checkedCell, error) {
 	cc.pkg, cc.info = pkg, info
 	list = dropBindingErrors(list, cc.trailing)
 	if len(list) > 0 {
-		return nil, cc.withStale(cc.c.checkError(list, info, cc.file), list)
+		return nil, cc.c.checkError(list, info, cc.file)
 	}
 	return cc, nil
 }
 
 // redefines reports whether the cell changes the meaning of an existing name.
-func (rc *resolvedCell) redefines() bool {
-	return len(rc.replaced) > 0 || len(rc.changedVars) > 0 || rc.redirected
-}
+func (rc *resolvedCell) redefines() bool { return len(rc.replaced) > 0 || len(rc.changedVars) > 0 }
 
 // checkedNode returns the syntax tree of a declaration that was type-checked.
 func (cc *checkedCell) checkedNode(d *Decl) ast.Decl {

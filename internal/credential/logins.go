@@ -13,7 +13,6 @@ import (
 	"syscall"
 
 	"farm/internal/sys/durable"
-	"farm/internal/sys/filelock"
 )
 
 // A user's tokens are in files that are named after the address of a node:
@@ -40,8 +39,7 @@ const (
 // ConfigVariable is the environment variable that replaces ~/.config/farm.
 const ConfigVariable = "FARM_CONFIG_DIR"
 
-// ConfigFolder returns the folder in which farm keeps the files of this user. It may not exist.
-func ConfigFolder() (string, error) {
+func configFolder() (string, error) {
 	if dir := os.Getenv(ConfigVariable); dir != "" {
 		return dir, nil
 	}
@@ -116,7 +114,7 @@ func FromEnvironment() (*Token, error) {
 
 // runningFolders returns the folders in which local farms may have announced themselves.
 func runningFolders() (out []string) {
-	if dir, err := ConfigFolder(); err == nil {
+	if dir, err := configFolder(); err == nil {
 		out = append(out, dir)
 	}
 	dir, _ := os.Getwd()
@@ -135,7 +133,7 @@ func readRunning(path string) *Token {
 	defer f.Close()
 	var stat syscall.Stat_t
 	fd := int(f.Fd())
-	if syscall.Fstat(fd, &stat) != nil || int(stat.Uid) != os.Geteuid() || !filelock.IsHeld(f) {
+	if syscall.Fstat(fd, &stat) != nil || int(stat.Uid) != os.Geteuid() || syscall.Flock(fd, syscall.LOCK_SH|syscall.LOCK_NB) == nil {
 		return nil
 	}
 	t, err := readToken(f, path)
@@ -149,7 +147,7 @@ func readRunning(path string) *Token {
 // calls withdraw or ends. It skips folders in which it cannot write.
 func Announce(t Token, dir string, addrs []string) (withdraw func()) {
 	folders := []string{dir}
-	if config, err := ConfigFolder(); err == nil {
+	if config, err := configFolder(); err == nil {
 		folders = append(folders, config)
 	}
 	files := map[string]*os.File{}
@@ -179,7 +177,7 @@ func writeLocked(path string, t Token) (*os.File, error) {
 		return nil, err
 	}
 	_, err = f.WriteString(t.Text() + "\n")
-	if err := errors.Join(err, filelock.Try(f, filelock.Exclusive), os.Rename(f.Name(), path)); err != nil {
+	if err := errors.Join(err, syscall.Flock(int(f.Fd()), syscall.LOCK_EX), os.Rename(f.Name(), path)); err != nil {
 		os.Remove(f.Name())
 		return nil, errors.Join(err, f.Close())
 	}
@@ -187,7 +185,7 @@ func writeLocked(path string, t Token) (*os.File, error) {
 }
 
 func findLogin(addrs []string) (*Token, error) {
-	dir, err := ConfigFolder()
+	dir, err := configFolder()
 	for i := 0; err == nil && i < len(addrs); i++ {
 		path := filepath.Join(dir, loginsFolder, fileName(addrs[i]))
 		if _, missing := os.Stat(path); missing == nil {
@@ -204,7 +202,7 @@ func WriteFile(path string, t Token) error { return durable.WriteFile(path, []by
 // SaveLogin stores the token of the farm at addrs, and makes that farm the default. It returns the
 // folder that has the token.
 func SaveLogin(t Token, addrs []string) (string, error) {
-	dir, err := ConfigFolder()
+	dir, err := configFolder()
 	if err != nil {
 		return "", err
 	}
@@ -222,7 +220,7 @@ func SaveLogin(t Token, addrs []string) (string, error) {
 
 // DefaultFarm returns the addresses of the newest login, or nil if the user has logged out.
 func DefaultFarm() []string {
-	dir, err := ConfigFolder()
+	dir, err := configFolder()
 	if err != nil {
 		return nil
 	}
@@ -238,7 +236,7 @@ func DefaultFarm() []string {
 // fs.ErrNotExist if there is none.
 func RemoveLogin(addrs []string) error {
 	token, _ := findLogin(addrs) // a damaged file gives the zero token, so damaged files are removed too
-	dir, err := ConfigFolder()
+	dir, err := configFolder()
 	if token == nil || err != nil {
 		return fs.ErrNotExist
 	}

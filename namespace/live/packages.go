@@ -141,9 +141,6 @@ func (s *hostPackages) farmMembers() map[string]any {
 
 		"SaveCheckpoint": s.saveCheckpoint,
 		"LoadCheckpoint": s.loadCheckpoint,
-
-		"InternalDecodePart": s.decodePart,
-		"InternalEncodePart": s.encodePart,
 	}
 }
 

@@ -39,8 +39,6 @@ func recoverError(err *error) {
 		*err = e
 	case *MethodError:
 		*err = e
-	case *textError:
-		*err = e
 	default:
 		panic(e)
 	}

@@ -1,7 +1,9 @@
 package command
 
 import (
+	"cmp"
 	"maps"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,24 +11,27 @@ import (
 	"farm/worker/internal/workdir"
 )
 
+// gpuResource is the counted resource whose units GPU libraries learn from gpuVariables.
+const gpuResource = "gpu"
+
 var (
-	folderVariables = []string{"PWD", "HOME", "TMPDIR"}
+	gpuVariables = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"}
 	// threadVariables keep libraries from starting a thread for each processor of the machine.
 	threadVariables = []string{"FARM_CPUS", "OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "GOMAXPROCS"}
 )
 
-// commonVariables returns the variables that all commands of a worker get. Those that they inherit replace farm's defaults.
+// commonVariables returns the variables that all commands of a worker get. Only the search paths come from the
+// worker's own environment, which can contain its token.
 func commonVariables(cfg Config) []string {
-	defaults := []string{
-		"PATH=/usr/local/bin:/usr/bin:/bin", "LANG=C.UTF-8", "TZ=UTC", "FARM_WORKER=" + cfg.Worker,
+	env := []string{
+		"PATH=" + cmp.Or(os.Getenv("PATH"), "/usr/local/bin:/usr/bin:/bin"), "LANG=C.UTF-8", "TZ=UTC", "FARM_WORKER=" + cfg.Worker,
 		"PYTHONUNBUFFERED=1",        // so that "farm logs -f" shows each line
 		"PYTHONDONTWRITEBYTECODE=1", // a cache beside a shared module would be an output of every input
 	}
-	inherited := slices.DeleteFunc(inheritedVariables(cfg), func(v string) bool { return v == "PATH=" })
-	for _, v := range inherited {
-		defaults = setVariable(defaults, len(defaults), v)
+	if path := os.Getenv("LD_LIBRARY_PATH"); path != "" {
+		env = append(env, "LD_LIBRARY_PATH="+path)
 	}
-	return defaults
+	return env
 }
 
 // environment returns the variables of the attempt. Those of the task replace farm's own.
@@ -47,24 +52,20 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 	for _, name := range slices.Sorted(maps.Keys(a.Grant.Units)) {
 		env = append(env, "FARM_RESOURCE_"+strings.Map(inVariable, strings.ToUpper(name))+"="+strings.Join(a.Grant.Units[name], ","))
 	}
-	if x.cfg.HasGPUs {
-		env = append(env, showGPUs(a.Grant.Units[gpuResource])...)
+	if x.cfg.HasGPUs { // an empty list hides the GPUs of other tasks
+		for _, name := range gpuVariables {
+			env = append(env, name+"="+strings.Join(a.Grant.Units[gpuResource], ","))
+		}
 	}
 	own := len(env)
 	for _, v := range a.Work.Env {
-		env = setVariable(env, own, v)
+		prefix := v[:strings.IndexByte(v, '=')+1]
+		if i := slices.IndexFunc(env[:own], func(old string) bool { return strings.HasPrefix(old, prefix) }); i >= 0 {
+			env[i] = v
+		} else {
+			env = append(env, v)
+		}
 	}
-	return env
-}
-
-// setVariable adds v, which has the form NAME=VALUE, to env. It replaces a variable of that name among the first n.
-func setVariable(env []string, n int, v string) []string {
-	prefix := v[:strings.IndexByte(v, '=')+1]
-	i := slices.IndexFunc(env[:n], func(old string) bool { return strings.HasPrefix(old, prefix) })
-	if i < 0 {
-		return append(env, v)
-	}
-	env[i] = v
 	return env
 }
 

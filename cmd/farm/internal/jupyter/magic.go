@@ -34,15 +34,13 @@ type magic struct {
 // magics returns the magics in the order of %help.
 func magics() []magic {
 	return []magic{
-		{name: "%load", usage: "[flags] NAME FILE...", does: "read data files into a variable, with the flags of \"farm set --in\"; without a declared type, infer and print one", least: 2, most: -1, flags: loadFlags, run: (*run).load},
-		{name: "%save", usage: "[--raw-csv] NAME FILE", does: "write a variable to a data file, such as .csv, .xlsx, .parquet or .json", least: 2, most: 2, flags: saveFlags, run: (*run).save},
+		{name: "%load", usage: "[flags] NAME FILE...", does: "read data files into a variable, with the flags of \"farm set --in\"", least: 2, most: -1, flags: loadFlags, run: (*run).load},
 		{name: "%plot", usage: "[flags] KIND [X] Y...", does: "draw a chart of lists or fields, such as rows.Price. KIND is line, scatter, bar or hist; the flags are --title and --bins", least: 2, most: -1, flags: plotFlags, run: (*run).plot},
 		{name: "%map", usage: "RESULT = FUNC LIST", does: "call a function for each element of a list, on all workers", least: 4, most: 4, run: (*run).mapList},
 		{name: "%%px", usage: "[TARGETS]", does: "run the rest of the cell in many namespaces. TARGETS is their number or a selection such as c{0..3}, and stays for later cells (at first: " + defaultTargets + ")", most: 1, run: (*run).parallel},
 		{name: "%scatter", usage: "LIST [TARGETS]", does: "give each of these namespaces a part of a list", least: 1, most: 2, run: (*run).scatter},
 		{name: "%gather", usage: "LIST [TARGETS]", does: "join their lists into a variable of the notebook", least: 1, most: 2, run: (*run).gather},
 		{name: "%who", does: "list the declarations and variables", run: (*run).who},
-		{name: "%remove", usage: "NAME...", does: "remove variables, declarations or imports that nothing else uses", least: 1, most: -1, run: (*run).remove},
 		{name: "%undo", does: "take back the last cell that changed the namespace; again: go further back", run: (*run).undo, changesHistory: true},
 		{name: "%reset", does: "empty the namespace for good, and the numbered ones of %%px", run: (*run).reset, changesHistory: true},
 		{name: "%ns", usage: "[NAME]", does: "show the notebook's namespace, or run the following cells in another one", most: 1, run: (*run).selectNamespace, changesHistory: true},

@@ -127,6 +127,8 @@ func TestTablesPicturesAndCharts(t *testing.T) {
 	table := c.run("type Row struct{ Name string; X int; Y *float64 }\nvar rows []Row\n%load --missing NA rows 'my rows.csv'\nrows").form("text/html")
 	contains(t, table, "<table", "&lt;b&gt;", "2.5")
 	c.fails("%load rows 'my rows.csv'", "line 3", "NA")
+	c.fails("%load rows absent.csv", "absent.csv")
+	c.run("%load untyped 'my rows.csv'\nlen(untyped)", "declare it", "\n2")
 
 	encoded := c.run(`import "image"; image.NewGray(image.Rect(0, 0, 3, 2))`).form("image/png")
 	if picture := must(png.Decode(base64.NewDecoder(base64.StdEncoding, strings.NewReader(encoded))))(t); picture.Bounds().Dx() != 3 {
@@ -181,8 +183,8 @@ outs := "old"`)
 
 	c.fails("%map outs = picky ins", "picky(ins[7]) failed", "six")
 	c.fails("%map outs = divide ins", "divide(ins[1]) failed:\npanic: runtime error: integer divide by zero\nin divide:\n   2 | \treturn 1 / in.N")
-	c.run("%map hiddens = hide ins\nlen(hiddens)", "\n1000")
-	c.run("%map anys = vague ins\nanys[0].(int)", "\n1")
+	c.fails("%map outs = hide ins", "loses the field n of hidden")
+	c.fails("%map outs = vague ins", "use a precise type")
 	c.fails("%map outs = factor ins", "needs func(In) T")
 	c.fails("%map outs = convert factor", "not a list")
 	c.fails("%map outs = nope ins", "no function nope")

@@ -23,7 +23,6 @@ type jsonReader struct {
 	first   bool // no element of that array has been read
 	records int
 	array   bool // the last record was an array
-	python  bool // a record had one of pythonWords
 }
 
 func (j *jsonReader) next() (Record, error) {
@@ -78,7 +77,7 @@ func (j *jsonReader) isSequence() bool {
 		return false
 	}
 	line, n, err := j.t.peekLine()
-	if err != nil || !isPythonJSON(line) {
+	if err != nil || !json.Valid(line) {
 		return true
 	}
 	t, namedLines := j.o.Type, FormatOf(j.r.name) == Lines
@@ -182,15 +181,7 @@ func (j *jsonReader) multiLineValue() (Record, error) {
 	if err := j.check(b); err != nil {
 		return Record{}, err
 	}
-	value := withoutPythonWords(b)
-	if len(value) > max(len(b), j.t.max) {
-		return Record{}, j.t.tooLong(j.t.line)
-	}
-	if !j.python && !bytes.Equal(value, b) {
-		j.python = true
-		j.r.note(`the record on line %d has NaN or Infinity, which JSON lacks: a float gets this value, and other types get the text "NaN", "+Inf" or "-Inf"`, j.t.line)
-	}
-	rec := Record{compactLines(trimBlank(value)), j.t.line}
+	rec := Record{compactLines(trimBlank(b)), j.t.line}
 	j.t.skip(n)
 	return rec, nil
 }
@@ -243,7 +234,6 @@ func (j *jsonReader) limit(n int) error {
 // check returns an error for the first mistake in b, with its line number. b begins at the
 // current line.
 func (j *jsonReader) check(b []byte) error {
-	b = withoutPythonWords(b)
 	if json.Valid(b) {
 		return nil
 	}
