@@ -45,6 +45,7 @@ type process struct {
 	tidy        bool              // it claims that its folder needs no preparation for a task without input files
 	lingering   bool              // as in its last response
 	grown       bool              // its calls have left it with much memory
+	hasContext  bool              // it claims that its present call has a context
 	requests    uint64            // number of the last one
 	buf         []byte            // for requests
 
@@ -67,7 +68,7 @@ func (x *execution) start(p *process) (err error) {
 		return err
 	}
 	processors := cmp.Or(min(p.identity.cpus, runtime.NumCPU()), runtime.GOMAXPROCS(0))
-	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true}
+	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true, EndsContexts: true}
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,
