@@ -29,10 +29,10 @@ func TestBytesOfVersion1(t *testing.T) {
 	if got, err := ReadResponse(resp.Append(nil), 1); err != nil || !reflect.DeepEqual(got, resp) {
 		t.Errorf("%+v, %v", got, err)
 	}
-	if got, ok := ParseSetting("true 8"); !ok || got != (Setting{true, 8, false, false}) {
+	if got, ok := ParseSetting("true 8"); !ok || got != (Setting{Main: true, StackBytes: 8}) {
 		t.Errorf("the setting of a released worker: %+v, %v", got, ok)
 	}
-	setting := Setting{true, 8, true, true}
+	setting := Setting{true, 8, true, true, true}
 	if got, ok := ParseSetting("true 8 true true later"); !ok || got != setting || setting.String() != "true 8 true true" {
 		t.Errorf("%+v, %v", got, ok)
 	}
