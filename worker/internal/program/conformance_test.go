@@ -44,7 +44,7 @@ func TestConformanceOfValues(t *testing.T) {
 		{call("Several"), `["a",2] ["a"] ["a","b"] 1`, 3, ""},
 		{call("Variadic"), `[1,[2,3]] [1,null]`, 0, ""},
 		{call("None"), `1 2`, 0, ""},
-		{call("Invalid"), `1`, 0, ""},
+		{call("Invalid"), `1`, 1, ""},
 		{call("ErrorValue"), `1`, 0, ""},
 		{call("OnlyFault"), `1 -1`, 1, ""},
 		{call("WithFault"), `1 -1`, 1, ""},
@@ -63,7 +63,7 @@ func TestConformanceOfValues(t *testing.T) {
 		{call("Act"), `"goroutine" "a"`, 1, "elsewhere"},
 		{tasks.Map{Call: "Measure", FoldCall: "AddStats"}, `0 1`, 0, ""},
 		{tasks.Map{Call: "Count", FoldCall: "AddAny"}, `1 2`, 0, ""},
-		{tasks.Map{Call: "Raw", FoldCall: "AddAny"}, `1`, 0, ""},
+		{tasks.Map{Call: "Raw", FoldCall: "AddAny"}, `1`, 1, ""},
 		{tasks.Map{Call: "Float", FoldCall: "AddAny"}, `1 "NaN"`, 0, ""},
 		{tasks.Map{Call: "Uint", FoldCall: "AddAny"}, `18446744073709551615`, 0, ""},
 	})
@@ -132,6 +132,16 @@ func (c conformance) outcomes(u user) (list []string) {
 		list = append(list, string(info.Value))
 	}
 	return list
+}
+
+func TestFoldGetsTextThatJSONCannotHold(t *testing.T) {
+	u := use(t, both)
+	run, _ := u.mapAll(tasks.Map{Call: "Raw", FoldNamespace: "fold" + tasks.NewID(), FoldCall: "AddAny"}, encode(1))
+	info, err := run.Fold(u.Context())
+	u.must(err)
+	if want := `["string \"\\xfe\""]`; string(info.Value) != want {
+		t.Errorf("got %s, want %s", info.Value, want)
+	}
 }
 
 // A cell passes these results on, and a program must not let them change silently.

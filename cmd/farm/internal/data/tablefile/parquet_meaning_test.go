@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -208,25 +207,37 @@ func TestUnusedColumnsAreNotRead(t *testing.T) {
 	text := records.Type{Kind: records.String}
 	typ := structWith(text, "Label")
 	typ.Fields = append(typ.Fields, records.Field{Name: "Pictures", Type: &records.Type{Kind: records.List, Elem: structWith(text, "Path")}})
-	ballast := rapid.SampledFrom([]string{strings.Repeat("x", 3000), "\xff"})
+	large := strings.Repeat("x", 3000)
+	ballast := rapid.SampledFrom([]string{large, "\xff"})
 	rapid.Check(t, func(t *rapid.T) {
 		var rows []row
 		var forFunction, forCommand []string
 		for i := range rapid.IntRange(1, 5).Draw(t, "rows") {
 			n := rapid.IntRange(0, 3).Draw(t, "pictures")
-			rows = append(rows, row{[]string{ballast.Draw(t, "before")}, fmt.Sprint("row", i), slices.Repeat([]picture{{ballast.Draw(t, "data"), "p"}}, n)})
+			rows = append(rows, row{[]string{large, ballast.Draw(t, "before")}, fmt.Sprint("row", i), slices.Repeat([]picture{{ballast.Draw(t, "data"), "p"}}, n)})
 			forFunction = append(forFunction, fmt.Sprintf(`{"Label":"row%d","Pictures":[%s]}`, i, strings.Join(slices.Repeat([]string{`{"Path":"p"}`}, n), ",")))
 			forCommand = append(forCommand, fmt.Sprintf(`{"Label":"row%d"}`, i))
 		}
 		file := parquetOf(t, rows, parquet.MaxRowsPerRowGroup(rapid.Int64Range(1, 5).Draw(t, "group")))
-		got := []string{readAt("t.parquet", file, records.ReaderOptions{Type: typ}), readAt("t.parquet", file, commandWith("Label"))}
-		if want := []string{strings.Join(forFunction, "\n"), strings.Join(forCommand, "\n")}; !reflect.DeepEqual(got, want) {
+		if got, want := readAt("t.parquet", file, records.ReaderOptions{Type: typ}), strings.Join(forFunction, "\n"); got != want {
+			t.Fatalf("%s\nwant %s", got, want)
+		}
+		const note = "\nthe inputs have only the columns that the command names, because with the others the file has more than 2000 bytes"
+		if got, want := readAt("t.parquet", file, commandWith("Label")), strings.Join(forCommand, "\n")+note; !strings.HasPrefix(got, want) {
 			t.Fatalf("%s\nwant %s", got, want)
 		}
 		if got := readAt("t.parquet", file, records.ReaderOptions{Type: typ, KeepAll: true}); got[0] == '{' {
 			t.Fatalf("with all columns: %.100s", got)
 		}
 	})
+}
+
+func TestCommandKeepsWholeRows(t *testing.T) {
+	type row struct{ Label, Remark string }
+	got := readAt("t.parquet", parquetOf(t, []row{{"a", "first"}}), commandWith("Label"))
+	if want := `{"Label":"a","Remark":"first"}`; got != want {
+		t.Errorf("%s\nwant %s", got, want)
+	}
 }
 
 func TestUnmarkedText(t *testing.T) {
@@ -242,7 +253,7 @@ func TestUnmarkedText(t *testing.T) {
 		`{"Name":"cat","Tags":["dog"]}`: readAt("t.parquet", file, commandWith()),
 		`{"Tags":["dog"]}`:              readAt("t.parquet", file, listOf(records.String)),
 		`{"Tags":["ZG9n"]}`:             readAt("t.parquet", file, listOf(records.Bytes)),
-		`{"Name":"/w=="}` + "\n" + `column "Name" holds bytes that are not text, and farm reads these values as base64`: readAt("t.parquet",
+		`{"Name":"/w==","Tags":[]}` + "\n" + `column "Name" holds bytes that are not text, and farm reads these values as base64`: readAt("t.parquet",
 			parquetOf(t, []row{{Name: []byte{0xff}}}), commandWith("Name")),
 	} {
 		if got != want {
