@@ -138,6 +138,8 @@ var limitTables = []struct {
 	{"Processes of programs and commands", []limit{
 		{"threads of a program, besides two for each processor", "internal/sandbox.MaxThreads", "number"},
 		{"its open files", "internal/sandbox.MaxOpenFiles", "number"},
+		{"open files at which its process is replaced", "internal/program/host.leakedDescriptor", "number"},
+		{"goroutines left by later calls at which it is replaced", "internal/program/host.maxLeakedGoroutines", "number"},
 		{"time for which a worker keeps an idle process of a program", "worker/internal/program.IdleTime", "time"},
 		{"processes of a command", "internal/sandbox.MaxProcesses", "number"},
 		{"one argument or variable of a command", "internal/work/argv.MaxArg", "bytes"},
@@ -193,6 +195,7 @@ var limitTables = []struct {
 	}},
 	{"Jupyter", []limit{
 		{"printed text that a notebook shows of one cell", "cmd/farm/internal/jupyter.maxPrinted", "bytes"},
+		{"results of one %map", "cmd/farm/internal/jupyter.maxResultBytes", "bytes"},
 		{"tables, pictures and other values that it shows of one cell", "cmd/farm/internal/jupyter.maxDisplayed", "bytes"},
 		{"magics and pieces of code in one cell", "cmd/farm/internal/jupyter.maxSteps", "number"},
 		{"namespaces of %%px", "cmd/farm/internal/jupyter.maxTargets", "number"},

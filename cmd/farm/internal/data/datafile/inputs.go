@@ -162,7 +162,7 @@ func (o *Reader) checkInput(path string) (regular bool, err error) {
 	case err != nil:
 		return false, cmdline.MissingFile(err)
 	case st.IsDir():
-		return false, cmdline.UsageErrorf("%s is a folder; '%s' selects the files in it", path, filepath.Join(glob.Escape(path), "*"))
+		return false, cmdline.UsageErrorf("%s is a folder; '%s' selects the files in it", path, filepath.Join(glob.Escape(path), "**"))
 	case st.Mode().IsRegular() && o.Streams.WritesTo(st):
 		return false, cmdline.UsageErrorf("%s is both the input and standard output: use --out %s instead", path, path)
 	}

@@ -54,7 +54,11 @@ func (c *converter) lacks(cell Cell, t *Type) bool {
 // appendCell adds the JSON of a cell to b. A function that takes any value gets the type that
 // the file gives to the cell. Other functions get their own type.
 func (c *converter) appendCell(b []byte, cell Cell, t *Type) ([]byte, error) {
-	switch lacks := c.lacks(cell, t); {
+	lacks := c.lacks(cell, t)
+	if !lacks {
+		c.noteUnit(cell, t)
+	}
+	switch {
 	case lacks && (t.Kind == Any || t.Kind == Bytes && !t.array) && (cell.Kind == NullCell || cell.Text != ""):
 		return append(b, "null"...), nil
 	case lacks:
@@ -132,6 +136,9 @@ func (t *Type) holdsJSON(s string) bool {
 // appendParsed adds the JSON of a text that is not empty, for a type that is not text.
 func (c *converter) appendParsed(b []byte, s string, t *Type) ([]byte, error) {
 	trimmed := strings.TrimSpace(s)
+	if t.isDuration() {
+		return c.appendDuration(b, trimmed, t)
+	}
 	switch t.Kind {
 	case Integer:
 		n, err := c.numbers.json(trimmed, t)
@@ -154,7 +161,7 @@ func (c *converter) appendParsed(b []byte, s string, t *Type) ([]byte, error) {
 	}
 	value := withoutPythonWords([]byte(trimmed))
 	if !json.Valid(value) {
-		return nil, fmt.Errorf("%s is not JSON, which %s needs", quote(s), t.Name)
+		return nil, fmt.Errorf("%s is not JSON, which %s needs: write the value as JSON, save the table as Parquet, or use a string", quote(s), t.Name)
 	}
 	if value[0] != '[' && value[0] != '{' && value[0] != 'n' && t.Kind != Other {
 		return nil, fmt.Errorf("%s is not a list or an object, which %s needs", quote(s), t.Name)

@@ -94,6 +94,9 @@ func (b *tableReader) noteNameAboveNumbers(h *row, below []row) {
 	if i < 1 || b.typ.Kind == Struct || h.cells[0].Text == valueColumn || slices.ContainsFunc(below[i:], func(r row) bool { return !r.hasNumber() }) {
 		return
 	}
+	if b.command != nil && b.command.Mentions(h.cells[0].Text) {
+		return
+	}
 	if name := &below[i-1]; name.line > h.line+1 && name.cells != nil {
 		b.r.note("line %d is the header, but it may be a title (--header %d takes the name from line %d)", h.line, name.line, name.line)
 	}

@@ -129,5 +129,5 @@ func (n Need) TakesNumber() bool { return n.kind() == Integer || n.kind() == Flo
 
 // TakesDuration reports whether the work takes a time.Duration.
 func (n Need) TakesDuration() bool {
-	return n.typ != nil && strings.TrimLeft(n.typ.Name, "*") == "time.Duration"
+	return n.typ != nil && n.typ.isDuration()
 }

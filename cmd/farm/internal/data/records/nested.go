@@ -24,6 +24,7 @@ func (c *converter) appendJSON(b, value []byte, t *Type) ([]byte, error) {
 		return append(b, value...), nil
 	}
 	cell := CellOf(value)
+	cell.Nanoseconds = true // as encoding/json writes durations
 	switch lacks := c.lacks(cell, t); {
 	case cell.Kind == NullCell && (t.mayBeNull() || t.takesJSON()):
 		return append(b, "null"...), nil

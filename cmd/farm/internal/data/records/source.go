@@ -59,6 +59,8 @@ type Cell struct {
 	// Shown is what a spreadsheet shows for the value, if a function that takes text gets that
 	// instead: a number with leading zeros, or the time of day of a moment.
 	Shown string
+	// Nanoseconds reports whether the file says that the number counts nanoseconds.
+	Nanoseconds bool
 
 	quoted  bool // the text was in quotation marks
 	trimmed bool // a Source had spaces around the text

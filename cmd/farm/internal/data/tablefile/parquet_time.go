@@ -14,7 +14,9 @@ import (
 
 // durationCell returns n units as nanoseconds, which is the JSON of a time.Duration.
 func durationCell(n int64, unit time.Duration) records.Cell {
-	return numberCell(new(big.Int).Mul(big.NewInt(n), big.NewInt(int64(unit))).String())
+	c := numberCell(new(big.Int).Mul(big.NewInt(n), big.NewInt(int64(unit))).String())
+	c.Nanoseconds = true
+	return c
 }
 
 // readAsDuration lets a field of whole numbers hold durations.
