@@ -27,7 +27,7 @@ type plain struct{ x int }
 		{`map[time.Month]int{10: 1, 2: 2}`, `{"10":1,"2":2}`, `{"February":2,"October":1}`},
 		{`map[int]color{10: 0, 9: 1}`, `{"10":0,"9":1}`, `{"9":"green","10":"red"}`},
 		{`map[plain]color{{1}: 2}`, `[[{},2]]`, `[[{"x":1},"blue"]]`},
-		{`[]any{1.5, color(2), errors.New("a"), []byte("a")}`, `[1.5,2,{},"YQ=="]`, `[1.5,"blue","a","YQ=="]`},
+		{`[]any{1.5, color(2), errors.New("a"), []byte("a")}`, `[1.5,2,"a","YQ=="]`, `[1.5,"blue","a","YQ=="]`},
 		{"struct{ plain; A color `json:\"a\"`; b time.Time; C int `json:\"-\"`; N *big.Int }{N: big.NewInt(3)}", `{"a":0,"N":3}`, `{"x":0,"a":"red","b":"0001-01-01T00:00:00Z","N":3}`},
 		{`n := &node{}; n.next = &node{1, n}; n`, `{}`, `{"c":"red","next":{"c":"green","next":{"$ref":"$"}}}`},
 		{`func two() (int, color) { return 1, 2 }; two()`, `[1,2]`, `[1,"blue"]`},

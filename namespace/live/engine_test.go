@@ -46,6 +46,12 @@ func (b *bareEngine) run(t *testing.T, src string) (out string, err error) {
 	if err != nil {
 		return "", err
 	}
+	replaced := map[string]reflect.Value{}
+	for _, r := range u.Redeclared {
+		if r.Used {
+			replaced[r.Old.Name] = b.l.vars[r.Name].v
+		}
+	}
 	if !b.l.compatible(u) { // another instance, with the same values
 		old := b.l
 		b.l = b.engine(t)
@@ -61,10 +67,8 @@ func (b *bareEngine) run(t *testing.T, src string) (out string, err error) {
 	if err := b.l.load(u); err != nil {
 		return "", b.l.eng.TranslateError(err)
 	}
-	for _, r := range u.Redeclared {
-		if r.Used {
-			b.l.vars[r.Old.Name].v.Set(b.l.vars[r.Name].v)
-		}
+	for n, v := range replaced {
+		b.l.vars[n].v.Set(v.Convert(b.l.vars[n].v.Type()))
 	}
 	before := map[string]reflect.Value{}
 	for n, s := range b.l.vars {

@@ -36,9 +36,9 @@ func orderedMembers(value []byte) iter.Seq[member] {
 		}
 		return compareIntegers(a.key, b.key)
 	})
-	ordered := make([]member, len(list))
-	for i, m := range list {
-		ordered[i] = m.member
+	ordered := make([]member, 0, len(list)+len(incomplete))
+	for _, m := range list {
+		ordered = append(ordered, m.member)
 	}
 	return slices.Values(append(ordered, incomplete...))
 }

@@ -47,7 +47,7 @@ func TestCancelEndsTheContext(t *testing.T) {
 	_, err = u.Cancel(t.Context(), task.ID)
 	u.must(err)
 	info, err := u.Wait(t.Context(), task.ID)
-	if info == nil || info.State != tasks.Cancelled || string(info.Stdout) != "context canceled\n" {
+	if info == nil || info.State != tasks.Cancelled || info.Stdout != "context canceled\n" {
 		t.Errorf("%+v, %v", info, err)
 	}
 }
@@ -56,7 +56,7 @@ func TestTimeoutEndsTheContext(t *testing.T) {
 	u := use(t, contexts)
 	info := u.run(tasks.Task{Call: "Await", Timeout: time.Second})
 	u.expectFailure(info, "timeout", "")
-	if string(info.Stdout) != "context canceled\n" {
+	if info.Stdout != "context canceled\n" {
 		t.Errorf("the output is %q", info.Stdout)
 	}
 	u.expectFailure(u.run(tasks.Task{Call: "Ignore", Timeout: 100 * time.Millisecond}), "timeout", "")

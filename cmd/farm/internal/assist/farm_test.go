@@ -71,6 +71,7 @@ func TestOnAFarm(t *testing.T) {
 				var none image.Image
 				cmyk := image.NewCMYK(image.Rect(0, 0, 9, 9))
 				cmyk.Set(2, 1, color.Gray{Y: 77})`)
+			box := map[string]string{"vm": "(0,0)-(0,0)", "yaegi": `{"Min": {"X": 0, "Y": 0}, "Max": {"X": 0, "Y": 0}}`} // only the vm calls String
 			for _, c := range []struct {
 				code, text string
 				gray       uint8 // of the second pixel, if there is a picture
@@ -79,7 +80,7 @@ func TestOnAFarm(t *testing.T) {
 				{"w := 3200\nramp{\n\tw,\n} // wide", "picture, 3200 × 2 pixels, reduced to 1600 × 1", 7},
 				{"cmyk.SubImage(image.Rect(1, 1, 3, 3))", "picture, 2 × 2 pixels", 77},
 				{"none", "null", 0},
-				{"box{}", `{"Min": {"X": 0, "Y": 0}, "Max": {"X": 0, "Y": 0}}`, 0},
+				{"box{}", box[engine], 0},
 			} {
 				got := render(t, engine, engine, c.code)
 				m, err := png.Decode(bytes.NewReader(got.Image))

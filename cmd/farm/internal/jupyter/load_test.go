@@ -27,7 +27,7 @@ func TestLoadInfersAType(t *testing.T) {
 	c.reopen()
 	c.run("%load --missing NA more more.csv\n*more[0].N + 1", "type moreRow struct", "N *int", "\n2")
 	c.run("var more []map[string]string")
-	c.shows("%load more more.csv\nmore[1][\"n\"]", `"NA"`)
+	c.shows("%load --header 1 more more.csv\nmore[1][\"n\"]", `"NA"`)
 
 	c.write("names.json", `[{"when": "2024-01-01T00:00:00Z", "id": "12", "tags": ["a"]}]`)
 	c.run("%reset\ntime, namesRow := 1, 2\n%load names names.json\nnames[0].Id + names[0].Tags[0]", `import time2 "time"`, "var names []namesRow2", `"12a"`)

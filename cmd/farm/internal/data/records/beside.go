@@ -171,17 +171,18 @@ func (b *Beside) inputColumns() []string {
 		return found
 	}
 	names := make([]string, len(b.input.fixed))
+	var others []string
 	for _, name := range found {
 		if i := fieldIndex(b.input.fixed, name); i >= 0 && names[i] == "" {
 			names[i] = name
 		} else {
-			names = append(names, name)
+			others = append(others, name)
 		}
 	}
 	for i, f := range b.input.fixed {
 		names[i] = cmp.Or(names[i], f.Name)
 	}
-	return names
+	return slices.Concat(names, others)
 }
 
 // renameTaken puts a prefix before the names that are taken, and adds all names to taken. A name

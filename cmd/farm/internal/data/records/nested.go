@@ -23,6 +23,11 @@ func (c *converter) appendJSON(b, value []byte, t *Type) ([]byte, error) {
 	case (first == '{' || first == '[') && (t.takesJSON() || !t.Kind.scalar()):
 		return append(b, value...), nil
 	}
+	return c.appendJSONCell(b, value, t)
+}
+
+// appendJSONCell adds a JSON value that the type takes as one cell.
+func (c *converter) appendJSONCell(b, value []byte, t *Type) ([]byte, error) {
 	cell := CellOf(value)
 	cell.Nanoseconds = true // as encoding/json writes durations
 	switch lacks := c.lacks(cell, t); {

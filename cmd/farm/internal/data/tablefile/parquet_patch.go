@@ -39,7 +39,8 @@ func (f *patchedFile) replace(at, length int64, data []byte) {
 // ReadAt implements io.ReaderAt.
 func (f *patchedFile) ReadAt(b []byte, at int64) (done int, err error) {
 	for done < len(b) && err == nil {
-		rest, n := b[done:], 0
+		var n int
+		rest := b[done:]
 		next := sort.Search(len(f.patches), func(i int) bool { return f.patches[i].end() > at })
 		if next < len(f.patches) && f.patches[next].at <= at {
 			n = copy(rest, f.patches[next].data[at-f.patches[next].at:])
