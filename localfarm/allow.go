@@ -3,46 +3,120 @@ package localfarm
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"farm/internal/sandbox"
 	"farm/internal/work/kinds"
+	"farm/scheduler"
 )
 
+// allowable lists the kinds that a secured farm runs besides cells.
+var allowable = []kinds.Name{kinds.Program, kinds.Command}
+
 // allow returns the variables with which the nodes run programs and commands, as far as the farm is secured and
-// this system can confine them. Older releases would refuse flags.
+// this system can run them. Older releases would refuse flags.
 func (c *Cluster) allow() (env []string, err error) {
 	if c.token == nil {
-		if len(c.opt.Grants) > 0 {
-			return nil, errors.New("an open farm runs no programs or commands, so it has no use for grants: remove --open or --grant")
-		}
-		return nil, nil
+		return nil, c.checkOpen()
 	}
-	grants, err := sandbox.ParseGrants(c.opt.Grants)
-	if err == nil {
-		err = grants.CheckApart([]string{c.opt.Dir})
+	if !c.opt.NoSandbox {
+		c.missing = sandbox.Missing(allowable)
 	}
+	grants, err := c.grants()
 	if err != nil {
 		return nil, err
 	}
 	var allowed []string
-	for _, kind := range []kinds.Name{kinds.Program, kinds.Command} {
-		err := sandbox.Check(kind)
-		if err == nil && c.opt.WorkDir == "" {
-			err = sandbox.MakeWorkRoot(sandbox.WorkRoot(""))
-		}
-		if err == nil {
-			allowed = append(allowed, kind.Plural())
+	c.lacks = map[kinds.Name]error{}
+	for _, kind := range allowable {
+		if err := c.checkKind(kind); err != nil {
+			c.lacks[kind] = fmt.Errorf("this farm runs no %s: %w", kind.Plural(), err)
 		} else {
-			c.lacks = append(c.lacks, fmt.Errorf("this farm runs no %s: %w", kind.Plural(), err))
+			allowed = append(allowed, kind.Plural())
 		}
 	}
 	if len(allowed) == 0 && len(grants) > 0 {
-		return nil, errors.Join(c.lacks...)
+		return nil, errors.Join(c.Lacks()...)
+	}
+	if len(allowed) == 0 {
+		c.missing = nil // nothing runs without the sandbox
+		return nil, nil
 	}
 	list := strings.Join(allowed, ",")
-	return []string{"FARM_NODE_ALLOW=" + list, sandbox.CheckedVariable + "=" + list, "FARM_NODE_HIDE=" + c.opt.Dir, "FARM_NODE_WORK_DIR=" + c.opt.WorkDir}, nil
+	env = []string{"FARM_NODE_ALLOW=" + list, "FARM_NODE_WORK_DIR=" + c.opt.WorkDir}
+	switch {
+	case c.opt.NoSandbox:
+		return append(env, "FARM_NODE_NO_SANDBOX=true"), nil
+	case c.missing != nil:
+		owner := scheduler.TokenID(scheduler.FirstToken, c.token.Secret.Fingerprint())
+		return append(env, "FARM_NODE_HIDE="+c.opt.Dir, "FARM_NODE_SANDBOX_OPTIONAL_FOR="+owner), nil
+	}
+	return append(env, "FARM_NODE_HIDE="+c.opt.Dir, sandbox.CheckedVariable+"="+list), nil
 }
 
-// Lacks returns an error for each kind of work that a secured farm does not run, because this system cannot confine it.
-func (c *Cluster) Lacks() []error { return append([]error(nil), c.lacks...) }
+// checkOpen returns an error for options that an open farm cannot follow.
+func (c *Cluster) checkOpen() error {
+	switch {
+	case len(c.opt.Grants) > 0:
+		return errors.New("an open farm runs no programs or commands, so it has no use for grants: remove --open or --grant")
+	case c.opt.NoSandbox:
+		return errors.New("an open farm runs no programs or commands: remove --open or --no-sandbox")
+	}
+	return nil
+}
+
+// plain reports whether programs and commands run without the sandbox.
+func (c *Cluster) plain() bool { return c.opt.NoSandbox || c.missing != nil }
+
+// grants returns the valid grants of the farm.
+func (c *Cluster) grants() (sandbox.Grants, error) {
+	grants, err := sandbox.ParseGrants(c.opt.Grants)
+	if err != nil {
+		return nil, err
+	}
+	if c.plain() {
+		if err := grants.CheckPlain(); err != nil {
+			return nil, errors.Join(c.missing, err)
+		}
+	}
+	return grants, grants.CheckApart([]string{c.opt.Dir})
+}
+
+// checkKind returns the reason why the nodes cannot run a kind, or nil.
+func (c *Cluster) checkKind(kind kinds.Name) error {
+	check := sandbox.Check
+	if c.plain() {
+		check = sandbox.CheckPlain
+	}
+	if err := check(kind); err != nil || c.opt.WorkDir != "" {
+		return err
+	}
+	err := sandbox.MakeWorkRoot(sandbox.WorkRoot(""))
+	if unusable, ok := errors.AsType[*sandbox.WorkRootError](err); ok { // most commands that start a farm have no --work-dir
+		return fmt.Errorf(`%w: keep a farm running with "farm dev --work-dir FOLDER"`, unusable.Err)
+	}
+	return err
+}
+
+// Lacks returns an error for each kind of work that a secured farm does not run, because this system cannot.
+func (c *Cluster) Lacks() (lacks []error) {
+	for _, kind := range slices.Sorted(maps.Keys(c.lacks)) {
+		lacks = append(lacks, c.lacks[kind])
+	}
+	return lacks
+}
+
+// LacksByKind returns the texts of Lacks by their kinds, "command" and "program".
+func (c *Cluster) LacksByKind() map[string]string {
+	texts := map[string]string{}
+	for kind, err := range c.lacks {
+		texts[string(kind)] = err.Error()
+	}
+	return texts
+}
+
+// MissingSandbox returns the reason why this system has no sandbox, if the farm therefore runs programs and commands without it.
+// It then runs only those of Token. The result is nil with ClusterOptions.NoSandbox.
+func (c *Cluster) MissingSandbox() error { return c.missing }

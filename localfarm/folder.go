@@ -41,6 +41,8 @@ type clusterFile struct {
 	Addrs []string `json:"addrs"`
 	PIDs  []int    `json:"pids"`
 	HTTP  []string `json:"http"`
+
+	Lacks map[string]string `json:"lacks,omitempty"`
 }
 
 // The first farm on a machine gets two ports for each node, from firstPort on. Other farms
@@ -124,7 +126,9 @@ func sleep(ctx context.Context, d time.Duration) error {
 type Attachment struct {
 	Addrs []string
 	HTTP  []string // see Cluster.HTTPAddrs; empty if an older release runs the farm
-	users *os.File
+	// LacksByKind is the result of the method of Cluster.
+	LacksByKind map[string]string
+	users       *os.File
 }
 
 // Release ends the use of the farm.
@@ -154,7 +158,7 @@ func Attach(ctx context.Context, dir string) (*Attachment, error) {
 		}
 		var r clusterFile
 		if err := readJSON(filepath.Join(dir, "cluster.json"), &r); err == nil && len(r.Addrs) > 0 {
-			return &Attachment{Addrs: r.Addrs, HTTP: r.HTTP, users: users}, nil
+			return &Attachment{Addrs: r.Addrs, HTTP: r.HTTP, LacksByKind: r.Lacks, users: users}, nil
 		}
 		unlock(users)
 		if err := sleep(ctx, pollInterval); err != nil {

@@ -23,6 +23,7 @@ import (
 	"farm/internal/sys/filelock"
 	"farm/internal/sys/platform"
 	"farm/internal/sys/timerslack"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 
@@ -61,6 +62,8 @@ type ClusterOptions struct {
 	// flags --grant and --work-dir of its nodes.
 	Grants  []string
 	WorkDir string
+	// NoSandbox runs the programs and commands of all tokens without the sandbox. See also Cluster.MissingSandbox.
+	NoSandbox bool
 	// AnyPorts lets the nodes use other ports for this run if one of their own is taken. Otherwise that is ErrPort.
 	AnyPorts bool
 	// OnExit, if set, is called in a new goroutine when a node ends unexpectedly. The error
@@ -80,7 +83,8 @@ type Cluster struct {
 
 	token    *credential.Token // nil in an open farm
 	allowed  []string          // environment variables of the nodes for programs and commands
-	lacks    []error
+	lacks    map[kinds.Name]error
+	missing  error  // see MissingSandbox
 	withdraw func() // ends the announcement of the token; can be nil
 
 	writing sync.Mutex // guards cluster.json
@@ -187,7 +191,7 @@ func (c *Cluster) startAll(ctx context.Context) (err error) {
 func (c *Cluster) writeReady() error {
 	c.writing.Lock() // several nodes can restart at the same time
 	defer c.writing.Unlock()
-	r := clusterFile{Addrs: c.Addrs(), HTTP: c.http}
+	r := clusterFile{Addrs: c.Addrs(), HTTP: c.http, Lacks: c.LacksByKind()}
 	for i := range c.nodes {
 		r.PIDs = append(r.PIDs, c.PID(i))
 	}

@@ -588,6 +588,9 @@ type WorkerStatus struct {
 	Arch   string   // architecture of the programs that it runs, as in GOARCH; empty if it allows none
 	Grants []string // as in Task
 
+	NoSandbox bool   // its programs and commands run without the sandbox
+	OnlyFor   string // name or ID of the only token whose programs and commands it runs; empty if it serves all
+
 	SetAside []SetAside // work that it does not get at present
 }
 
@@ -651,10 +654,11 @@ func heldBackBy(s *Status) (ids []string) {
 
 func newWorker(w *api.WorkerInfo) WorkerStatus {
 	labels, handlers := label.SplitCapabilities(w.Has)
+	owner, noSandbox := kinds.NoSandboxIn(w.Has)
 	return WorkerStatus{ID: w.Id, Node: w.Node, Slots: int(w.Slots), Busy: int(w.Busy), State: w.State, Assigned: int(w.Assigned), Isolation: w.Isolation, By: w.By,
 		Labels: labels, Handlers: handlers, Offers: newWorkerResources(w.Offers), Booked: newWorkerResources(w.Booked),
 		UsedCPUs: float64(w.UsedMillicpus) / 1000, UsedMemory: w.UsedMemory, Ends: unixTime(w.Ends), Awaited: int(w.Awaited), LoneTask: w.LoneTask,
-		Allows: allowedIn(w.Has), Arch: archIn(w.Has), Grants: grantsIn(w.Has), SetAside: newSetAside(w.SetAside)}
+		Allows: allowedIn(w.Has), Arch: archIn(w.Has), Grants: grantsIn(w.Has), NoSandbox: noSandbox, OnlyFor: owner, SetAside: newSetAside(w.SetAside)}
 }
 
 func newSetAside(list []*api.SetAside) (out []SetAside) {

@@ -15,6 +15,7 @@ import (
 	"farm/internal/work/kinds"
 	"farm/worker/internal/command"
 	"farm/worker/internal/program"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/workdir"
 )
 
@@ -32,6 +33,13 @@ type Allowance struct {
 	WorkDir     string
 	CacheBytes  int64 // for executables and shared files; default: 4 GiB
 	FolderBytes int64 // that one input can write into its private folder; default: 16 GiB
+
+	// NoSandbox runs programs and commands as plain children, which reach all that this process can. Hidden then has no
+	// effect, and Grants cannot be read-only.
+	NoSandbox bool
+	// SandboxOptionalFor is the name or the ID of a token. If this system has no sandbox, the worker runs the programs and
+	// commands of that token as with NoSandbox, and refuses all others.
+	SandboxOptionalFor string
 }
 
 // allowance is a valid Allowance.
@@ -40,16 +48,19 @@ type allowance struct {
 	grants sandbox.Grants
 	hidden []string
 	root   string // see sandbox.WorkRoot
+
+	plain   *runner.Plain // nil if the work runs in the sandbox
+	missing error         // the reason for plain, unless the operator has asked for it
 }
 
 // Check returns an error if the allowance is invalid, or if this system lacks a mechanism for one of its kinds.
 // secured reports whether the farm demands tokens.
 func (a Allowance) Check(secured bool) error {
 	c, err := a.parse()
-	if err == nil && !secured && slices.Contains(c.kinds, kinds.Command) {
-		return errors.New("an open farm never runs commands, because everybody could use this machine: give a secret or token, or remove --allow commands")
+	if err != nil || secured {
+		return err
 	}
-	return err
+	return c.checkOpen()
 }
 
 func (a Allowance) parse() (c allowance, err error) {
@@ -67,13 +78,13 @@ func (a Allowance) parse() (c allowance, err error) {
 		return c, fmt.Errorf("the sizes of the cache and of folders must not be negative: %d, %d", a.CacheBytes, a.FolderBytes)
 	case len(c.kinds) == 0 && len(c.grants) > 0:
 		return c, errors.New("only programs and commands can use grants: add --allow programs")
+	case len(c.kinds) == 0 && a.NoSandbox:
+		return c, errors.New("--no-sandbox applies only to programs and commands: add --allow programs or --allow commands")
 	case len(c.kinds) == 0:
 		return c, nil
 	}
-	for _, kind := range c.kinds {
-		if err := sandbox.Check(kind); err != nil {
-			return c, fmt.Errorf("cannot allow %s: %w", kind.Plural(), err)
-		}
+	if err := c.chooseSandbox(a); err != nil {
+		return c, err
 	}
 	c.root, c.hidden = sandbox.WorkRoot(a.WorkDir), credential.Places()
 	for _, path := range a.Hidden {
@@ -111,16 +122,17 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 		}
 	}
 	log.Info("this worker runs more than cells", "allow", cfg.Allow.Kinds, "grants", cfg.Allow.Grants, "folder", dirConfig.Path)
+	allowed.warnOfPlain(log)
 	l := cfg.Limits
 	if slices.Contains(allowed.kinds, kinds.Program) {
-		w.agent.Add(program.New(w.cells.Shared, program.Config{Slots: cfg.Slots, Dir: w.dir, Grants: allowed.grants, CheckSource: w.cells.checkSource,
+		w.agent.Add(program.New(w.cells.Shared, program.Config{Slots: cfg.Slots, Dir: w.dir, Grants: allowed.grants, CheckSource: w.cells.checkSource, Plain: allowed.plain,
 			FileBytes: cmp.Or(cfg.Allow.FolderBytes, workdir.DefaultFolderBytes),
 			Limits:    program.Limits{MemoryBytes: l.MemoryBytes, StackBytes: l.StackBytes, RecycleBytes: l.RecycleBytes, Timeout: l.Timeout, StartTimeout: l.StartTimeout}}))
 	}
 	if slices.Contains(allowed.kinds, kinds.Command) {
-		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}})
+		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}, Plain: allowed.plain != nil})
 		w.agent.Add(command.New(w.cells.Shared, command.Config{Worker: cfg.ID, HasGPUs: len(cfg.offer().Units["gpu"]) > 0, Dir: w.dir,
-			Passed: cfg.Allow.PassEnv, Grants: allowed.grants, Commands: w.commands}))
+			Passed: cfg.Allow.PassEnv, Grants: allowed.grants, Commands: w.commands, Plain: allowed.plain}))
 	}
 	return nil
 }

@@ -10,6 +10,8 @@ type CommandRules struct {
 	Hidden []string // files and folders that commands can neither read nor change; they need not exist
 	// Work contains the folders of tasks. It is like Hidden, except for Command.Folders.
 	Work []string
+	// Plain runs the commands without the sandbox. The other fields then have no effect.
+	Plain bool
 }
 
 // Command describes one run of a command.

@@ -12,6 +12,9 @@
 // The supervisor starts one command after the other, measures it, and ends all its processes. It also does so
 // when the worker dies. The guard does the same when the supervisor dies.
 //
+// Both can also run plain, which means without any confinement. A plain command needs only the calls of POSIX, so it
+// also runs on other systems than Linux. The build tag "portable" leaves out the calls of Linux, for tests.
+//
 // A [Witness] shows whether somebody has signalled all processes of the worker.
 //
 // The launcher, the guard, the supervisor and the witness take over while this package is initialised. They therefore work in

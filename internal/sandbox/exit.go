@@ -16,12 +16,18 @@ const (
 	MaxProcesses = 4096 // of a command at the same time
 )
 
+// watchInterval is the time between two measurements of a program or command.
+const watchInterval = 50 * time.Millisecond
+
 // Reasons for which the sandbox kills a program or a command.
 var (
 	ErrMemory    = errors.New("out of memory")
 	ErrThreads   = fmt.Errorf("the program has started more than %d threads: limit the goroutines that use files at the same time", MaxThreads)
 	ErrProcesses = fmt.Errorf("the command has more than %d processes at the same time", MaxProcesses)
 )
+
+// ErrSurvivor reports that a command without the sandbox has a process that SIGKILL has not ended for killPatience.
+var ErrSurvivor = errors.New("the command has left a process that farm cannot end, such as one that sudo has started")
 
 // ErrSupervisor reports that the process which watched a command has died. The command is not to blame.
 var ErrSupervisor = errors.New("the supervisor of the command has died")
@@ -37,7 +43,7 @@ type Usage struct {
 type Exit struct {
 	Code   int            // exit code; -1 after a signal
 	Signal syscall.Signal // 0 if the process has ended by itself
-	// Exceeded is ErrMemory, ErrThreads or ErrProcesses if a limit has caused the end, and otherwise nil.
+	// Exceeded is ErrMemory, ErrThreads, ErrProcesses or ErrSurvivor if a limit has caused the end, and otherwise nil.
 	Exceeded error
 	Usage
 }

@@ -92,6 +92,16 @@ func (gs Grants) Links() map[string]string {
 	return links
 }
 
+// CheckPlain returns an error if one of the grants needs the sandbox.
+func (gs Grants) CheckPlain() error {
+	for _, name := range slices.Sorted(maps.Keys(gs.Links())) {
+		if dir, ok := gs[kinds.Grant{Access: kinds.Read, Folder: name}]; ok {
+			return fmt.Errorf("the granted folder %s cannot be read-only without the sandbox: use --grant write:%[1]s=%s, and protect it with its permissions", name, dir)
+		}
+	}
+	return nil
+}
+
 // CheckApart returns an error if a granted folder contains one of the paths, or lies in it. A folder for
 // writing must not contain this binary either.
 func (gs Grants) CheckApart(private []string) error {

@@ -1,4 +1,4 @@
-//go:build linux && (amd64 || arm64)
+//go:build linux && (amd64 || arm64) && !portable
 
 package sandbox
 
@@ -22,19 +22,19 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// watchInterval is the time between two measurements of a program or command.
-const watchInterval = 50 * time.Millisecond
-
 // CheckPrograms returns an error that names the mechanism which this system lacks for programs, or nil.
 func CheckPrograms() error { return checkPrograms() }
 
-var checkPrograms = sync.OnceValue(func() error {
-	p, err := StartProgram(Program{Path: self, Folders: []string{"/"}})
+var checkPrograms = sync.OnceValue(func() error { return tryLauncher(false) })
+
+// tryLauncher starts a launcher without a program.
+func tryLauncher(plain bool) error {
+	p, err := StartProgram(Program{Path: self, Folders: []string{"/"}, Plain: plain})
 	if err == nil {
 		p.Wait()
 	}
 	return err
-})
+}
 
 // Process is a running program. Its methods are safe for concurrent use.
 type Process struct {
@@ -43,6 +43,7 @@ type Process struct {
 	writable  []string // also the granted ones
 	fileBytes int64
 	limits    Limits
+	plain     bool
 	reader    *procfs.Reader // closed at its end
 	done      chan struct{}
 
@@ -74,7 +75,7 @@ func StartProgram(spec Program) (*Process, error) {
 	}
 	defer l.close()
 	p := &Process{cmd: roleCommand(launcherRole, confine.ChildAttr(), append(slices.Clone(spec.Files), theirs)...),
-		folders: spec.Folders, writable: rules.Write, fileBytes: spec.FileBytes, limits: spec.Limits, done: make(chan struct{})}
+		folders: spec.Folders, writable: rules.Write, fileBytes: spec.FileBytes, limits: spec.Limits, plain: spec.Plain, done: make(chan struct{})}
 	if spec.Stdout != nil {
 		p.cmd.Stdout = spec.Stdout
 	}
@@ -88,7 +89,7 @@ func StartProgram(spec Program) (*Process, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := p.launch(l, launchOrder{rules, spec.Args, spec.Env}); err != nil {
+	if err := p.launch(l, launchOrder{Rules: rules, Args: spec.Args, Env: spec.Env, Plain: spec.Plain, Limits: p.kernelLimits()}); err != nil {
 		p.Kill()
 		p.Wait()
 		return nil, err
@@ -115,7 +116,9 @@ func (p *Process) live(started chan<- error) {
 		p.Kill()
 	}
 	started <- os.NewSyscallError("open the status of the program", err)
-	for errors.Is(unix.Waitid(unix.P_PID, p.Pid(), new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
+	awaitEnd(p.Pid())
+	if p.plain {
+		_ = unix.Kill(-p.Pid(), unix.SIGKILL) // its children; the group keeps its ID until the program is reaped
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -140,14 +143,11 @@ func (p *Process) launch(l *link, order launchOrder) error {
 	if err := l.awaitReady(launcherRole, order); err != nil {
 		return err
 	}
-	listener := l.take()
-	if listener < 0 {
-		return errors.New("the worker has too many open files: raise ulimit -n")
+	if !p.plain {
+		if err := p.startBroker(l); err != nil {
+			return err
+		}
 	}
-	// Only the launcher may execute a file. A program that did so in a second thread would outlive the worker.
-	mayExecute := func(thread int) bool { return thread == p.Pid() && l.connected() && p.setFirstLimits() == nil }
-	go confine.Broker{MayStartThread: p.mayStartThread, MayExecute: mayExecute,
-		MayChange: func(path string) bool { return withinAny(path, p.writable) }}.Serve(listener)
 	_ = l.file.SetDeadline(time.Now().Add(startTimeout))
 	var answer fault
 	if err := l.receive(&answer); err != nil && !errors.Is(err, io.EOF) {
@@ -156,42 +156,52 @@ func (p *Process) launch(l *link, order launchOrder) error {
 	return answer.err(order.Rules.Executable)
 }
 
-// setFirstLimits applies the limits when the launcher needs no more memory.
+// startBroker serves the listener that the launcher has sent.
+func (p *Process) startBroker(l *link) error {
+	listener := l.take()
+	if listener < 0 {
+		return errors.New("the worker has too many open files: raise ulimit -n")
+	}
+	// Only the launcher may execute a file. A program that did so in a second thread would outlive the worker.
+	mayExecute := func(thread int) bool { return thread == p.Pid() && l.connected() && p.setFirstLimits() == nil }
+	go confine.Broker{MayStartThread: p.mayStartThread, MayExecute: mayExecute,
+		MayChange: func(path string) bool { return withinAny(path, p.writable) }}.Serve(listener)
+	return nil
+}
+
+// kernelLimits returns the limits of the program that the kernel enforces.
+func (p *Process) kernelLimits() []kernelLimit {
+	return []kernelLimit{
+		{Resource: unix.RLIMIT_FSIZE, Value: p.fileBytes, Final: true},
+		{Resource: unix.RLIMIT_NOFILE, Value: MaxOpenFiles, Final: true},
+		{Resource: unix.RLIMIT_CORE, Value: 1, Final: true}, // see platform.PreventCoreDumps
+		{Resource: unix.RLIMIT_DATA, Value: p.limits.Mapped},
+	}
+}
+
+// setFirstLimits applies the limits when the launcher needs no more memory. The filter keeps the program from raising them.
 func (p *Process) setFirstLimits() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return errors.Join(p.setLimit(unix.RLIMIT_DATA, p.limits.Mapped, false), p.setLimit(unix.RLIMIT_FSIZE, p.fileBytes, true),
-		p.setLimit(unix.RLIMIT_NOFILE, MaxOpenFiles, true), p.setLimit(unix.RLIMIT_CORE, 1, true)) // see platform.PreventCoreDumps
-}
-
-// setLimit sets a limit of the kernel, as far as the worker's own one permits. The filter keeps the program from
-// raising it. The caller must hold the lock.
-func (p *Process) setLimit(resource int, value int64, final bool) error {
 	if p.ended {
 		return os.ErrProcessDone
 	}
-	var l unix.Rlimit
-	if err := unix.Prlimit(p.Pid(), resource, nil, &l); err != nil {
-		return err
-	}
-	l.Cur = l.Max
-	if value > 0 {
-		l.Cur = min(uint64(value), l.Max)
-	}
-	if final {
-		l.Max = l.Cur
-	}
-	return unix.Prlimit(p.Pid(), resource, &l, nil)
+	return setLimits(p.Pid(), p.kernelLimits())
 }
 
 func (p *Process) mayStartThread() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.reader.Status().Threads >= int64(MaxThreads+2*runtime.NumCPU()) {
+	p.limitThreads(p.reader.Status().Threads + 1)
+	return p.exceeded == nil
+}
+
+// limitThreads kills the program if it cannot have so many threads. The caller must hold the lock.
+func (p *Process) limitThreads(threads int64) {
+	if threads > int64(MaxThreads+2*runtime.NumCPU()) {
 		p.exceeded = ErrThreads
 		p.Kill()
 	}
-	return p.exceeded == nil
 }
 
 // watch enforces Limits.Memory until the process ends.
@@ -228,6 +238,8 @@ func (p *Process) Usage() Usage {
 	if p.limits.Memory > 0 && u.Memory > p.limits.Memory {
 		p.exceeded = ErrMemory
 		p.Kill()
+	} else if p.plain { // no broker counts them
+		p.limitThreads(status.Threads)
 	} else if status.Mapped == 0 { // its first thread has ended, so the others would be invisible
 		p.Kill()
 	}

@@ -1,4 +1,4 @@
-//go:build !linux || !(amd64 || arm64)
+//go:build !linux || !(amd64 || arm64) || portable
 
 package sandbox
 
@@ -6,24 +6,33 @@ import (
 	"errors"
 	"os"
 	"syscall"
-	"time"
 
 	"farm/internal/sandbox/procfs"
 )
 
-var errSystem = errors.New("the sandbox needs Linux on amd64 or arm64")
+var (
+	errSystem   = errors.New("the sandbox needs Linux on amd64 or arm64")
+	errPrograms = errors.New("programs are built for Linux on amd64 or arm64")
+)
+
+func guardAttr(protection) *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
+
+func confineGuard(protection) error { return errSystem }
+
+func confineSupervisor(protection) (family, starter, error) { return nil, nil, errSystem }
 
 // CheckPrograms fails on this system.
-func CheckPrograms() error { return errSystem }
+func CheckPrograms() error { return errPrograms }
 
-// CheckCommands fails on this system.
-func CheckCommands() error { return errSystem }
+func tryLauncher(bool) error { return errPrograms }
+
+func launch(int) {}
 
 // Process is unused on this system.
 type Process struct{}
 
 // StartProgram fails on this system.
-func StartProgram(Program) (*Process, error) { return nil, errSystem }
+func StartProgram(Program) (*Process, error) { return nil, errPrograms }
 
 // Pid does nothing on this system.
 func (*Process) Pid() int { return 0 }
@@ -54,62 +63,3 @@ func (*Process) Done() <-chan struct{} { return nil }
 
 // Wait does nothing on this system.
 func (*Process) Wait() Exit { return Exit{} }
-
-// Commands is unused on this system.
-type Commands struct{}
-
-// NewCommands does nothing on this system.
-func NewCommands(CommandRules) *Commands { return &Commands{} }
-
-// Start fails on this system.
-func (*Commands) Start(Command) (*Tree, error) { return nil, errSystem }
-
-// Close does nothing on this system.
-func (*Commands) Close() {}
-
-// Tree is unused on this system.
-type Tree struct{}
-
-// Stop does nothing on this system.
-func (*Tree) Stop() {}
-
-// Kill does nothing on this system.
-func (*Tree) Kill() {}
-
-// Usage does nothing on this system.
-func (*Tree) Usage() Usage { return Usage{} }
-
-// HiddenBytes does nothing on this system.
-func (*Tree) HiddenBytes() int64 { return 0 }
-
-// Done does nothing on this system.
-func (*Tree) Done() <-chan struct{} { return nil }
-
-// Wait fails on this system.
-func (*Tree) Wait() (Exit, error) { return Exit{}, errSystem }
-
-// Witness is unused on this system.
-type Witness struct{}
-
-// StartWitness fails on this system.
-func StartWitness() (*Witness, error) { return nil, errSystem }
-
-// Pid does nothing on this system.
-func (*Witness) Pid() int { return 0 }
-
-// Signalled does nothing on this system.
-func (*Witness) Signalled() bool { return false }
-
-// Done does nothing on this system.
-func (*Witness) Done() <-chan struct{} { return nil }
-
-// Signal does nothing on this system.
-func (*Witness) Signal() syscall.Signal { return 0 }
-
-// Continued does nothing on this system.
-func (*Witness) Continued() time.Time { return time.Time{} }
-
-// Close does nothing on this system.
-func (*Witness) Close() {}
-
-func executable(string) bool { return true }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -30,6 +31,33 @@ func Check(kind kinds.Name) error {
 	return CheckPrograms()
 }
 
+// CheckPlain is like Check, for work without the sandbox.
+func CheckPlain(kind kinds.Name) error {
+	if kind == kinds.Command {
+		return checkPlainCommands()
+	}
+	return checkPlainPrograms()
+}
+
+var (
+	checkPlainCommands = sync.OnceValue(func() error { return tryPair(protection{Plain: true}) })
+	checkPlainPrograms = sync.OnceValue(func() error { return tryLauncher(true) })
+)
+
+// Missing returns the reason why this system has no sandbox for one of the kinds, or nil. A check that fails for lack of
+// time, memory, processes or descriptors proves nothing, so it is no such reason.
+func Missing(names []kinds.Name) error {
+	shortages := []error{os.ErrDeadlineExceeded, unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE}
+	for _, kind := range names {
+		err := Check(kind)
+		passing := slices.ContainsFunc(shortages, func(shortage error) bool { return errors.Is(err, shortage) })
+		if err != nil && !passing && CheckPlain(kind) == nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // DefaultWorkDir is on a disk. It is also outside /tmp and the home folder, because commands cannot create entries in
 // the folders above their own.
 const DefaultWorkDir = "/var/tmp"
@@ -49,20 +77,29 @@ func WorkRoot(dir string) string {
 // usable reports whether this user can create and run files in a folder.
 func usable(dir string) bool { return unix.Access(dir, unix.W_OK|unix.X_OK) == nil && executable(dir) }
 
+// WorkRootError reports a folder that cannot hold the files of tasks.
+type WorkRootError struct{ Err error }
+
+// Error implements error.
+func (e *WorkRootError) Error() string { return e.Err.Error() + ": choose another --work-dir" }
+
+// Unwrap returns the cause.
+func (e *WorkRootError) Unwrap() error { return e.Err }
+
 // MakeWorkRoot creates a result of WorkRoot if necessary, and checks that nobody else has done so.
 func MakeWorkRoot(root string) error {
 	if err := os.MkdirAll(filepath.Dir(root), 0o700); err != nil {
-		return fmt.Errorf("%w: choose another --work-dir", err)
+		return &WorkRootError{err}
 	}
 	if err := os.Mkdir(root, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%w: choose another --work-dir", err)
+		return &WorkRootError{err}
 	}
 	var st syscall.Stat_t
 	if syscall.Lstat(root, &st) != nil || st.Mode&syscall.S_IFMT != syscall.S_IFDIR || int(st.Uid) != os.Geteuid() {
 		return fmt.Errorf("%s is not a folder of this user: remove it, or choose another --work-dir", root)
 	}
 	if !executable(root) {
-		return fmt.Errorf("%s is on a file system with the option noexec: choose another --work-dir", root)
+		return &WorkRootError{fmt.Errorf("%s is on a file system with the option noexec", root)}
 	}
 	return os.Chmod(root, 0o700)
 }

@@ -69,7 +69,7 @@ var places = []place{
 	{pkg: "worker", uses: workerPart("worker/internal/...", "namespace/...", "engine/cell")},
 	{pkg: "tasks/taskstest", uses: shared("tasks", "replica/apiconv", "replica/leases", "replica/taskindex", "scheduler", "internal/leaderstream"), tests: []string{"tasks/..."}},
 	{pkg: "tasks/...", uses: shared("tasks/...", "namespace/value", "internal/agent/...", "internal/leaderstream", "internal/program/gobuild")},
-	{pkg: "localfarm", uses: shared("tasks", "internal/sandbox")},
+	{pkg: "localfarm", uses: shared("tasks", "scheduler", "internal/sandbox")},
 	{pkg: "bench", uses: shared("localfarm", "tasks")},
 	{pkg: "bench/internal/budget", tests: shared("replica", "worker", "tasks", "fsm", "scheduler")},
 	{pkg: "chaos/sim/...", uses: shared("chaos/sim/...", "replica/apiconv", "replica/leases", "replica/logtime", "fsm", "scheduler", "internal/agent/attempts")},

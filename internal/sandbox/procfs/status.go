@@ -15,13 +15,14 @@ type Status struct {
 	Threads  int64
 	// These have bit n-1 for signal n.
 	Pending uint64 // sent to the process, and not handled yet. A signal that has killed it remains
-	Caught  uint64 // have a handler
+	Caught  uint64 // have a handler; all if the system does not show them
 }
 
 // StatusOf returns the status of a process.
 func StatusOf(pid int) Status { return parseStatus(Read(Path(pid, "status"))) }
 
 func parseStatus(text []byte) (s Status) {
+	var hasAnon, hasCaught bool
 	for line := range bytes.Lines(text) {
 		name, value, _ := bytes.Cut(line, colon)
 		switch string(name) {
@@ -29,7 +30,10 @@ func parseStatus(text []byte) (s Status) {
 			s.Resident = size(value)
 		case "VmHWM":
 			s.Peak = size(value)
-		case "RssAnon", "RssShmem", "VmSwap", "VmPTE":
+		case "RssAnon":
+			s.Held += size(value)
+			hasAnon = true
+		case "RssShmem", "VmSwap", "VmPTE":
 			s.Held += size(value)
 		case "VmData", "VmStk":
 			s.Mapped += size(value)
@@ -39,7 +43,16 @@ func parseStatus(text []byte) (s Status) {
 			s.Pending = mask(value)
 		case "SigCgt":
 			s.Caught = mask(value)
+			hasCaught = true
 		}
+	}
+	// Linux before 4.5 and gVisor show less.
+	s.Peak = max(s.Peak, s.Resident)
+	if !hasAnon {
+		s.Held += s.Resident
+	}
+	if !hasCaught && len(text) > 0 {
+		s.Caught = ^uint64(0)
 	}
 	return s
 }
@@ -47,15 +60,23 @@ func parseStatus(text []byte) (s Status) {
 // ShareOf is like Status.Held, but divides each page among the processes that share it. It costs much more. ok is
 // false if the system does not show the share.
 func ShareOf(pid int) (share int64, ok bool) {
-	text := Read(Path(pid, "smaps_rollup"))
+	return parseShare(Read(Path(pid, "smaps_rollup")))
+}
+
+func parseShare(text []byte) (share int64, ok bool) {
+	var all, files, swapped int64
 	for line := range bytes.Lines(text) {
 		name, value, _ := bytes.Cut(line, colon)
 		switch string(name) {
-		case "Pss_Anon", "Pss_Shmem", "SwapPss":
-			share += size(value)
+		case "Pss":
+			all = size(value)
+		case "Pss_File": // from Linux 5.3
+			files = size(value)
+		case "SwapPss":
+			swapped = size(value)
 		}
 	}
-	return share, len(text) > 0
+	return all - files + swapped, len(text) > 0
 }
 
 var colon = []byte{':'}
@@ -88,12 +109,12 @@ type Inheritance int64
 func Inherited() Inheritance {
 	var own syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &own) // it fails only for invalid arguments
-	return Inheritance(peakOf(&own))
+	return Inheritance(PeakOf(&own))
 }
 
 // FinalPeak returns the peak of a child that has been reaped, in bytes. It returns 0 if the inheritance hides it.
 func (i Inheritance) FinalPeak(used *syscall.Rusage) int64 {
-	peak := peakOf(used)
+	peak := PeakOf(used)
 	if peak <= int64(i)/8*9 { // the kernel counts pages only approximately
 		return 0
 	}

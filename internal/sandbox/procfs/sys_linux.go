@@ -28,5 +28,5 @@ func processorTime(pid int) time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// peakOf returns the peak of resident memory in bytes.
-func peakOf(u *syscall.Rusage) int64 { return int64(u.Maxrss) << 10 } //nolint:unconvert // it has 32 bits on some systems
+// PeakOf returns the peak of resident memory in bytes.
+func PeakOf(u *syscall.Rusage) int64 { return int64(u.Maxrss) << 10 } //nolint:unconvert // it has 32 bits on some systems

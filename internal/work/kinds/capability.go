@@ -74,3 +74,20 @@ func Hosted(capabilities []string) bool {
 // LevelCapability returns the capability of a worker machine that understands the work of a feature level.
 // Work that a machine of an earlier level would misread must need it.
 func LevelCapability(level uint64) string { return "level:" + strconv.FormatUint(level, 10) }
+
+// noSandboxPrefix begins the capability of a worker that runs programs and commands without the sandbox. No task needs it.
+const noSandboxPrefix = "no-sandbox:"
+
+// NoSandboxCapability returns the capability of a worker without the sandbox. owner is the only token whose programs and
+// commands it runs, or empty.
+func NoSandboxCapability(owner string) string { return noSandboxPrefix + owner }
+
+// NoSandboxIn reports whether a list of capabilities has a result of NoSandboxCapability, and returns its owner.
+func NoSandboxIn(capabilities []string) (owner string, found bool) {
+	for _, c := range capabilities {
+		if owner, ok := strings.CutPrefix(c, noSandboxPrefix); ok {
+			return owner, true
+		}
+	}
+	return "", false
+}

@@ -94,6 +94,9 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	if err := cmp.Or(argv.Check(a.Work.Argv), argv.CheckEnv(a.Work.Env)); err != nil {
 		return none, fail(outcome.FailureOf(outcome.Invalid, err, true))
 	}
+	if err := x.cfg.Plain.Admit(a.Assign); err != nil {
+		return none, err
+	}
 	grants, err := x.cfg.Grants.Select(a.Assign.Grants)
 	if err != nil {
 		return none, runner.Lasting(err)

@@ -22,6 +22,7 @@ type Config struct {
 	Dir      *workdir.Dir
 	Grants   sandbox.Grants // all that the worker offers
 	Commands *sandbox.Commands
+	Plain    *runner.Plain // nil if Commands has the sandbox
 }
 
 // Executor is the agent's executor for commands. It is an agent.Service.

@@ -152,6 +152,9 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 	if x.executable() == nil {
 		return nil, runner.Unfit(&outcome.Failure{Kind: outcome.Invalid, Message: "the program is not built for linux/" + runtime.GOARCH + ": build it for the architectures of the workers", Permanent: true})
 	}
+	if err := x.cfg.Plain.Admit(x.attempt.Assign); err != nil {
+		return nil, err
+	}
 	if x.grants, err = x.cfg.Grants.Select(x.attempt.Assign.Grants); err != nil {
 		return nil, runner.Lasting(err)
 	}

@@ -14,13 +14,14 @@ import (
 	"farm/worker/internal/workdir"
 )
 
-// Config configures an Executor. All fields but Grants and FileBytes are required.
+// Config configures an Executor. All fields but Grants, FileBytes and Plain are required.
 type Config struct {
 	Slots     int // of the worker
 	Dir       *workdir.Dir
 	Grants    sandbox.Grants // all that the worker offers
 	FileBytes int64          // greatest size of a file that a program writes; 0: no limit
 	Limits    Limits
+	Plain     *runner.Plain // nil if programs run in the sandbox
 	// CheckSource checks the source of a subtask in another process, until ctx ends. It returns a runner.TaskError
 	// if the source is to blame.
 	CheckSource func(ctx context.Context, subtask *namespace.Submission) error

@@ -80,6 +80,7 @@ func (x *execution) start(p *process) (err error) {
 		Stdout:  pipes.Stdout, Stderr: pipes.Stderr,
 		Files:     []*os.File{pipes.Requests, pipes.Responses},
 		FileBytes: x.cfg.FileBytes,
+		Plain:     x.cfg.Plain != nil,
 		Limits:    sandbox.Limits{Memory: x.sizeLimit().Resident, Mapped: int64(confine.DataLimit(x.sizeLimit().Mapped, processors))},
 	})
 	if err := pipes.Started(err); err != nil {

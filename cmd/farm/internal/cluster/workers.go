@@ -32,7 +32,7 @@ func (a *actions) workerListCommand() *cli.Command {
 		Name: "list", Aliases: []string{"ls"}, Usage: "list the workers", UsageText: "farm worker list [flags]", Flags: cmdline.ClientFlags(),
 		Description: "The list has the workers of nodes, worker machines, and programs that serve handlers. A worker leaves it when it ends or is lost. " +
 			"CPUS, MEMORY and RESOURCES show for how much its attempts have asked, and how much it offers. USED is what they use at present. " +
-			"AWAITED counts the attempts of a silent worker for which the farm still waits. ALLOWS has the kinds of work besides cells, and the grants. " +
+			"AWAITED counts the attempts of a silent worker for which the farm still waits. ALLOWS has the kinds of work besides cells, the grants, and no-sandbox. " +
 			"RUNS ALONE names a task that has lost several workers, and beside which the worker gets no others. " +
 			"SET ASIDE FOR names work that fails there and succeeds elsewhere; the reasons follow the table. A narrow terminal leaves out some columns.",
 		Action: a.farm.Action(0, 0, func(ctx context.Context, conn *connect.Connection, c *cli.Context, _ []string) error {
@@ -52,6 +52,7 @@ func (a *actions) workerListCommand() *cli.Command {
 			}
 			if !c.Bool("json") {
 				table.Print()
+				a.printNoSandbox(s.Workers)
 				a.printSetAside(s.Workers)
 			}
 			return nil
@@ -68,6 +69,14 @@ func asideWorks(w tasks.WorkerStatus) string {
 	return strings.Join(works, ", ")
 }
 
+// printNoSandbox counts the workers without the sandbox, because a narrow table does not show them.
+func (a *actions) printNoSandbox(workers []tasks.WorkerStatus) {
+	plain := slices.DeleteFunc(slices.Clone(workers), func(w tasks.WorkerStatus) bool { return !w.NoSandbox })
+	if len(plain) > 0 {
+		a.io.Message("programs and commands run without the sandbox on %d of %d workers, such as %s", len(plain), len(workers), plain[0].ID)
+	}
+}
+
 // printSetAside prints a line for each work for which a worker is set aside.
 func (a *actions) printSetAside(workers []tasks.WorkerStatus) {
 	for _, w := range workers {
@@ -78,13 +87,17 @@ func (a *actions) printSetAside(workers []tasks.WorkerStatus) {
 	}
 }
 
-// allows returns the values of a worker's flags --allow and --grant, without the paths.
+// allows returns the values of a worker's flags --allow and --grant, without the paths. It ends with no-sandbox if that applies.
 func allows(w tasks.WorkerStatus) string {
 	var words []string
 	for _, kind := range w.Allows {
 		words = append(words, kinds.Name(kind).Plural())
 	}
-	return strings.Join(append(words, w.Grants...), ",")
+	words = append(words, w.Grants...)
+	if w.NoSandbox {
+		words = append(words, strings.TrimSuffix("no-sandbox:"+w.OnlyFor, ":"))
+	}
+	return strings.Join(words, ",")
 }
 
 // resourceCells returns the cells of a worker from CPUS to AWAITED. Unknown figures are empty.

@@ -48,6 +48,8 @@ type Connection struct {
 	*tasks.Client
 	release func()
 	local   bool // whether this command started the farm and will stop it
+
+	lacks map[string]string // see localfarm.Attachment
 }
 
 // Close closes the client and releases the resources.
@@ -106,7 +108,7 @@ func connectRunning(ctx context.Context, addr string) (*Connection, error) {
 		if err != nil {
 			return nil, err
 		}
-		return dialOr(ctx, attached.Addrs, attached.Release)
+		return dialAttached(ctx, attached)
 	}
 	addrs, err := SplitAddrs(addr)
 	if err != nil {
@@ -141,9 +143,7 @@ func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, er
 	if err != nil {
 		return nil, fmt.Errorf("start a local farm: %w", err)
 	}
-	for _, lack := range c.Lacks() {
-		f.io.Message("%v", lack)
-	}
+	tellOfSandbox(f.io, c) // a command that needs a lacking kind reports that itself
 	conn, err := dialOr(ctx, c.Addrs(), func() {
 		// Other commands in this folder can be using the farm now.
 		if err := c.WaitUnused(ctx); err != nil && ctx.Err() == nil {
@@ -154,7 +154,7 @@ func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, er
 		}
 	})
 	if err == nil {
-		conn.local = true
+		conn.local, conn.lacks = true, c.LacksByKind()
 	}
 	return conn, err
 }

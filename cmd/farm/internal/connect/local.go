@@ -18,7 +18,7 @@ func (f *Connector) ConnectLocal(ctx context.Context, dir string) (*Connection, 
 	for {
 		attached, err := localfarm.Attach(ctx, dir)
 		if err == nil {
-			return dialOr(ctx, attached.Addrs, attached.Release)
+			return dialAttached(ctx, attached)
 		}
 		if !errors.Is(err, localfarm.ErrNotRunning) {
 			return nil, err

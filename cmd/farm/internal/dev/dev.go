@@ -39,6 +39,7 @@ type devOptions struct {
 	grants        []string
 	passEnv       []string
 	open          bool
+	noSandbox     bool
 	offer         offer.Offer
 }
 
@@ -52,7 +53,7 @@ func (a *actions) devCommand() *cli.Command {
 			"the next start; remove the folder to begin with an empty farm. If a node ends, the command restarts it. Tasks that ask for CPUs, " +
 			"memory or other resources run on the first node, because all nodes share this machine.\n\n" +
 			"The farm is secured. Your commands and Go programs find its token by themselves, and other users are refused. " +
-			"It runs programs and commands unless it is --open. " +
+			"It runs programs and commands unless it is --open. On a system without a sandbox, it runs only yours. " +
 			"The printed link opens the dashboard; it works once, and \"farm dashboard\" prints another.",
 		Flags: append([]cli.Flag{
 			&cli.IntFlag{Name: "n", Usage: "start `N` nodes (default: as many as the folder has, or 3)", Destination: &o.nodes},
@@ -60,6 +61,7 @@ func (a *actions) devCommand() *cli.Command {
 			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time on each node (default: the nodes share the CPUs)", Destination: &o.slots},
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb (default: wal)", Destination: &o.logStore},
 			&cli.BoolFlag{Name: "open", Usage: "accept clients without a token, such as programs built with an earlier version of farm", Destination: &o.open},
+			cmdline.NoSandboxFlag(&o.noSandbox),
 			cmdline.GrantFlag(&o.grants),
 			cmdline.PassEnvFlag(&o.passEnv),
 			&cli.StringFlag{Name: "work-dir", Usage: "keep the cache and the private folders of programs and commands below `FOLDER` (default: /var/tmp)", Destination: &o.workDir},
@@ -89,7 +91,7 @@ func (a *actions) runDev(ctx context.Context, o *devOptions) error {
 		err  error
 	}
 	exits := make(chan exit, 64)
-	opt := localfarm.ClusterOptions{Dir: o.dir, Nodes: o.nodes, Open: o.open, Grants: o.grants, WorkDir: o.workDir, NodeArgs: connect.OfferOnce(o.offer), OnExit: func(i int, err error) {
+	opt := localfarm.ClusterOptions{Dir: o.dir, Nodes: o.nodes, Open: o.open, NoSandbox: o.noSandbox, Grants: o.grants, WorkDir: o.workDir, NodeArgs: connect.OfferOnce(o.offer), OnExit: func(i int, err error) {
 		select {
 		case exits <- exit{i, err}:
 		case <-ctx.Done():
@@ -110,9 +112,7 @@ func (a *actions) runDev(ctx context.Context, o *devOptions) error {
 	if err != nil {
 		return err
 	}
-	for _, lack := range c.Lacks() {
-		a.io.Message("%v", lack)
-	}
+	connect.TellOfSystem(a.io, c)
 	fmt.Fprintf(a.io.Out, "farm of %d nodes is ready at %s (data in %s, Ctrl-C stops it)\n", len(c.Nodes()), strings.Join(c.Addrs(), ","), o.dir)
 	a.io.Message("the HTTP API is at %s, below /v1", strings.Join(c.HTTPAddrs(), ",")) // no URL, because scripts expect the first one to be the dashboard's
 	defer a.startDevDashboard(ctx, c)()

@@ -176,6 +176,9 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 	if err != nil {
 		return err
 	}
+	if err := work.CheckLocalFarm(ctx, conn, o.kind()); err != nil {
+		return err
+	}
 	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "job", Kind: o.kind(), Handler: o.Handler, Program: o.Program, Labels: o.Labels, Grants: o.Grants})
 	if o.detach {
 		return a.submitMap(ctx, conn, src, run, in.Total, o)

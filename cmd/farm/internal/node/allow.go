@@ -28,6 +28,9 @@ func allowFlags(a *worker.Allowance) []cli.Flag {
 			a.Kinds = append(a.Kinds, strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' })...)
 			return nil
 		})},
+		cmdline.NoSandboxFlag(&a.NoSandbox),
+		&cli.StringFlag{Name: "sandbox-optional-for", Hidden: true, Destination: &a.SandboxOptionalFor,
+			Usage: "if this system has no sandbox, run the programs and commands of the token `NAME` without it, and refuse all others"},
 		cmdline.GrantFlag(&a.Grants),
 		cmdline.PassEnvFlag(&a.PassEnv),
 		cmdline.RepeatedFlag("hide", "keep the file or folder at `PATH` from commands, like farm's own data and tokens; may be repeated", &a.Hidden),
@@ -35,6 +38,14 @@ func allowFlags(a *worker.Allowance) []cli.Flag {
 		size("cache-size", "cache up to `SIZE` of programs and shared files (default: 4GiB)", &a.CacheBytes),
 		size("folder-size", "let a program or command write up to `SIZE` into its private folder (default: 16GiB)", &a.FolderBytes),
 	}
+}
+
+// checkHidden returns an error if nothing would keep commands from the paths of --hide.
+func checkHidden(c *cli.Context) error {
+	if c.Bool("no-sandbox") && c.IsSet("hide") {
+		return cmdline.UsageErrorf("--hide needs the sandbox: remove it or --no-sandbox")
+	}
+	return nil
 }
 
 // hideToken keeps the token from programs and commands. tokenFile is the name of the flag with its file. The file of

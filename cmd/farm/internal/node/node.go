@@ -125,7 +125,7 @@ func (o *nodeOptions) validate(c *cli.Context, s *console.Streams) error {
 	o.defaultAddrs = !c.IsSet("listen") && !c.IsSet("raft")
 	o.defaultSample = !c.IsSet("trace-sample")
 	o.CPUs, o.Memory, o.Resources = o.offer.CPUs, o.offer.Memory, o.offer.Units
-	err := errors.Join(tokenErr, workErr, o.setUpMonitoring(s), o.setUpPages(), cmp.Or(joinErr, o.Validate()))
+	err := errors.Join(tokenErr, workErr, checkHidden(c), o.setUpMonitoring(s), o.setUpPages(), cmp.Or(joinErr, o.Validate()))
 	o.offer.CPUs, o.offer.Memory = o.CPUs, o.Memory
 	return err
 }

@@ -141,7 +141,7 @@ func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
 	if err := o.allow.Check(o.token != nil || tokenErr != nil); err != nil {
 		allowErr = cmdline.UsageErrorf("%v", err)
 	}
-	return errors.Join(tokenErr, joinErr, logErr, limitErr, allowErr, o.validateLife(c), names.Name.Check("worker name", o.name))
+	return errors.Join(tokenErr, joinErr, logErr, limitErr, allowErr, checkHidden(c), o.validateLife(c), names.Name.Check("worker name", o.name))
 }
 
 // uniqueName returns a name that no other process has, also on a host of the same name.

@@ -274,6 +274,8 @@ type WorkerJSON struct {
 	Allows    []string          `json:"allows,omitempty" about:"kinds of work that its operator has allowed: command, program"`
 	Arch      string            `json:"arch,omitempty" about:"architecture of the programs that it runs"`
 	Grants    []string          `json:"grants,omitempty" about:"what programs and commands can ask of it with --use"`
+	NoSandbox bool              `json:"no_sandbox,omitempty" about:"its programs and commands run without the sandbox"`
+	OnlyFor   string            `json:"only_for,omitempty" about:"the only token whose programs and commands it runs; none if it serves all"`
 
 	Offers     *ResourcesJSON `json:"offers,omitempty" about:"what it has; none if it does not say"`
 	Booked     *ResourcesJSON `json:"booked,omitempty" about:"the part of its offer for which its attempts have asked"`
@@ -332,7 +334,7 @@ func Node(n tasks.NodeStatus, labels map[string]string) NodeJSON {
 func Worker(w tasks.WorkerStatus) WorkerJSON {
 	out := WorkerJSON{ID: w.ID, Node: w.Node, Slots: w.Slots, Busy: w.Busy, Assigned: w.Assigned, State: w.State, Isolation: w.Isolation, Labels: nilIfEmpty(w.Labels),
 		Handlers: w.Handlers, By: w.By, UsedCPUs: w.UsedCPUs, UsedMemory: w.UsedMemory, Ends: Time(w.Ends), Awaited: w.Awaited,
-		Allows: w.Allows, Arch: w.Arch, Grants: w.Grants, LoneTask: w.LoneTask}
+		Allows: w.Allows, Arch: w.Arch, Grants: w.Grants, NoSandbox: w.NoSandbox, OnlyFor: w.OnlyFor, LoneTask: w.LoneTask}
 	if w.Offers.CPUs > 0 || w.Offers.Memory > 0 || len(w.Offers.Counted) > 0 {
 		out.Offers, out.Booked = new(ResourcesJSON(w.Offers)), new(ResourcesJSON(w.Booked))
 	}

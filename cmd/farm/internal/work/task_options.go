@@ -167,6 +167,9 @@ func (o *TaskOptions) checkKind(verb string) error {
 // a command.
 func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn *connect.Connection) (err error) {
 	t := &o.Task
+	if err := CheckLocalFarm(ctx, conn, o.Kind()); err != nil {
+		return err
+	}
 	if o.folder != nil {
 		if t.Program, err = o.folder.Build(ctx, streams, conn); err != nil {
 			return err

@@ -36,6 +36,23 @@ func WarnOfWorkers(ctx context.Context, streams *console.Streams, conn *connect.
 	}
 }
 
+// CheckLocalFarm returns an error if a local farm cannot run a kind of work on this system, and no other worker allows it.
+// The work would wait for ever.
+func CheckLocalFarm(ctx context.Context, conn *connect.Connection, kind kinds.Name) error {
+	lack := conn.Lack(kind)
+	if lack == nil {
+		return nil
+	}
+	s, err := conn.Status(ctx)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(s.Workers, func(w tasks.WorkerStatus) bool { return slices.Contains(w.Allows, string(kind)) }) {
+		return nil
+	}
+	return lack
+}
+
 // lacking returns the warning for the first need that no worker meets together with the earlier ones, or "".
 func (n Needs) lacking(workers []tasks.WorkerStatus) string {
 	workers = slices.Clone(workers)

@@ -1,5 +1,3 @@
-//go:build linux && (amd64 || arm64)
-
 package sandbox
 
 import (
@@ -19,18 +17,22 @@ import (
 // CheckCommands is like CheckPrograms, for commands.
 func CheckCommands() error { return checkCommands() }
 
-var checkCommands = sync.OnceValue(func() error {
-	p, err := startPair(protection{})
+var checkCommands = sync.OnceValue(func() error { return tryPair(protection{}) })
+
+// tryPair starts and ends a pair.
+func tryPair(protected protection) error {
+	p, err := startPair(protected)
 	if err == nil {
 		p.close()
 	}
 	return err
-})
+}
 
 // Commands runs commands. It is safe for concurrent use.
 type Commands struct {
 	hidden, work, readOnly []string
 	noMounts               atomic.Bool // the system has refused them
+	plain                  bool
 
 	mu   sync.Mutex
 	idle []*pair
@@ -38,7 +40,7 @@ type Commands struct {
 
 // NewCommands returns a runner that starts its processes when it needs them. Its commands cannot change this binary.
 func NewCommands(rules CommandRules) *Commands {
-	c := &Commands{hidden: rules.Hidden, work: rules.Work}
+	c := &Commands{hidden: rules.Hidden, work: rules.Work, plain: rules.Plain}
 	if binary, err := os.Executable(); err == nil {
 		c.readOnly = []string{binary}
 	}
@@ -113,11 +115,7 @@ func startPair(protected protection) (*pair, error) {
 		return nil, err
 	}
 	protected.MaxLandlock = maxLandlock
-	attr := &syscall.SysProcAttr{Setsid: true}
-	if len(protected.CoveredHidden) > 0 {
-		attr = confine.CoverAttr()
-	}
-	p := &pair{guard: roleCommand(guardRole, attr, theirs), link: l}
+	p := &pair{guard: roleCommand(guardRole, guardAttr(protected), theirs), link: l}
 	err = p.guard.Start()
 	_ = theirs.Close()
 	if err != nil {
@@ -152,12 +150,24 @@ func (c *Commands) take(folder uint64) (*pair, error) {
 		}
 		p.close()
 	}
+	if c.plain {
+		return c.startPlain(inodes)
+	}
 	mounts := !c.noMounts.Load()
 	p, err := startPair(c.protection(mounts))
 	if err != nil && mounts {
 		p, err = startPair(c.protection(false))
 		c.noMounts.Store(err == nil)
 	}
+	if err == nil {
+		p.inodes = inodes
+	}
+	return p, err
+}
+
+// startPlain returns a new pair for commands without the sandbox.
+func (c *Commands) startPlain(inodes []uint64) (*pair, error) {
+	p, err := startPair(protection{Plain: true, Patience: killPatience})
 	if err == nil {
 		p.inodes = inodes
 	}
@@ -252,6 +262,11 @@ func (t *Tree) follow(c *Commands, name string) {
 		if n.Ended {
 			t.exit, t.err = exitOf(n.Status), n.Fault.err(name)
 			t.exit.Usage, t.exit.Exceeded = n.Usage, limitErrors[n.Exceeded]
+			if n.Exceeded == killLimit { // the pair would take the survivor for a part of the next command
+				_ = p.guard.Process.Kill()
+				p.close()
+				return
+			}
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.idle = append(c.idle, p)

@@ -1,5 +1,3 @@
-//go:build linux && (amd64 || arm64)
-
 package sandbox
 
 import (
@@ -7,9 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"os/signal"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -17,7 +13,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/sandbox/confine"
 	"farm/internal/sandbox/procfs"
 )
 
@@ -52,22 +47,36 @@ type limit int
 const (
 	memoryLimit limit = iota + 1
 	processLimit
+	killLimit
 )
 
-var limitErrors = [...]error{memoryLimit: ErrMemory, processLimit: ErrProcesses}
+var limitErrors = [...]error{memoryLimit: ErrMemory, processLimit: ErrProcesses, killLimit: ErrSurvivor}
 
 // keepStarter is the time for which an idle supervisor keeps its starter, whose rules keep deleted files on the disk.
 const keepStarter = time.Second
 
+// starter starts the commands of a supervisor.
+type starter interface {
+	// begin calls r.live in another goroutine.
+	begin(r *running)
+	// rest releases what the starter keeps for the next command.
+	rest()
+}
+
+// plainStarter starts commands without the sandbox.
+type plainStarter struct{}
+
+func (plainStarter) begin(r *running) { go r.live() }
+
+func (plainStarter) rest() {}
+
 type supervisor struct {
 	family
+	starter
 	link      *link
 	protected protection
-	current   atomic.Pointer[run] // for the broker
-	ownPeak   int64               // as last read
-	rules     confine.CommandRules
-	starter   chan<- *running // to a thread that has entered the rules; can be nil
-	orders    chan order      // closed when the worker has ended
+	ownPeak   int64      // as last read
+	orders    chan order // closed when the worker has ended
 	orphaned  chan os.Signal
 }
 
@@ -75,16 +84,12 @@ type supervisor struct {
 func supervise(fd int) {
 	s := &supervisor{orders: make(chan order), orphaned: make(chan os.Signal, 1)}
 	outlastSignals()
-	signal.Notify(s.orphaned, guardEnded)
+	notifyOrphaned(s.orphaned)
 	s.link = openLink(fd)
 	if s.link.receive(&s.protected) != nil {
 		return
 	}
-	s.rules = confine.CommandRules{Hidden: s.protected.Hidden, ReadOnly: s.protected.ReadOnly, MaxLandlock: s.protected.MaxLandlock}
-	var err error
-	s.family, err = newFamily()
-	// A command shares its rules with the thread that starts it, and could otherwise trace that.
-	err = errors.Join(err, unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0), s.newStarter(nil))
+	err := s.prepare()
 	if s.link.send(faultOf(err)) != nil || err != nil {
 		return
 	}
@@ -98,11 +103,22 @@ func supervise(fd int) {
 			}
 			idle = time.After(keepStarter)
 		case <-idle:
-			s.endStarter()
+			s.rest()
 		case <-s.orphaned:
 			return
 		}
 	}
+}
+
+// prepare sets the family and the starter.
+func (s *supervisor) prepare() (err error) {
+	if !s.protected.Plain {
+		s.family, s.starter, err = confineSupervisor(s.protected)
+		return err
+	}
+	s.starter = plainStarter{}
+	s.family, err = newFamily(true)
+	return err
 }
 
 func (s *supervisor) receiveOrders() {
@@ -122,6 +138,7 @@ func (s *supervisor) receiveOrders() {
 // running is a command in its supervisor.
 type running struct {
 	*run
+	family    family
 	output    [2]int
 	started   chan struct{} // closed when the first process exists, or cannot start
 	lingering chan struct{} // closed if the first process has ended before the others
@@ -134,7 +151,7 @@ type running struct {
 
 // run runs a command and reports its end. It returns false if the supervisor must end.
 func (s *supervisor) run(o order) (goOn bool) {
-	r := &running{run: o.Run, output: o.output, started: make(chan struct{}), lingering: make(chan struct{}), gone: make(chan struct{})}
+	r := &running{run: o.Run, family: s.family, output: o.output, started: make(chan struct{}), lingering: make(chan struct{}), gone: make(chan struct{})}
 	s.begin(r)
 	var last news
 	var grace <-chan time.Time
@@ -148,9 +165,15 @@ func (s *supervisor) run(o order) (goOn bool) {
 		grace = time.After(limit)
 	}
 	orders, lingering, goOn := s.orders, r.lingering, true
+	survived := false
+	kill := func() { survived = !killUntil(s.family, r.gone, s.protected.Patience) }
 	tick := time.NewTimer(watchInterval)
 	defer tick.Stop()
 	for !last.Ended {
+		if survived {
+			_ = s.link.send(news{Usage: last.Usage, Ended: true, Exceeded: killLimit}) // the supervisor ends anyway
+			return false
+		}
 		select {
 		case <-r.gone:
 			last.Ended = true
@@ -158,7 +181,7 @@ func (s *supervisor) run(o order) (goOn bool) {
 			lingering = nil
 			stop(r.Grace)
 		case <-grace:
-			s.killUntil(r.gone)
+			kill()
 		case <-s.orphaned:
 			goOn = false
 			stop(min(r.Grace, orphanGrace))
@@ -168,7 +191,7 @@ func (s *supervisor) run(o order) (goOn bool) {
 				defer emptyLater(r.Folders)()
 				stop(min(r.Grace, orphanGrace))
 			} else if o.Kill {
-				s.killUntil(r.gone)
+				kill()
 			} else {
 				stop(r.Grace)
 			}
@@ -176,7 +199,7 @@ func (s *supervisor) run(o order) (goOn bool) {
 			began := time.Now()
 			s.measure(r, &last)
 			if last.Exceeded != 0 {
-				s.killUntil(r.gone)
+				kill()
 			}
 			const share = 25 // measuring takes at most this part of the time
 			tick.Reset(min(max(watchInterval, share*time.Since(began)), time.Second))
@@ -203,76 +226,17 @@ func (s *supervisor) beyondOwnPeak(peak int64) int64 {
 
 // measure updates the figures of a running command, and notes a limit that it exceeds.
 func (s *supervisor) measure(r *running, n *news) {
-	members, deleted := s.members(), deletedFiles{}
-	cpu, memory := time.Duration(r.reapedCPU.Load()), int64(0)
-	each := make([]int64, len(members))
-	for i, pid := range members {
-		_, used := procfs.Stat(pid)
-		each[i] = procfs.StatusOf(pid).Held
-		cpu, memory = cpu+used, memory+each[i]
-		deleted.addOpen(pid, r.Folders)
+	reaped, exactAbove := time.Duration(r.reapedCPU.Load()), n.Usage.Peak
+	if r.Memory > 0 {
+		exactAbove = min(exactAbove, r.Memory)
 	}
-	// The sum counts the pages that processes share several times. The exact figure costs much more.
-	if len(members) > 1 && (memory > n.Usage.Peak || r.Memory > 0 && memory > r.Memory) {
-		for i, pid := range members {
-			if share, ok := procfs.ShareOf(pid); ok {
-				memory += share - each[i]
-			} else if procfs.StatusOf(pid).Held == 0 {
-				memory -= each[i] // it has ended, and the others have its share
-			}
-		}
-	}
-	n.Usage = Usage{CPU: max(cpu, n.Usage.CPU), Memory: memory, Peak: max(memory, n.Usage.Peak)}
-	n.HiddenBytes = deleted.total()
-	if r.Memory > 0 && memory > r.Memory {
+	now := s.sample(r.Folders, exactAbove)
+	n.Usage = Usage{CPU: max(reaped+now.cpu, n.Usage.CPU), Memory: now.memory, Peak: max(now.memory, n.Usage.Peak)}
+	n.HiddenBytes = now.hiddenBytes
+	if r.Memory > 0 && now.memory > r.Memory {
 		n.Exceeded = memoryLimit
-	} else if len(members) > MaxProcesses {
+	} else if now.processes > MaxProcesses {
 		n.Exceeded = processLimit
-	}
-}
-
-// begin passes a command to a thread that is confined as the command must be.
-func (s *supervisor) begin(r *running) {
-	s.current.Store(r.run)
-	if s.starter == nil || !s.rules.Current(r.Folders) {
-		r.err = s.newStarter(r.Folders)
-	}
-	if r.err != nil {
-		go r.live()
-	} else {
-		s.starter <- r
-	}
-}
-
-// newStarter replaces the thread that starts commands, and its broker.
-func (s *supervisor) newStarter(folders []string) error {
-	s.endStarter()
-	commands, entered := make(chan *running, 1), make(chan error)
-	go func() {
-		runtime.LockOSThread() // for good, so the thread ends with this function
-		listener, err := s.rules.Enter(folders)
-		entered <- err
-		if err != nil {
-			return
-		}
-		go confine.Broker{MayReach: s.reaches, MayChange: func(path string) bool {
-			return !s.protected.contains(path) || withinAny(path, s.current.Load().Folders)
-		}}.Serve(listener)
-		for r := range commands {
-			r.live()
-		}
-	}()
-	err := <-entered
-	if err == nil {
-		s.starter = commands
-	}
-	return err
-}
-
-func (s *supervisor) endStarter() {
-	if s.starter != nil {
-		close(s.starter)
-		s.starter = nil
 	}
 }
 
@@ -289,22 +253,17 @@ func (r *running) live() {
 		r.err = err
 		return
 	}
-	for options := unix.WALL; ; {
-		var status syscall.WaitStatus
-		var used syscall.Rusage
-		pid, err := syscall.Wait4(-1, &status, options, &used)
-		r.reapedCPU.Add(int64(processorTime(&used)))
-		r.reapedPeak.Store(max(r.reapedPeak.Load(), used.Maxrss<<10))
-		switch {
-		case errors.Is(err, unix.ECHILD):
-			return
-		case pid == first:
-			r.status, first, options = status, -2, unix.WALL|unix.WNOHANG
-		case pid == 0:
-			close(r.lingering)
-			options = unix.WALL
-		}
+	r.status = r.family.await(first, r.count)
+	if !r.family.empty(r.count) {
+		close(r.lingering)
+		r.family.awaitEmpty(r.count)
 	}
+}
+
+// count adds the usage of a process that has been reaped.
+func (r *running) count(used *syscall.Rusage) {
+	r.reapedCPU.Add(int64(processorTime(used)))
+	r.reapedPeak.Store(max(r.reapedPeak.Load(), procfs.PeakOf(used)))
 }
 
 func (r *running) start() (pid int, err error) {
@@ -312,7 +271,8 @@ func (r *running) start() (pid int, err error) {
 		return 0, errors.New("the supervisor has not received the descriptors for the output")
 	}
 	attr := &syscall.ProcAttr{Dir: r.Folders[0], Env: r.Env, Files: []uintptr{0, uintptr(r.output[0]), uintptr(r.output[1])},
-		Sys: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: unix.SIGKILL}}
+		Sys: childAttr(unix.SIGKILL)}
+	attr.Sys.Setpgid = true
 	var denied error
 	for _, path := range r.candidates() {
 		err = whileBusy(func() (err error) { pid, err = syscall.ForkExec(path, r.Argv, attr); return err })

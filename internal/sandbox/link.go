@@ -1,5 +1,3 @@
-//go:build linux && (amd64 || arm64)
-
 package sandbox
 
 import (
@@ -30,7 +28,7 @@ const maxDescriptors = 2
 
 // newLink returns a link, and its other end for a child.
 func newLink() (*link, *os.File, error) {
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	fds, err := socketPair()
 	if err != nil {
 		return nil, nil, os.NewSyscallError("socketpair", err)
 	}
@@ -54,7 +52,7 @@ func (l *link) close() { _ = l.file.Close() }
 // connected reports whether both ends are open.
 func (l *link) connected() (open bool) {
 	_ = l.raw.Control(func(fd uintptr) {
-		state := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
+		state := []unix.PollFd{{Fd: int32(fd), Events: hangUpEvent}}
 		n, err := unix.Poll(state, 0)
 		for err == unix.EINTR {
 			n, err = unix.Poll(state, 0)
@@ -78,7 +76,7 @@ func (l *link) send(value any, descriptors ...int) error {
 	var failed error
 	err := l.raw.Write(func(fd uintptr) (done bool) {
 		for failed == nil && l.encoded.Len() > 0 {
-			switch n, err := unix.SendmsgN(int(fd), l.encoded.Bytes(), rights, nil, unix.MSG_NOSIGNAL); err {
+			switch n, err := unix.SendmsgN(int(fd), l.encoded.Bytes(), rights, nil, sendFlags); err {
 			case nil:
 				l.encoded.Next(n)
 				rights = nil
@@ -114,7 +112,7 @@ func (l *link) Read(b []byte) (n int, err error) {
 	rights, size := make([]byte, unix.CmsgSpace(4*maxDescriptors)), 0
 	if err := l.raw.Read(func(fd uintptr) (done bool) {
 		for err = unix.EINTR; err == unix.EINTR; {
-			n, size, _, _, err = unix.Recvmsg(int(fd), b, rights, unix.MSG_CMSG_CLOEXEC)
+			n, size, _, _, err = unix.Recvmsg(int(fd), b, rights, receiveFlags)
 		}
 		return err != unix.EAGAIN
 	}); err != nil {
@@ -128,6 +126,9 @@ func (l *link) Read(b []byte) (n int, err error) {
 	messages, _ := unix.ParseSocketControlMessage(rights[:size]) // take reports missing descriptors
 	for _, m := range messages {
 		fds, _ := unix.ParseUnixRights(&m)
+		for _, fd := range fds {
+			unix.CloseOnExec(fd) // not every system has receiveFlags for that
+		}
 		l.received = append(l.received, fds...)
 	}
 	return n, nil

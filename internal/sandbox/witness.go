@@ -1,20 +1,14 @@
-//go:build linux && (amd64 || arm64)
-
 package sandbox
 
 import (
-	"errors"
 	"os"
 	"os/exec"
 	"os/signal"
 	"sync/atomic"
 	"syscall"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
-
-	"farm/internal/sandbox/procfs"
 )
 
 // Witness is a child of this process that does nothing, and dies of the first of the EndingSignals that it gets. It has
@@ -27,6 +21,9 @@ type Witness struct {
 	exit      Exit
 	continued atomic.Pointer[time.Time]
 }
+
+// signalledCode plus the number of a signal is the exit code of a witness on a system where it must catch the signal.
+const signalledCode = 128
 
 // StartWitness starts a witness. It ends with this process at the latest.
 func StartWitness() (*Witness, error) {
@@ -52,22 +49,13 @@ func StartWitness() (*Witness, error) {
 	return w, nil
 }
 
-// witness leaves the EndingSignals to the kernel, and waits for the end of the worker.
+// witness waits for one of the EndingSignals, or for the end of the worker.
 func witness(fd int) {
 	l := openLink(fd)
 	if l.receive(new(bool)) != nil {
 		return
 	}
-	_ = unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{Cur: 1, Max: 1}) // see platform.PreventCoreDumps; it fails only if the limit is 0
-	var err error
-	for s := range EndingSignals.All() {
-		const maskBytes = 8
-		var byDefault [4]uint64 // struct sigaction; package signal cannot remove the handlers of the runtime
-		if _, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(s), uintptr(unsafe.Pointer(&byDefault)), 0, maskBytes, 0, 0); errno != 0 && s != unix.SIGKILL {
-			err = os.NewSyscallError("rt_sigaction", errno)
-		}
-	}
-	if l.send(faultOf(err)) == nil {
+	if l.send(faultOf(dieOfEndingSignals())) == nil {
 		_ = l.receive(new(bool))
 	}
 }
@@ -89,23 +77,23 @@ func (w *Witness) record(continues chan os.Signal) {
 func (w *Witness) reap(l *link) {
 	defer close(w.reaped)
 	defer l.close()
-	for errors.Is(unix.Waitid(unix.P_PID, w.Pid(), new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
-	}
-	close(w.done)
-	_ = w.cmd.Wait()
+	reapAfter(w.cmd, func() { close(w.done) })
 	if state := w.cmd.ProcessState; state != nil {
 		status, _ := state.Sys().(syscall.WaitStatus)
 		w.exit = exitOf(status)
+	}
+	if w.exit.Code > signalledCode {
+		w.exit.Signal = syscall.Signal(w.exit.Code - signalledCode)
 	}
 }
 
 // Pid returns the ID of the process.
 func (w *Witness) Pid() int { return w.cmd.Process.Pid }
 
-// Signalled reports whether the witness has been sent a signal. The kernel shows that from the moment of sending, so
-// the answer does not depend on when the witness runs.
+// Signalled reports whether the witness has been sent a signal. Linux shows that from the moment of sending, so
+// the answer there does not depend on when the witness runs.
 func (w *Witness) Signalled() bool {
-	pending := Signals(procfs.StatusOf(w.Pid()).Pending)
+	pending := pendingSignals(w.Pid())
 	select {
 	case <-w.done:
 		return true

@@ -1,5 +1,3 @@
-//go:build linux && (amd64 || arm64)
-
 package sandbox
 
 import (
@@ -11,8 +9,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"farm/internal/sandbox/confine"
 )
 
 // protection lists the real paths that the commands of a supervisor must not change.
@@ -21,6 +17,9 @@ type protection struct {
 	// The guard covers these with mounts.
 	CoveredHidden, CoveredReadOnly []string
 	MaxLandlock                    int
+
+	Plain    bool          // the commands run without the sandbox, so the fields above have no effect
+	Patience time.Duration // see killUntil
 }
 
 func (p protection) contains(path string) bool {
@@ -68,39 +67,35 @@ func guard(fd int) {
 		}
 		_ = unix.Kill(supervisor, unix.SIGCONT) // a command can stop the thread that has started it
 	}
-	if _, err := syscall.Wait4(-1, nil, unix.WALL|unix.WNOHANG, nil); errors.Is(err, unix.ECHILD) {
+	ignore := func(*syscall.Rusage) {}
+	if f.empty(ignore) {
 		return
 	}
 	gone := make(chan struct{})
 	go func() {
 		defer close(gone)
-		for err = nil; !errors.Is(err, unix.ECHILD); {
-			_, err = syscall.Wait4(-1, nil, unix.WALL, nil)
-		}
+		f.awaitEmpty(ignore)
 	}()
 	f.terminate()
 	select {
 	case <-gone:
 	case <-time.After(orphanGrace):
-		f.killUntil(gone)
+		killUntil(f, gone, protected.Patience)
 	}
 	runtime.KeepAlive(l)
 }
 
-// startSupervisor confines the calling thread, and starts the supervisor from it.
+// startSupervisor confines the calling thread unless the commands are plain, and starts the supervisor from it.
 func startSupervisor(protected protection, link *os.File) (f family, pid int, err error) {
-	if len(protected.CoveredHidden) > 0 {
-		if err := confine.Cover(protected.CoveredHidden, protected.CoveredReadOnly); err != nil {
+	if !protected.Plain {
+		if err := confineGuard(protected); err != nil {
 			return f, 0, err
 		}
 	}
-	if f, err = newFamily(); err != nil {
+	if f, err = newFamily(protected.Plain); err != nil {
 		return f, 0, err
 	}
-	if err := confine.EnterSupervision(protected.MaxLandlock); err != nil {
-		return f, 0, err
-	}
-	cmd := roleCommand(supervisorRole, &syscall.SysProcAttr{Pdeathsig: guardEnded}, link)
+	cmd := roleCommand(supervisorRole, childAttr(guardEnded), link)
 	if err := cmd.Start(); err != nil {
 		return f, 0, err
 	}

@@ -1,5 +1,3 @@
-//go:build linux && (amd64 || arm64)
-
 package sandbox
 
 import (
@@ -13,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/sandbox/procfs"
 )
 
 // The roles in which the sandbox starts this binary. Each is also the name of its process. The names lack
@@ -27,8 +27,6 @@ const (
 const (
 	// linkVariable contains the descriptor of the link with which a process in a role starts.
 	linkVariable = "FARM_SANDBOX_LINK"
-	// self is the file that this process executes, even if a new version has replaced it.
-	self = "/proc/self/exe"
 	// startTimeout limits the time until a process in a role answers.
 	startTimeout = 30 * time.Second
 )
@@ -56,7 +54,7 @@ func init() {
 		return
 	}
 	runtime.LockOSThread()
-	_ = os.WriteFile("/proc/self/comm", []byte(os.Args[0]), 0) // only for lists of processes
+	nameProcess(os.Args[0])
 	closeOnExecAbove(fd)
 	run(fd)
 	unix.Exit(0)
@@ -64,12 +62,11 @@ func init() {
 
 // closeOnExecAbove keeps the descriptors that the worker has inherited by accident from programs and commands.
 func closeOnExecAbove(last int) {
-	if unix.CloseRange(uint(last+1), ^uint(0)>>32, unix.CLOSE_RANGE_CLOEXEC) == nil {
+	if closeOnExecFrom(last + 1) {
 		return
 	}
-	entries, _ := os.ReadDir("/proc/self/fd") // the process has started through /proc
-	for _, e := range entries {
-		if fd, _ := strconv.Atoi(e.Name()); fd > last {
+	for _, fd := range procfs.Numbers(descriptorFolder) {
+		if fd > last {
 			unix.CloseOnExec(fd)
 		}
 	}
@@ -154,10 +151,4 @@ func exitOf(status syscall.WaitStatus) Exit {
 
 func processorTime(u *syscall.Rusage) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
-// executable reports whether the file system of a folder lets its files run.
-func executable(dir string) bool {
-	var st unix.Statfs_t
-	return unix.Statfs(dir, &st) == nil && st.Flags&unix.ST_NOEXEC == 0
 }

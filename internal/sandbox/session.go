@@ -1,0 +1,147 @@
+package sandbox
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// session is the family for systems without a subreaper. It has the processes in the session of the guard, and their
+// descendants. So it loses a process that has started a session of its own, once the parent of that has ended.
+//
+// It needs only the calls of POSIX and the program ps.
+type session struct{ id int }
+
+func newSession() (family, error) {
+	id, err := unix.Getsid(0)
+	if err != nil {
+		return nil, os.NewSyscallError("getsid", err)
+	}
+	_, err = listProcesses()
+	return session{id}, err
+}
+
+// members returns the processes of the family that have not ended.
+func (f session) members() (found []listed, err error) {
+	all, err := listProcesses()
+	others := map[int][]listed{} // by their parents
+	for _, p := range all {
+		id, _ := unix.Getsid(p.pid) // it fails for a process that has ended
+		switch {
+		case p.pid == f.id, p.pid == os.Getpid(), p.ended:
+		case id == f.id:
+			found = append(found, p)
+		default:
+			others[p.parent] = append(others[p.parent], p)
+		}
+	}
+	for i := 0; i < len(found); i++ {
+		found = append(found, others[found[i].pid]...)
+		delete(others, found[i].pid)
+	}
+	return found, err
+}
+
+// terminate implements family.
+func (f session) terminate() {
+	members, _ := f.members() // killAll follows
+	for _, p := range members {
+		_ = unix.Kill(p.pid, unix.SIGTERM) // it may have ended
+		_ = unix.Kill(p.pid, unix.SIGCONT)
+	}
+}
+
+// killAll implements family. It also kills the process groups, in which no fork can overtake the signal.
+func (f session) killAll(int) {
+	members, _ := f.members() // the next round tries again
+	for _, p := range members {
+		if p.group > 1 && p.group != f.id {
+			_ = unix.Kill(-p.group, unix.SIGKILL) // it may have ended
+		}
+		_ = unix.Kill(p.pid, unix.SIGKILL)
+	}
+}
+
+// await implements family.
+func (session) await(child int, count counter) syscall.WaitStatus {
+	_, status, _ := reap(child, 0, count) // nothing else reaps that child
+	return status
+}
+
+// empty implements family.
+func (f session) empty(counter) bool {
+	members, err := f.members()
+	return len(members) == 0 && err == nil
+}
+
+// awaitEmpty implements family.
+func (f session) awaitEmpty(count counter) {
+	for !f.empty(count) {
+		time.Sleep(watchInterval)
+	}
+}
+
+// sample implements family. The memory is the sum of the resident sizes, and deleted files are unknown.
+func (f session) sample([]string, int64) sample {
+	members, _ := f.members() // the next sample tries again
+	s := sample{processes: len(members)}
+	for _, p := range members {
+		s.cpu += p.cpu
+		s.memory += p.resident
+	}
+	return s
+}
+
+// listed is a process as ps shows it.
+type listed struct {
+	pid, parent, group int
+	resident           int64 // bytes
+	cpu                time.Duration
+	ended              bool // it only waits to be reaped
+}
+
+// listProcesses returns all processes of the machine.
+func listProcesses() (all []listed, err error) {
+	cmd := exec.Command("/bin/ps", "-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid=", "-o", "rss=", "-o", "time=", "-o", "stat=")
+	cmd.Env = []string{"LC_ALL=C"}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // so that it is no member
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("cannot list the processes with /bin/ps: %w", err)
+	}
+	for line := range strings.Lines(string(out)) {
+		if p, ok := parseListed(line); ok {
+			all = append(all, p)
+		}
+	}
+	return all, nil
+}
+
+// parseListed reads a line of listProcesses.
+func parseListed(line string) (p listed, ok bool) {
+	var cpu, state string
+	_, err := fmt.Sscan(line, &p.pid, &p.parent, &p.group, &p.resident, &cpu, &state)
+	p.resident <<= 10
+	p.cpu, p.ended = parseTime(cpu), strings.HasPrefix(state, "Z")
+	return p, err == nil && p.pid > 1
+}
+
+// parseTime reads a time of ps, such as "1-02:03:04" on Linux and "62:03.45" on macOS.
+func parseTime(text string) time.Duration {
+	var days, seconds float64
+	if before, after, ok := strings.Cut(text, "-"); ok {
+		days, _ = strconv.ParseFloat(before, 64) // other text counts as 0
+		text = after
+	}
+	for part := range strings.SplitSeq(text, ":") {
+		n, _ := strconv.ParseFloat(part, 64)
+		seconds = 60*seconds + n
+	}
+	return time.Duration((24*60*60*days + seconds) * float64(time.Second)).Round(time.Millisecond)
+}

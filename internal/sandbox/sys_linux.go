@@ -1,0 +1,94 @@
+//go:build linux && (amd64 || arm64) && !portable
+
+package sandbox
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/sandbox/procfs"
+)
+
+const (
+	// self is the file that this process executes, even if a new version has replaced it.
+	self = "/proc/self/exe"
+	// descriptorFolder lists the open descriptors of this process.
+	descriptorFolder = "/proc/self/fd"
+)
+
+// Flags for the socket of a link.
+const (
+	hangUpEvent  = unix.POLLRDHUP
+	sendFlags    = unix.MSG_NOSIGNAL
+	receiveFlags = unix.MSG_CMSG_CLOEXEC
+)
+
+// socketPair returns two connected sockets that children do not inherit.
+func socketPair() ([2]int, error) {
+	return unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+}
+
+// nameProcess sets the name of this process in lists of processes.
+func nameProcess(name string) { _ = os.WriteFile("/proc/self/comm", []byte(name), 0) }
+
+// closeOnExecFrom keeps a descriptor and all higher ones from children. It reports whether the kernel can do that.
+func closeOnExecFrom(first int) bool {
+	return unix.CloseRange(uint(first), ^uint(0)>>32, unix.CLOSE_RANGE_CLOEXEC) == nil
+}
+
+// childAttr returns the attributes of a child that gets a signal when the thread ends that has started it.
+func childAttr(s syscall.Signal) *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: s} }
+
+// notifyOrphaned makes the channel of a supervisor receive guardEnded.
+func notifyOrphaned(c chan<- os.Signal) { signal.Notify(c, guardEnded) }
+
+// newFamily returns the family of this process. Only plain commands can do without a subreaper.
+func newFamily(plain bool) (family, error) {
+	f, err := newDescendants()
+	if err != nil && plain {
+		return newSession()
+	}
+	return f, err
+}
+
+// dieOfEndingSignals leaves the EndingSignals to the kernel.
+func dieOfEndingSignals() error {
+	_ = unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{Cur: 1, Max: 1}) // see platform.PreventCoreDumps; it fails only if the limit is 0
+	var err error
+	for s := range EndingSignals.All() {
+		const maskBytes = 8
+		var byDefault [4]uint64 // struct sigaction; package signal cannot remove the handlers of the runtime
+		if _, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(s), uintptr(unsafe.Pointer(&byDefault)), 0, maskBytes, 0, 0); errno != 0 && s != unix.SIGKILL {
+			err = os.NewSyscallError("rt_sigaction", errno)
+		}
+	}
+	return err
+}
+
+// pendingSignals returns the signals that a process has been sent and has not handled.
+func pendingSignals(pid int) Signals { return Signals(procfs.StatusOf(pid).Pending) }
+
+// reapAfter waits for the end of a child, calls ended, and reaps the child.
+func reapAfter(cmd *exec.Cmd, ended func()) {
+	awaitEnd(cmd.Process.Pid)
+	ended()
+	_ = cmd.Wait() // the caller reads cmd.ProcessState
+}
+
+// awaitEnd waits for the end of a child without reaping it.
+func awaitEnd(pid int) {
+	for errors.Is(unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
+	}
+}
+
+// executable reports whether the file system of a folder lets its files run.
+func executable(dir string) bool {
+	var st unix.Statfs_t
+	return unix.Statfs(dir, &st) == nil && st.Flags&unix.ST_NOEXEC == 0
+}

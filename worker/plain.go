@@ -1,0 +1,77 @@
+package worker
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"farm/internal/sandbox"
+	"farm/internal/work/kinds"
+	"farm/internal/work/names"
+	"farm/worker/internal/runner"
+)
+
+// chooseSandbox decides whether the allowed kinds run in the sandbox, and checks that they can run that way.
+func (c *allowance) chooseSandbox(a Allowance) error {
+	if a.NoSandbox {
+		c.plain = &runner.Plain{}
+	} else if a.SandboxOptionalFor != "" {
+		if err := names.Name.Check("token name", a.SandboxOptionalFor); err != nil {
+			return err
+		}
+		if c.missing = sandbox.Missing(c.kinds); c.missing != nil {
+			c.plain = &runner.Plain{Owner: a.SandboxOptionalFor}
+		}
+	}
+	for _, kind := range c.kinds {
+		if err := c.checkKind(kind); err != nil {
+			return fmt.Errorf("cannot allow %s: %w", kind.Plural(), err)
+		}
+	}
+	if c.plain == nil {
+		return nil
+	}
+	return c.grants.CheckPlain()
+}
+
+// checkKind returns an error if this system cannot run a kind in the chosen way.
+func (c *allowance) checkKind(kind kinds.Name) error {
+	if c.plain != nil {
+		return sandbox.CheckPlain(kind)
+	}
+	if missing := sandbox.Missing([]kinds.Name{kind}); missing != nil {
+		return fmt.Errorf("%w; or add --no-sandbox if you trust everybody who may run %s", missing, kind.Plural())
+	}
+	return sandbox.Check(kind)
+}
+
+// checkOpen returns an error if the allowance is too wide for a farm without tokens.
+func (c *allowance) checkOpen() error {
+	switch {
+	case slices.Contains(c.kinds, kinds.Command):
+		return errors.New("an open farm never runs commands, because everybody could use this machine: give a secret or token, or remove --allow commands")
+	case c.plain != nil:
+		return errors.New("an open farm never runs programs without the sandbox, because everybody could use this machine: give a secret or token")
+	}
+	return nil
+}
+
+// capabilities returns those of the grants, and the one that shows a worker without the sandbox.
+func (c *allowance) capabilities() []string {
+	if c.plain == nil {
+		return c.grants.Capabilities()
+	}
+	return append(c.grants.Capabilities(), kinds.NoSandboxCapability(c.plain.Owner))
+}
+
+// warnOfPlain logs one line if the work runs without the sandbox.
+func (c *allowance) warnOfPlain(log *slog.Logger) {
+	switch {
+	case c.missing != nil:
+		log.Warn("this system has no sandbox, so only one token can run programs and commands here, and they reach all files of this user",
+			"token", c.plain.Owner, "reason", c.missing)
+	case c.plain != nil:
+		log.Warn("programs and commands run without the sandbox, so they reach all files and tokens of this user")
+	}
+}
