@@ -125,6 +125,12 @@ test-next-go: ## test what depends on the Go version with NEXT_GO, and a farm wi
 	GOTOOLCHAIN=$(NEXT_GO) $(GO) build $(QUICK) -o bin/farm-$(NEXT_GO) ./cmd/farm
 	FARM_TEST_NEXT_GO="$(CURDIR)/bin/farm-$(NEXT_GO)" $(GO) test -count=1 -vet=off -run '^TestMixedGoVersions$$' ./compat
 
+.PHONY: test-portable
+test-portable: ## check the types of the code for macOS and Windows, and run commands without the calls of Linux
+	GOOS=darwin GOARCH=arm64 $(GO) list -deps -json ./cmd/farm ./tasks/... | $(GO) run ./internal/dev/typecheck
+	GOOS=windows GOARCH=amd64 $(GO) list -deps -json ./tasks/... | $(GO) run ./internal/dev/typecheck
+	$(GO) test -count=1 -vet=off -tags portable -run '^TestPlain' ./internal/sandbox
+
 .PHONY: gotest
 gotest: ## run Go's own test programs: SAMPLE=10 for every tenth, ENGINE=yaegi; the list is in bin/gotest.json
 	@mkdir -p bin

@@ -14,6 +14,7 @@ import (
 
 	"farm/internal/sys/durable"
 	"farm/internal/sys/filelock"
+	"farm/internal/sys/owner"
 )
 
 // A user's tokens are in files that are named after the address of a node:
@@ -133,9 +134,7 @@ func readRunning(path string) *Token {
 		return nil
 	}
 	defer f.Close()
-	var stat syscall.Stat_t
-	fd := int(f.Fd())
-	if syscall.Fstat(fd, &stat) != nil || int(stat.Uid) != os.Geteuid() || !filelock.IsHeld(f) {
+	if !owner.IsCaller(f) || !filelock.IsHeld(f) {
 		return nil
 	}
 	t, err := readToken(f, path)

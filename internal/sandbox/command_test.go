@@ -22,6 +22,7 @@ func (m machine) commands(t testing.TB, mounts bool) *Commands {
 	c := NewCommands(CommandRules{Hidden: []string{m.path("node/data"), m.path("token")}, Work: []string{m.path("work")}})
 	c.readOnly = []string{m.path("bin/farm")}
 	c.noMounts.Store(!mounts)
+	c.plain = plain
 	t.Cleanup(c.Close)
 	return c
 }

@@ -23,6 +23,7 @@ var probe string
 const workerVariable = "SANDBOX_TEST_WORKER"
 
 func TestMain(m *testing.M) {
+	imitatePlain()
 	if words := strings.Split(os.Getenv(workerVariable), "\n"); len(words) > 1 {
 		serveAsWorker(words[0], words[1], words[2:])
 	}
@@ -50,9 +51,9 @@ func TestMain(m *testing.M) {
 func serveAsWorker(kind, folder string, argv []string) {
 	var err error
 	if kind == "program" {
-		_, err = StartProgram(Program{Path: argv[0], Args: argv, Folders: []string{folder}, Stdout: os.Stdout})
+		_, err = StartProgram(Program{Path: argv[0], Args: argv, Folders: []string{folder}, Stdout: os.Stdout, Plain: plain})
 	} else {
-		_, err = NewCommands(CommandRules{}).Start(Command{Argv: argv, Folders: []string{folder}, Stdout: os.Stdout, Grace: time.Hour})
+		_, err = NewCommands(CommandRules{Plain: plain}).Start(Command{Argv: argv, Folders: []string{folder}, Stdout: os.Stdout, Grace: time.Hour})
 	}
 	if err != nil {
 		panic(err)
@@ -203,6 +204,7 @@ func startWorker(t *testing.T, kind string, m machine, attempt string) (*exec.Cm
 	out := newOutput(t)
 	w := exec.Command(self)
 	w.Env, w.Stdout, w.Stderr = []string{workerVariable + "=" + strings.Join(append([]string{kind, m.folders()[0]}, m.argv(attempt)...), "\n")}, out.w, os.Stderr
+	w.Env = append(w.Env, plainVariable+"="+os.Getenv(plainVariable))
 	check(w.Start())
 	t.Cleanup(func() { w.Process.Kill(); w.Wait() })
 	return w, out

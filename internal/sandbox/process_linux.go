@@ -22,11 +22,6 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// CheckPrograms returns an error that names the mechanism which this system lacks for programs, or nil.
-func CheckPrograms() error { return checkPrograms() }
-
-var checkPrograms = sync.OnceValue(func() error { return tryLauncher(false) })
-
 // tryLauncher starts a launcher without a program.
 func tryLauncher(plain bool) error {
 	p, err := StartProgram(Program{Path: self, Folders: []string{"/"}, Plain: plain})

@@ -1,6 +1,14 @@
 package sandbox
 
-import "os"
+import (
+	"os"
+	"sync"
+)
+
+// CheckPrograms returns an error that names the mechanism which this system lacks for programs, or nil.
+func CheckPrograms() error { return checkPrograms() }
+
+var checkPrograms = sync.OnceValue(func() error { return tryLauncher(false) })
 
 // Program describes a process that runs a user's executable.
 type Program struct {

@@ -19,7 +19,7 @@ import (
 func (m machine) program(out output, attempt string, grants ...string) Program {
 	offered := must(ParseGrants([]string{"network", "read:in=" + m.path("readable"), "write:out=" + m.path("writable")}))
 	return Program{Path: probe, Args: m.argv(attempt), Env: m.env(), Folders: m.folders(), Grants: must(offered.Select(grants)),
-		Stdout: out.w, Stderr: out.w, FileBytes: 1 << 20, Limits: Limits{Mapped: 1 << 30}}
+		Stdout: out.w, Stderr: out.w, FileBytes: 1 << 20, Limits: Limits{Mapped: 1 << 30}, Plain: plain}
 }
 
 func start(t *testing.T, spec Program) *Process {

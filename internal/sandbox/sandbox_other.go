@@ -21,9 +21,6 @@ func confineGuard(protection) error { return errSystem }
 
 func confineSupervisor(protection) (family, starter, error) { return nil, nil, errSystem }
 
-// CheckPrograms fails on this system.
-func CheckPrograms() error { return errPrograms }
-
 func tryLauncher(bool) error { return errPrograms }
 
 func launch(int) {}

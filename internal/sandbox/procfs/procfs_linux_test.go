@@ -15,7 +15,7 @@ const sampleStatus = "Name:\tVmRSS: 1 kB\nVmHWM:\t    9000 kB\nVmRSS:\t    8000 
 func TestStatusOfAUserWithManyGroups(t *testing.T) {
 	for _, groups := range []int{1, 10_000} {
 		path := t.TempDir() + "/status"
-		if err := os.WriteFile(path, []byte("Groups:\t"+strings.Repeat("1000 ", groups)+"\n"+sampleStatus), 0o600); err != nil {
+		if err := os.WriteFile(path, []byte("Groups:\t"+strings.Repeat("1000 ", groups)+"\nSigCgt:\t0\n"+sampleStatus), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		fd, err := unix.Open(path, unix.O_RDONLY, 0)

@@ -18,8 +18,8 @@ type Mode int
 
 // The modes of a lock.
 const (
-	Exclusive Mode = syscall.LOCK_EX
-	Shared    Mode = syscall.LOCK_SH
+	Exclusive Mode = iota
+	Shared
 )
 
 // retry is the pause between two tries of Await.
@@ -27,7 +27,7 @@ const retry = 10 * time.Millisecond
 
 // Try locks f without waiting. The error is ErrHeld, or names the file and a remedy.
 func Try(f *os.File, mode Mode) error {
-	err := syscall.Flock(int(f.Fd()), int(mode)|syscall.LOCK_NB)
+	err := flock(f, mode)
 	switch {
 	case err == nil:
 		return nil

@@ -20,12 +20,18 @@ func Of(paths ...string) User {
 		return User{}
 	}
 	for _, path := range paths {
-		var stat syscall.Stat_t
-		if syscall.Stat(path, &stat) == nil && stat.Uid != 0 {
-			return User{int(stat.Uid), int(stat.Gid)}
+		info, err := os.Stat(path)
+		if err == nil && userOf(info).uid != 0 {
+			return userOf(info)
 		}
 	}
 	return User{}
+}
+
+// IsCaller reports whether an open file belongs to the user of this process.
+func IsCaller(f *os.File) bool {
+	info, err := f.Stat()
+	return err == nil && userOf(info).uid == os.Geteuid()
 }
 
 // GiveFile makes u the owner of an open file.
@@ -75,7 +81,7 @@ func (u User) Give(dir string, selected func(name string) bool) error {
 // giveEntry examines and changes one open file, because u can replace a name at any time.
 func (u User) giveEntry(root *os.Root, name string) error {
 	seen, err := root.Lstat(name)
-	if err != nil || seen.Sys().(*syscall.Stat_t).Uid != 0 {
+	if err != nil || userOf(seen).uid != 0 {
 		return err
 	}
 	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
@@ -84,7 +90,7 @@ func (u User) giveEntry(root *os.Root, name string) error {
 	}
 	defer f.Close()
 	info, err := f.Stat()
-	if err != nil || !os.SameFile(seen, info) || !info.IsDir() && info.Sys().(*syscall.Stat_t).Nlink > 1 {
+	if err != nil || !os.SameFile(seen, info) || !info.IsDir() && hasSeveralNames(info) {
 		return err
 	}
 	return u.GiveFile(f)

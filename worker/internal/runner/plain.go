@@ -22,8 +22,8 @@ func (p *Plain) Admit(task *api.Assign) error {
 	case task.By == "":
 		return needsSandbox("a task without a token cannot run without the sandbox", "submit it with a token")
 	case p.Owner != "" && !isToken(task.By, p.Owner):
-		return needsSandbox("only token "+p.Owner+" can run programs and commands without the sandbox",
-			"that system has none: start its worker or \"farm dev\" with --no-sandbox if you trust all tokens")
+		return needsSandbox("only token "+p.Owner+" may do without the sandbox, which the system lacks",
+			`start that worker or "farm dev" with --no-sandbox if you trust all tokens`)
 	}
 	for _, need := range task.Grants {
 		if g, _ := kinds.GrantOf(need); g.Access == kinds.Read {

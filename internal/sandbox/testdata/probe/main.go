@@ -241,6 +241,8 @@ func misbehave(name, text string, n int) error {
 		return second(unix.Mmap(-1, 0, n<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_POPULATE))
 	case "hoarders":
 		return errors.Join(spawn("hoard", text), spawn("hoard", text), spawn("hoard", text), ready())
+	case "hold-threads":
+		return errors.Join(misbehave("threads", text, n), ready())
 	case "threads":
 		for range n {
 			started := make(chan bool)
