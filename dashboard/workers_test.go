@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -27,6 +28,15 @@ func TestUsageOfTasksAndJobs(t *testing.T) {
 	b.open("job?id=sweep")
 	b.see("#peak", byteSize(job.PeakMemory))
 	b.see("#cpu", processorTime(job.CPUSeconds))
+}
+
+func TestWorkerWithoutTheSandboxIsMarked(t *testing.T) {
+	workers := []tasks.WorkerStatus{{ID: "safe"}, {ID: "all", NoSandbox: true}, {ID: "own", NoSandbox: true, OnlyFor: "alice"}}
+	data := map[string]any{"Health": &clusterHealth{Status: &tasks.Status{}}, "Filter": workerFilter{}, "Workers": paged[workerRow]{Rows: workerFilter{}.apply(workers)}}
+	page := string(must(render(&screen{template: "nodes", May: &permissions{}, Data: data}, "content"))(t))
+	if strings.Count(page, "without the sandbox") != 2 || strings.Count(page, "only for token alice") != 1 {
+		t.Error(page)
+	}
 }
 
 func TestManyWorkers(t *testing.T) {

@@ -140,6 +140,7 @@ var limitTables = []struct {
 		{"its open files", "internal/sandbox.MaxOpenFiles", "number"},
 		{"time for which a worker keeps an idle process of a program", "worker/internal/program.IdleTime", "time"},
 		{"processes of a command", "internal/sandbox.MaxProcesses", "number"},
+		{"time for which a worker without the sandbox tries to kill them", "internal/sandbox.KillPatience", "time"},
 		{"one argument or variable of a command", "internal/work/argv.MaxArg", "bytes"},
 		{"its command line", "internal/work/argv.MaxBytes", "bytes"},
 		{"its variables", "internal/work/argv.MaxEnv", "bytes"},

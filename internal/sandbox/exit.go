@@ -14,6 +14,9 @@ const (
 	MaxThreads   = 1024 // of a program, beyond two for each processor
 	MaxOpenFiles = 1024 // of a program
 	MaxProcesses = 4096 // of a command at the same time
+	// KillPatience is the time for which farm tries to kill a command without the sandbox. Such a command can start
+	// processes of another user.
+	KillPatience = 30 * time.Second
 )
 
 // watchInterval is the time between two measurements of a program or command.
@@ -26,7 +29,7 @@ var (
 	ErrProcesses = fmt.Errorf("the command has more than %d processes at the same time", MaxProcesses)
 )
 
-// ErrSurvivor reports that a command without the sandbox has a process that SIGKILL has not ended for killPatience.
+// ErrSurvivor reports that a command without the sandbox has a process that SIGKILL has not ended for KillPatience.
 var ErrSurvivor = errors.New("the command has left a process that farm cannot end, such as one that sudo has started")
 
 // ErrSupervisor reports that the process which watched a command has died. The command is not to blame.

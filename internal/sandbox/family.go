@@ -33,9 +33,8 @@ type sample struct {
 	processes   int
 }
 
-// killPatience is the time for which farm tries to kill a command without the sandbox. Such a command can start
-// processes of another user. Tests shorten it.
-var killPatience = 30 * time.Second
+// killPatience lets tests shorten KillPatience.
+var killPatience = KillPatience
 
 // killUntil kills the family until gone is closed. It returns false if patience has passed before; 0 means no limit.
 func killUntil(f family, gone <-chan struct{}, patience time.Duration) bool {
