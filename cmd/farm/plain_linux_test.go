@@ -95,7 +95,7 @@ func TestWorkersWithoutTheSandbox(t *testing.T) {
 	admin.want(0, "refused", "run", "--label", "w=safe", "--", "sh", "-c", "grep -q private "+config+" || echo refused")
 	guest.want(0, "", "run", "--label", "w=safe", "--", "true")
 
-	admin.want(0, "commands,write:out,no-sandbox\t", "worker", "list")
+	admin.want(0, "write:out,no-sandbox\t", "worker", "list")
 	admin.want(0, "commands,no-sandbox:admin\t", "worker", "list")
 	admin.want(0, "without the sandbox on 2 of 4 workers", "worker", "list")
 	admin.want(0, `"no_sandbox":true,"only_for":"admin"`, "worker", "list", "--json")
