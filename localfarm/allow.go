@@ -49,7 +49,7 @@ func (c *Cluster) allow() (env []string, err error) {
 	switch {
 	case c.opt.NoSandbox:
 		return append(env, "FARM_NODE_NO_SANDBOX=true"), nil
-	case c.missing != nil:
+	case c.plain():
 		owner := scheduler.TokenID(scheduler.FirstToken, c.token.Secret.Fingerprint())
 		return append(env, "FARM_NODE_HIDE="+c.opt.Dir, "FARM_NODE_SANDBOX_OPTIONAL_FOR="+owner), nil
 	}

@@ -20,7 +20,8 @@ func (c *allowance) chooseSandbox(a Allowance) error {
 		if err := names.Name.Check("token name", a.SandboxOptionalFor); err != nil {
 			return err
 		}
-		if c.missing = sandbox.Missing(c.kinds); c.missing != nil {
+		c.missing = sandbox.Missing(c.kinds)
+		if c.missing != nil {
 			c.plain = &runner.Plain{Owner: a.SandboxOptionalFor}
 		}
 	}
