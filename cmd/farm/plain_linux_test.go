@@ -101,8 +101,8 @@ func TestWorkersWithoutTheSandbox(t *testing.T) {
 	admin.want(0, `"no_sandbox":true,"only_for":"admin"`, "worker", "list", "--json")
 	for w, want := range map[*runningWorker]int{all: 1, own: 1, safe: 0} {
 		w.stop()
-		if log := w.errs.String(); strings.Count(log, "sandbox") != want {
-			t.Errorf("worker %s should speak %d times of the sandbox:\n%s", w.name, want, log)
+		if log := w.errs.String(); strings.Count(log, "they reach all files") != want {
+			t.Errorf("worker %s should warn %d times:\n%s", w.name, want, log)
 		}
 	}
 }
