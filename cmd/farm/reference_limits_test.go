@@ -142,6 +142,7 @@ var limitTables = []struct {
 		{"goroutines left by later calls at which it is replaced", "internal/program/host.maxLeakedGoroutines", "number"},
 		{"time for which a worker keeps an idle process of a program", "worker/internal/program.IdleTime", "time"},
 		{"processes of a command", "internal/sandbox.MaxProcesses", "number"},
+		{"time for which a worker without the sandbox tries to kill them", "internal/sandbox.KillPatience", "time"},
 		{"one argument or variable of a command", "internal/work/argv.MaxArg", "bytes"},
 		{"its command line", "internal/work/argv.MaxBytes", "bytes"},
 		{"its variables", "internal/work/argv.MaxEnv", "bytes"},
