@@ -75,6 +75,10 @@ test-jupyter: ## test the kernel with Jupyter's own clients; needs jupyter with 
 test-tables: ## exchange Parquet files and workbooks with other programs; needs python3 with pyarrow, pandas, duckdb and openpyxl
 	$(GO) test -count=1 -vet=off -v -run '^TestTablesWithPython$$' ./cmd/farm -tables
 
+.PHONY: test-comparison
+test-comparison: ## compare commands in a shell and in farm, as root and as another user; needs root, acl, python3, rsync, ssh, xz and zip
+	$(GO) test -count=1 -vet=off ./worker/internal/comparison -compare
+
 .PHONY: test-slurm
 test-slurm: ## run the sbatch script on a private Slurm, for three minutes; needs root and slurm-wlm
 	$(GO) test -count=1 -vet=off -v ./packaging/slurm -slurm

@@ -174,7 +174,7 @@ func replicaConfig(dir string, places []nodeAddrs, i int, o Options) replica.Con
 		c.CPUs, c.Memory, c.Resources = o.CPUs, o.Memory, o.Resources
 	}
 	c.Allow = o.Allow
-	c.Allow.Hidden = append([]string{dir}, o.Allow.Hidden...)
+	c.Allow.Secrets = append([]string{dir}, o.Allow.Secrets...)
 	c.Traces.Endpoint = o.TraceEndpoint
 	if len(o.HTTP) > 0 {
 		c.HTTP.Address = o.HTTP[i]

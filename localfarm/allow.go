@@ -45,7 +45,7 @@ func (c *Cluster) allow() (env []string, err error) {
 		return nil, nil
 	}
 	list := strings.Join(allowed, ",")
-	env = []string{"FARM_NODE_ALLOW=" + list, "FARM_NODE_WORK_DIR=" + c.opt.WorkDir}
+	env = []string{"FARM_NODE_ALLOW=" + list, "FARM_NODE_WORK_DIR=" + c.opt.WorkDir, "FARM_NODE_LOCAL_FOLDER=" + c.opt.Dir}
 	switch {
 	case c.opt.NoSandbox:
 		return append(env, "FARM_NODE_NO_SANDBOX=true"), nil

@@ -150,7 +150,7 @@ func (c *Config) allowance() worker.Allowance {
 		return worker.Allowance{}
 	}
 	a := c.Allow
-	a.Hidden = append([]string{c.Data, c.HTTP.KeyFile}, a.Hidden...)
+	a.Secrets = append([]string{c.Data, c.HTTP.KeyFile}, a.Secrets...)
 	return a
 }
 

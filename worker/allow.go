@@ -24,8 +24,12 @@ type Allowance struct {
 	Kinds  []string // "programs" and "commands"
 	Grants []string // "network", "read:NAME=FOLDER" and "write:NAME=FOLDER"
 	// Hidden lists files and folders that no task may reach. The places where this user keeps farm's tokens are
-	// always hidden.
+	// always hidden. Where the system permits it, commands cannot list these folders or use their sockets either. Unless
+	// the user is root, they then see all other users and groups as nobody.
 	Hidden []string
+	// Secrets lists the files and folders with farm's own data and tokens. They are like Hidden, but commands may see the
+	// names in them, which has no such side effect.
+	Secrets []string
 	// PassEnv names the variables of this process that commands inherit besides the usual search paths.
 	PassEnv []string
 	// WorkDir is the folder in which the worker creates one for its cache and for the private folders of tasks. Several
@@ -86,8 +90,11 @@ func (a Allowance) parse() (c allowance, err error) {
 	if err := c.chooseSandbox(a); err != nil {
 		return c, err
 	}
+	if err := c.grants.CheckNesting(); err != nil && slices.Contains(c.kinds, kinds.Command) {
+		return c, err
+	}
 	c.root, c.hidden = sandbox.WorkRoot(a.WorkDir), credential.Places()
-	for _, path := range a.Hidden {
+	for _, path := range slices.Concat(a.Secrets, a.Hidden) {
 		if abs, err := filepath.Abs(path); path != "" && err == nil {
 			c.hidden = append(c.hidden, abs)
 		}
@@ -102,6 +109,11 @@ func (a Allowance) parse() (c allowance, err error) {
 		return err == nil && !st.IsDir() && !st.Mode().IsRegular()
 	})
 	return c, c.grants.CheckApart(append([]string{c.root}, c.hidden...))
+}
+
+// conceals reports whether the operator hides more than farm's own files.
+func (a Allowance) conceals() bool {
+	return slices.ContainsFunc(a.Hidden, func(path string) bool { return !slices.Contains(a.Secrets, path) })
 }
 
 // addAllowed gives the agent the executors of the allowed kinds.
@@ -130,7 +142,8 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 			Limits:    program.Limits{MemoryBytes: l.MemoryBytes, StackBytes: l.StackBytes, RecycleBytes: l.RecycleBytes, Timeout: l.Timeout, StartTimeout: l.StartTimeout}}))
 	}
 	if slices.Contains(allowed.kinds, kinds.Command) {
-		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}, Plain: allowed.plain != nil})
+		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}, Plain: allowed.plain != nil,
+			Conceal: cfg.Allow.conceals(), Grants: allowed.grants})
 		w.agent.Add(command.New(w.cells.Shared, command.Config{Worker: cfg.ID, HasGPUs: len(cfg.offer().Units["gpu"]) > 0, Dir: w.dir,
 			Passed: cfg.Allow.PassEnv, Grants: allowed.grants, Commands: w.commands, Plain: allowed.plain}))
 	}

@@ -10,6 +10,10 @@ type CommandRules struct {
 	Hidden []string // files and folders that commands can neither read nor change; they need not exist
 	// Work contains the folders of tasks. It is like Hidden, except for Command.Folders.
 	Work []string
+	// Conceal also hides the names and sockets in Hidden, where the system permits mounts. That is always so for root.
+	// For another user it needs a user namespace, in which commands know only that user and the first group.
+	Conceal bool
+	Grants  Grants // all that the worker offers; no command can change the folders for reading
 	// Plain runs the commands without the sandbox. The other fields then have no effect.
 	Plain bool
 }
@@ -21,6 +25,7 @@ type Command struct {
 	Argv, Env []string
 	// Folders are the command's own. The first one is its working directory.
 	Folders        []string
+	Grants         Grants        // those that the task has asked for
 	Stdout, Stderr *os.File      // nil discards the output; standard input is empty
 	Memory         int64         // limit of Usage.Memory in bytes; 0: none
 	Grace          time.Duration // time between SIGTERM and SIGKILL

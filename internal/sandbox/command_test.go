@@ -34,10 +34,10 @@ func TestWhatCommandsReach(t *testing.T) {
 	near := newNeighbours(t)
 	attempts := map[bool][]string{
 		true: {"everyday", "read @readable/file", "write @writable/new", "chmod @writable/file", "read @bin/farm", "list /", "read /proc/self/status",
-			"fork", "tcp TCP", "unix SOCKET", "own-affinity", "signal-own", "chmod-own-descriptor", "shared-memory"},
+			"fork", "tcp TCP", "unix SOCKET", "own-affinity", "signal-own", "chmod-own-descriptor", "shared-memory", "xattr @writable/file"},
 		false: {"read @node/data/key", "read @token", "read @work/other/file", "read @work/cache/file", "write @node/data/new", "write @token", "write @bin/farm",
 			"write @work/cache/file", "truncate @node/data/key", "open-truncate @bin/farm", "remove @token", "remove @bin/farm", "rename @node/data", "rename @node",
-			"rename @bin", "chmod @node/data", "chmod @token", "fchmod @bin/farm", "fchmod @work/other", "chown @token", "chtimes @work/cache/file", "xattr @work/cache/file",
+			"rename @bin", "chmod @node/data", "chmod @token", "fchmod @bin/farm", "fchmod @work/other", "chown @token", "chtimes @work/cache/file", "xattr @work/cache/file", "xattr @bin/farm",
 			"symlink-read @token", "symlink-chmod @work/other/file", "hardlink @token", "hardlink @bin/farm", "read /proc/PID/environ", "list /proc/PID/root/",
 			"signal PID", "signal-thread PID", "signal-by-handle PID", "signal-parent", "signal-parents-group", "trace PID", "prlimit PID", "priority PID", "affinity PID", "io_uring", "capabilities"},
 	}

@@ -31,7 +31,8 @@ func tryPair(protected protection) error {
 // Commands runs commands. It is safe for concurrent use.
 type Commands struct {
 	hidden, work, readOnly []string
-	noMounts               atomic.Bool // the system has refused them
+	noMounts               atomic.Bool // they are not worth a user namespace, or the system has refused them
+	grants                 Grants
 	plain                  bool
 
 	mu   sync.Mutex
@@ -40,7 +41,8 @@ type Commands struct {
 
 // NewCommands returns a runner that starts its processes when it needs them. Its commands cannot change this binary.
 func NewCommands(rules CommandRules) *Commands {
-	c := &Commands{hidden: rules.Hidden, work: rules.Work, plain: rules.Plain}
+	c := &Commands{hidden: rules.Hidden, work: rules.Work, plain: rules.Plain, grants: rules.Grants}
+	c.noMounts.Store(os.Geteuid() != 0 && !rules.Conceal)
 	if binary, err := os.Executable(); err == nil {
 		c.readOnly = []string{binary}
 	}
@@ -103,10 +105,11 @@ func inodeOf(path string) uint64 {
 
 // pair is the worker's side of a guard and its supervisor.
 type pair struct {
-	guard  *exec.Cmd
-	link   *link
-	inodes []uint64 // at its start
-	folder uint64   // inode of the folder of its last command, whose rules it still has
+	guard     *exec.Cmd
+	link      *link
+	protected protection
+	inodes    []uint64 // at its start
+	folder    uint64   // inode of the folder of its last command, whose rules it still has
 }
 
 func startPair(protected protection) (*pair, error) {
@@ -115,7 +118,7 @@ func startPair(protected protection) (*pair, error) {
 		return nil, err
 	}
 	protected.MaxLandlock = maxLandlock
-	p := &pair{guard: roleCommand(guardRole, guardAttr(protected), theirs), link: l}
+	p := &pair{guard: roleCommand(guardRole, guardAttr(protected), theirs), link: l, protected: protected}
 	err = p.guard.Start()
 	_ = theirs.Close()
 	if err != nil {
@@ -209,13 +212,14 @@ func (c *Commands) Start(cmd Command) (*Tree, error) {
 		return nil, err
 	}
 	p.folder = folder
-	err = p.link.send(order{Run: &run{cmd.Argv, cmd.Env, cmd.Folders, cmd.Memory, cmd.Grace}}, output...)
+	access := c.grants.access(cmd.Folders, cmd.Grants)
+	err = p.link.send(order{Run: &run{cmd.Argv, cmd.Env, cmd.Folders, cmd.Memory, cmd.Grace, access}}, output...)
 	runtime.KeepAlive(cmd)
 	if err != nil {
 		p.close()
 		return nil, fmt.Errorf("%w: %w", ErrSupervisor, err)
 	}
-	t := &Tree{pair: p, done: make(chan struct{})}
+	t := &Tree{pair: p, sandbox: confinement{p.protected, access}, done: make(chan struct{})}
 	go t.follow(c, cmd.Argv[0])
 	return t, nil
 }
@@ -229,9 +233,10 @@ func (c *Commands) Close() {
 
 // Tree is a command with its descendants. Its methods are safe for concurrent use, and only Wait waits.
 type Tree struct {
-	done chan struct{}
-	exit Exit
-	err  error
+	sandbox confinement
+	done    chan struct{}
+	exit    Exit
+	err     error
 
 	mu              sync.Mutex
 	pair            *pair // nil after the end

@@ -36,6 +36,7 @@ type confinedStarter struct {
 	family    descendants
 	protected protection
 	current   atomic.Pointer[run] // for the broker
+	effects   atomic.Uint32       // confine.Effects on the current command
 	rules     confine.CommandRules
 	thread    chan<- *running // to a thread that has entered the rules; can be nil
 }
@@ -47,15 +48,16 @@ func confineSupervisor(protected protection) (family, starter, error) {
 	var err error
 	s.family, err = newDescendants()
 	// A command shares its rules with the thread that starts it, and could otherwise trace that.
-	err = errors.Join(err, unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0), s.newThread(nil))
+	err = errors.Join(err, unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0), s.newThread(confine.Access{}))
 	return s.family, s, err
 }
 
 // begin passes a command to a thread that is confined as the command must be.
 func (s *confinedStarter) begin(r *running) {
 	s.current.Store(r.run)
-	if s.thread == nil || !s.rules.Current(r.Folders) {
-		r.err = s.newThread(r.Folders)
+	s.effects.Store(0)
+	if s.thread == nil || !s.rules.Current(r.Access) {
+		r.err = s.newThread(r.Access)
 	}
 	if r.err != nil {
 		go r.live()
@@ -65,19 +67,17 @@ func (s *confinedStarter) begin(r *running) {
 }
 
 // newThread replaces the thread that starts commands, and its broker.
-func (s *confinedStarter) newThread(folders []string) error {
+func (s *confinedStarter) newThread(access confine.Access) error {
 	s.rest()
 	commands, entered := make(chan *running, 1), make(chan error)
 	go func() {
 		runtime.LockOSThread() // for good, so the thread ends with this function
-		listener, err := s.rules.Enter(folders)
+		listener, err := s.rules.Enter(access)
 		entered <- err
 		if err != nil {
 			return
 		}
-		go confine.Broker{MayReach: s.family.reaches, MayChange: func(path string) bool {
-			return !s.protected.contains(path) || withinAny(path, s.current.Load().Folders)
-		}}.Serve(listener)
+		go confine.Broker{MayReach: s.family.reaches, MayChange: s.mayChange, IsPrivate: s.isPrivate, Note: s.note}.Serve(listener)
 		for r := range commands {
 			r.live()
 		}
@@ -89,7 +89,28 @@ func (s *confinedStarter) newThread(folders []string) error {
 	return err
 }
 
+// mayChange reports whether the current command can change the file at a real path.
+func (s *confinedStarter) mayChange(path string) bool {
+	if s.protected.contains(path) {
+		return s.isPrivate(path)
+	}
+	access := s.current.Load().Access
+	return !withinAny(path, access.ReadOnly) || withinAny(path, access.Writable)
+}
+
+func (s *confinedStarter) isPrivate(path string) bool {
+	return withinAny(path, s.current.Load().Folders)
+}
+
+func (s *confinedStarter) note(e confine.Effects) { s.effects.Or(uint32(e)) }
+
+func (s *confinedStarter) finish(last *news) {
+	last.Effects = confine.Effects(s.effects.Load())
+	last.Remounted = s.rules.Remounted()
+}
+
 func (s *confinedStarter) rest() {
+	s.rules.Release()
 	if s.thread != nil {
 		close(s.thread)
 		s.thread = nil

@@ -92,6 +92,49 @@ func (gs Grants) Links() map[string]string {
 	return links
 }
 
+// folders returns the sorted paths to which the grants with this access lead now.
+func (gs Grants) folders(access kinds.Access) (paths []string) {
+	for g, dir := range gs {
+		if g.Access == access {
+			paths = append(paths, realPath(dir))
+		}
+	}
+	slices.Sort(paths)
+	return paths
+}
+
+// access returns the access of a command that has asked for some of these grants. It cannot change a folder that the
+// worker offers for reading, or that it has asked for in this way, except in a folder that it has asked to write.
+func (gs Grants) access(own []string, asked Grants) confine.Access {
+	read, write := asked.folders(kinds.Read), asked.folders(kinds.Write)
+	a := confine.Access{Own: own, Granted: slices.Concat(read, write), ReadOnly: gs.folders(kinds.Read)}
+	for _, dir := range read {
+		if !withinAny(dir, write) && !slices.Contains(a.ReadOnly, dir) {
+			a.ReadOnly = append(a.ReadOnly, dir)
+		}
+	}
+	for _, dir := range write {
+		holdsReadOnly := slices.ContainsFunc(a.ReadOnly, func(r string) bool { return confine.Within(r, dir) })
+		if withinAny(dir, a.ReadOnly) && !holdsReadOnly {
+			a.Writable = append(a.Writable, dir)
+		}
+	}
+	return a
+}
+
+// CheckNesting returns an error if a folder for reading lies in one for writing. The sandbox of commands cannot
+// provide both.
+func (gs Grants) CheckNesting() error {
+	for _, read := range gs.folders(kinds.Read) {
+		for _, write := range gs.folders(kinds.Write) {
+			if confine.Within(read, write) {
+				return fmt.Errorf("the granted folder %s cannot be read-only for commands, because they can write to %s: grant folders beside each other", read, write)
+			}
+		}
+	}
+	return nil
+}
+
 // CheckPlain returns an error if one of the grants needs the sandbox.
 func (gs Grants) CheckPlain() error {
 	for _, name := range slices.Sorted(maps.Keys(gs.Links())) {

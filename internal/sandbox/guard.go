@@ -22,6 +22,9 @@ type protection struct {
 	Patience time.Duration // see killUntil
 }
 
+// hasUserNamespace reports whether the commands know only their own user and group.
+func (p protection) hasUserNamespace() bool { return len(p.CoveredHidden) > 0 && os.Geteuid() != 0 }
+
 func (p protection) contains(path string) bool {
 	return withinAny(path, p.Hidden) || withinAny(path, p.ReadOnly) || withinAny(path, p.CoveredHidden) || withinAny(path, p.CoveredReadOnly)
 }

@@ -19,11 +19,16 @@ import (
 const lackVariable = "SANDBOX_TEST_LACK"
 
 func checkWithout(call uint32) {
+	imitateLack(call, unix.ENOSYS)
+	fmt.Println(errors.Join(CheckPrograms(), CheckCommands()))
+}
+
+// imitateLack lets a system call fail.
+func imitateLack(call uint32, errno unix.Errno) {
 	imitate([]unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, {Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: 1, K: call},
-		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)}, {Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(errno)}, {Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
 	})
-	fmt.Println(errors.Join(CheckPrograms(), CheckCommands()))
 }
 
 // rhel9Variable makes the test binary run its tests as on the kernel of RHEL 9.

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // probe is the executable of testdata/probe.
@@ -32,6 +34,9 @@ func TestMain(m *testing.M) {
 	}
 	if os.Getenv(rhel9Variable) != "" {
 		imitateRHEL9()
+	}
+	if os.Getenv(yamaVariable) != "" {
+		imitateLack(unix.SYS_PROCESS_VM_READV, unix.EPERM)
 	}
 	dir, err := os.MkdirTemp("", "probe")
 	if err != nil {

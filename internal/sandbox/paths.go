@@ -2,7 +2,6 @@ package sandbox
 
 import (
 	"path/filepath"
-	"slices"
 
 	"farm/internal/sandbox/confine"
 )
@@ -23,5 +22,5 @@ func realPath(path string) string {
 
 // withinAny reports whether path is one of dirs or lies in one.
 func withinAny(path string, dirs []string) bool {
-	return slices.ContainsFunc(dirs, func(dir string) bool { return confine.Within(path, dir) })
+	return confine.WithinAny(path, dirs)
 }

@@ -39,8 +39,9 @@ func tryLauncher(plain bool) error {
 // Process is a running program. Its methods are safe for concurrent use.
 type Process struct {
 	cmd       *exec.Cmd
-	folders   []string // its own
-	writable  []string // also the granted ones
+	folders   []string               // its own
+	writable  []string               // also the granted ones
+	granted   map[string]os.FileInfo // the folders of its grants at its start, by their paths
 	fileBytes int64
 	limits    Limits
 	plain     bool
@@ -76,6 +77,10 @@ func StartProgram(spec Program) (*Process, error) {
 	defer l.close()
 	p := &Process{cmd: roleCommand(launcherRole, confine.ChildAttr(), append(slices.Clone(spec.Files), theirs)...),
 		folders: spec.Folders, writable: rules.Write, fileBytes: spec.FileBytes, limits: spec.Limits, plain: spec.Plain, done: make(chan struct{})}
+	p.granted = map[string]os.FileInfo{}
+	for _, dir := range spec.Grants.Links() {
+		p.granted[dir], _ = os.Stat(dir + "/.") // the dot makes an automounter mount it; the launcher reports errors
+	}
 	if spec.Stdout != nil {
 		p.cmd.Stdout = spec.Stdout
 	}
@@ -220,6 +225,16 @@ func (p *Process) watch() {
 
 // Pid returns the ID of the process.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
+
+// HasGrants reports whether the paths of its grants still lead to the folders that the process can reach.
+func (p *Process) HasGrants() bool {
+	for dir, then := range p.granted {
+		if now, err := os.Stat(dir); err != nil || !os.SameFile(then, now) {
+			return false
+		}
+	}
+	return true
+}
 
 // Reader returns the reader with which the sandbox measures the process. It closes at the end of the process.
 func (p *Process) Reader() *procfs.Reader { return p.reader }

@@ -37,6 +37,9 @@ func StartProgram(Program) (*Process, error) { return nil, errPrograms }
 // Pid does nothing on this system.
 func (*Process) Pid() int { return 0 }
 
+// HasGrants does nothing on this system.
+func (*Process) HasGrants() bool { return true }
+
 // Reader does nothing on this system.
 func (*Process) Reader() *procfs.Reader { return nil }
 

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"farm/internal/sandbox/confine"
 	"farm/internal/sandbox/procfs"
 )
 
@@ -29,6 +30,7 @@ type run struct {
 	Argv, Env, Folders []string
 	Memory             int64
 	Grace              time.Duration
+	Access             confine.Access
 }
 
 // news is a message of a supervisor about its command.
@@ -39,6 +41,8 @@ type news struct {
 	Status      syscall.WaitStatus
 	Exceeded    limit
 	Fault       fault
+	Effects     confine.Effects
+	Remounted   string // see confine.CommandRules.Remounted
 }
 
 // limit is an index of limitErrors.
@@ -59,6 +63,8 @@ const keepStarter = time.Second
 type starter interface {
 	// begin calls r.live in another goroutine.
 	begin(r *running)
+	// finish adds to the last news of a command how the sandbox has affected it.
+	finish(last *news)
 	// rest releases what the starter keeps for the next command.
 	rest()
 }
@@ -67,6 +73,8 @@ type starter interface {
 type plainStarter struct{}
 
 func (plainStarter) begin(r *running) { go r.live() }
+
+func (plainStarter) finish(*news) {}
 
 func (plainStarter) rest() {}
 
@@ -208,6 +216,7 @@ func (s *supervisor) run(o order) (goOn bool) {
 	}
 	last.Usage = Usage{CPU: max(last.Usage.CPU, time.Duration(r.reapedCPU.Load())), Peak: max(last.Usage.Peak, s.beyondOwnPeak(r.reapedPeak.Load()))}
 	last.Status, last.Fault = r.status, faultOf(r.err)
+	s.finish(&last)
 	return goOn && s.link.send(last) == nil
 }
 

@@ -65,6 +65,7 @@ var places = []place{
 	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo"}},
 	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/sys/watchdog"}, tests: []string{"namespace", "namespace/live", "internal/sys/gcpace"}},
 	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/taskopts", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/work/argv", "internal/text/plainjson", "internal/program/userpackage", "internal/work/checkpoint", "internal/work/subtask", "internal/sys/watchdog"}},
+	{pkg: "worker/internal/comparison", tests: []string{"localfarm"}},
 	{pkg: "worker/internal/...", uses: workerPart("worker/internal/...", "internal/program/protocol", "namespace"), tests: []string{"embedded", "tasks", "worker", "internal/program/gobuild"}},
 	{pkg: "worker", uses: workerPart("worker/internal/...", "namespace/...", "engine/cell")},
 	{pkg: "tasks/taskstest", uses: shared("tasks", "replica/apiconv", "replica/leases", "replica/taskindex", "scheduler", "internal/leaderstream"), tests: []string{"tasks/..."}},

@@ -14,8 +14,13 @@ import (
 // Broker decides the system calls that a filter cannot judge by their arguments. It runs outside the sandbox.
 // A function that is nil refuses.
 type Broker struct {
-	// MayChange reports whether the mode, the owner and the times of the file at this real path can change.
+	// MayChange reports whether the mode, the owner, the times and the attributes of the file at this real path can change.
 	MayChange func(path string) bool
+	// IsPrivate reports whether the file at this real path vanishes with the task. Root's attempts to give such a file
+	// away succeed without an effect. tar and cp then work, and root needs no privileges to go on using the file.
+	IsPrivate func(path string) bool
+	// Note, unless it is nil, learns of an effect before the caller gets its answer.
+	Note func(Effects)
 	// MayReach reports whether a process or thread can get signals, and other limits, priorities and processors. A
 	// number below -1 stands for a process group.
 	MayReach func(pid int) bool
@@ -80,10 +85,19 @@ func control(listener int, operation uintptr, argument unsafe.Pointer) error {
 	}
 }
 
+func (b Broker) note(e Effects) {
+	if b.Note != nil {
+		b.Note(e)
+	}
+}
+
 func (b Broker) answer(listener int, r *request) response {
 	var permitted bool
 	if c, ok := changeOf(r.call); ok {
-		err := c.carryOut(listener, r, b.MayChange)
+		err := b.carryOut(listener, r, c)
+		if errors.Is(err, errUnread) {
+			b.note(UnreadCall)
+		}
 		errno, ok := errors.AsType[unix.Errno](err)
 		if err != nil && !ok {
 			errno = unix.EPERM

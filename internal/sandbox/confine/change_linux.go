@@ -35,9 +35,21 @@ type change struct {
 	call   uint32
 	naming naming
 	flags  int // index of the argument with AT_ flags
-	// apply changes the file at path. args begin after those that name the file.
-	apply func(r *request, path string, args []uint64) error
+	// apply changes the file. args begin after those that name it.
+	apply func(t target, args []uint64) error
 }
+
+// target is the open file of a request.
+type target struct {
+	*request
+	broker   Broker
+	path     string // leads to the open file
+	realPath string
+	stat     unix.Stat_t
+}
+
+// errUnread reports that the system keeps the broker from the memory or the descriptors of the caller.
+var errUnread = errors.New("the call cannot be read")
 
 const noFlags = -1
 
@@ -50,20 +62,22 @@ var changes = append([]change{
 	{unix.SYS_UTIMENSAT, byFolder, 3, changeTimes(time.Nanosecond)},
 }, archChanges...)
 
-func (f *filter) askForChanges() {
-	for _, c := range changes {
+func (f *filter) askFor(list []change) {
+	for _, c := range list {
 		f.answer(ask, c.call)
 	}
 }
 
 func changeOf(call uint32) (change, bool) {
-	if i := slices.IndexFunc(changes, func(c change) bool { return c.call == call }); i >= 0 {
-		return changes[i], true
+	for _, list := range [][]change{changes, attributeChanges} {
+		if i := slices.IndexFunc(list, func(c change) bool { return c.call == call }); i >= 0 {
+			return list[i], true
+		}
 	}
 	return truncation, call == truncation.call
 }
 
-func (c change) carryOut(listener int, r *request, permitted func(path string) bool) error {
+func (b Broker) carryOut(listener int, r *request, c change) error {
 	fd, args, err := c.open(r)
 	if err != nil {
 		return err
@@ -80,11 +94,12 @@ func (c change) carryOut(listener int, r *request, permitted func(path string) b
 	}
 	// A file in a mount of the caller's own would show a misleading path.
 	known := file.Nlink == 0 || !strings.HasPrefix(path, "/") || unix.Lstat(path, &named) == nil && named.Dev == file.Dev && named.Ino == file.Ino
-	lendsPrivilege := os.Geteuid() == 0 && file.Uid != 0
-	if !known || lendsPrivilege || permitted == nil || !permitted(path) {
+	lendsPrivilege := int(file.Uid) != os.Geteuid() && hasCapabilities()
+	if !known || lendsPrivilege || b.MayChange == nil || !b.MayChange(path) {
+		b.note(RefusedChange)
 		return unix.EPERM
 	}
-	return c.apply(r, opened, args)
+	return c.apply(target{r, b, opened, path, file}, args)
 }
 
 // ownPaths has the beginnings of the paths that differ for each process, and what they mean in its folder in /proc.
@@ -102,7 +117,7 @@ func (c change) open(r *request) (fd int, args []uint64, err error) {
 	path := ""
 	if c.naming != byDescriptor {
 		if address := args[0]; address != 0 || start == unix.AT_FDCWD { // utimensat takes nil for the descriptor itself
-			if path, err = r.readPath(address); err != nil {
+			if path, err = r.readText(address); err != nil {
 				return 0, nil, err
 			} else if path == "" && flags&unix.AT_EMPTY_PATH == 0 {
 				return 0, nil, unix.ENOENT
@@ -131,6 +146,8 @@ func (c change) open(r *request) (fd int, args []uint64, err error) {
 	}
 	if fd, err = unix.Open(from, unix.O_PATH|unix.O_CLOEXEC, 0); errors.Is(err, unix.ENOENT) {
 		return 0, nil, unix.EBADF
+	} else if errors.Is(err, unix.EACCES) {
+		return 0, nil, errUnread
 	} else if err != nil || path == "" {
 		return fd, args, err
 	}
@@ -144,10 +161,26 @@ func (c change) open(r *request) (fd int, args []uint64, err error) {
 func (r *request) read(address uint64, size int) ([]byte, error) {
 	b := make([]byte, size)
 	n, err := unix.ProcessVMReadv(int(r.thread), []unix.Iovec{{Base: &b[0], Len: uint64(size)}}, []unix.RemoteIovec{{Base: uintptr(address), Len: size}}, 0)
+	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOSYS) {
+		return nil, errUnread
+	}
 	return b[:max(n, 0)], err
 }
 
-func (r *request) readPath(address uint64) (string, error) {
+// readAll is like read, but fails if the memory ends.
+func (r *request) readAll(address uint64, size int) ([]byte, error) {
+	if size == 0 {
+		return nil, nil
+	}
+	b, err := r.read(address, size)
+	if err == nil && len(b) < size {
+		return nil, unix.EFAULT
+	}
+	return b, err
+}
+
+// readText returns a path or a name.
+func (r *request) readText(address uint64) (string, error) {
 	b, err := r.read(address, unix.PathMax)
 	if path, _, ok := bytes.Cut(b, []byte{0}); ok || err != nil {
 		return string(path), err
@@ -156,47 +189,52 @@ func (r *request) readPath(address uint64) (string, error) {
 }
 
 // changeMode never lets a file run with the rights of its owner or group.
-func changeMode(_ *request, path string, args []uint64) error {
+func changeMode(t target, args []uint64) error {
+	const setID = unix.S_ISUID | unix.S_ISGID
 	mode := uint32(args[0]) & 0o7777
-	var st unix.Stat_t
-	if unix.Stat(path, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFDIR {
-		mode &^= unix.S_ISUID | unix.S_ISGID
+	if mode&setID != 0 && t.stat.Mode&unix.S_IFMT != unix.S_IFDIR {
+		t.broker.note(DroppedSetID)
+		mode &^= setID
 	}
-	return unix.Chmod(path, mode)
+	return unix.Chmod(t.path, mode)
 }
 
 // changeOwner does only what needs no privileges.
-func changeOwner(_ *request, path string, args []uint64) error {
-	var st unix.Stat_t
-	if err := unix.Stat(path, &st); err != nil {
-		return err
-	}
+func changeOwner(t target, args []uint64) error {
 	user, group := int(int32(args[0])), int(int32(args[1]))
-	groups, _ := os.Getgroups() // after an error, fewer groups are permitted
-	switch {
-	case user != -1 && user != int(st.Uid):
-		return unix.EPERM
-	case group == -1 || group == int(st.Gid):
-		return nil
-	case group != os.Getegid() && !slices.Contains(groups, group):
-		return unix.EPERM
+	if user != -1 && user != os.Geteuid() || group != -1 && group != os.Getegid() {
+		t.broker.note(OtherOwner)
 	}
-	return unix.Chown(path, -1, group)
+	groups, _ := os.Getgroups() // after an error, fewer groups are permitted
+	sameUser := user == -1 || user == int(t.stat.Uid)
+	switch {
+	case sameUser && (group == -1 || group == int(t.stat.Gid)):
+		return nil
+	case sameUser && (group == os.Getegid() || slices.Contains(groups, group)):
+		return unix.Chown(t.path, -1, group)
+	case os.Geteuid() != 0:
+		return unix.EPERM
+	case t.broker.IsPrivate != nil && t.broker.IsPrivate(t.realPath):
+		t.broker.note(KeptOwner)
+		return nil
+	}
+	t.broker.note(RefusedOwner)
+	return unix.EPERM
 }
 
 // changeTimes returns the function for a call whose two times have fractions of this unit, or none for a second.
-func changeTimes(unit time.Duration) func(*request, string, []uint64) error {
-	return func(r *request, path string, args []uint64) error {
+func changeTimes(unit time.Duration) func(target, []uint64) error {
+	return func(t target, args []uint64) error {
 		if args[0] == 0 {
-			return unix.UtimesNanoAt(unix.AT_FDCWD, path, nil, 0)
+			return unix.UtimesNanoAt(unix.AT_FDCWD, t.path, nil, 0)
 		}
 		size := 16
 		if unit == time.Second {
 			size = 8
 		}
-		b, err := r.read(args[0], 2*size)
-		if err != nil || len(b) < 2*size {
-			return unix.EFAULT
+		b, err := t.readAll(args[0], 2*size)
+		if err != nil {
+			return err
 		}
 		var times [2]unix.Timespec
 		for i := range times {
@@ -205,6 +243,6 @@ func changeTimes(unit time.Duration) func(*request, string, []uint64) error {
 				times[i].Nsec = int64(binary.NativeEndian.Uint64(b[i*size+8:])) * int64(unit)
 			}
 		}
-		return unix.UtimesNanoAt(unix.AT_FDCWD, path, times[:], 0)
+		return unix.UtimesNanoAt(unix.AT_FDCWD, t.path, times[:], 0)
 	}
 }

@@ -15,6 +15,7 @@ import (
 )
 
 // CoverAttr returns the attributes of a child in a session of its own that can call Cover. Many systems refuse to start it.
+// Unless the user is root, the child has a user namespace, in which all other users and groups appear as nobody.
 func CoverAttr() *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{Setsid: true, Cloneflags: unix.CLONE_NEWNS}
 	if user, group := os.Geteuid(), os.Getegid(); user != 0 {
@@ -85,7 +86,7 @@ func pinFolders(paths []string, place string) error {
 	var folders []string
 	for _, path := range paths {
 		for path = filepath.Dir(path); path != "/"; path = filepath.Dir(path) {
-			if !slices.ContainsFunc(paths, func(p string) bool { return Within(path, p) }) {
+			if !WithinAny(path, paths) {
 				folders = append(folders, path)
 			}
 		}

@@ -77,7 +77,7 @@ func programFilter(pid uint32, network bool, landlock int) filter {
 	const thread = unix.CLONE_THREAD | unix.CLONE_FILES
 	f.answerIf(ask, unix.SYS_CLONE, arg(0).masked(thread|cloneNamespaces).is(thread))
 	f.answer(ask, unix.SYS_EXECVE)
-	f.askForChanges()
+	f.askFor(changes)
 	f.answer(fail(unix.EOPNOTSUPP), unix.SYS_FALLOCATE) // it fills a disk faster than anybody can measure
 	f.answer(fail(unix.ENOTTY), unix.SYS_IOCTL)
 	if network {
@@ -105,6 +105,7 @@ func EnterProgram(r ProgramRules) (listener int, err error) {
 		return 0, err
 	}
 	defer rules.close()
+	keepOpen(slices.Concat(r.Read, r.Write, []string{r.Executable}))
 	optional := libraryFiles
 	if r.Network {
 		optional = slices.Concat(optional, networkFiles)
@@ -121,6 +122,19 @@ func EnterProgram(r ProgramRules) (listener int, err error) {
 		return 0, err
 	}
 	return programFilter(uint32(os.Getpid()), r.Network, version).listen()
+}
+
+// keepOpen gives the program a descriptor that names each path, for the reasons of CommandRules.hold.
+func keepOpen(paths []string) {
+	for _, path := range paths {
+		fd, err := openFolder(path)
+		if errors.Is(err, unix.ENOTDIR) {
+			fd, err = unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
+		}
+		if err == nil { // otherwise its rule fails
+			_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0)
+		}
+	}
 }
 
 func (r *ruleset) allowAll(access uint64, paths ...string) error {
@@ -153,14 +167,22 @@ func enter(rules *ruleset) error {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("the kernel refuses no_new_privs: %w", err)
 	}
-	header, held := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, [2]unix.CapUserData{}
 	// The systemd units forbid capset, and give no capabilities.
-	if err := unix.Capget(&header, &held[0]); err != nil || held != [2]unix.CapUserData{} {
+	if hasCapabilities() {
+		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 		if err := unix.Capset(&header, &new([2]unix.CapUserData)[0]); err != nil {
 			return fmt.Errorf("the kernel refuses to drop the capabilities: %w", err)
 		}
 	}
 	return rules.enter()
+}
+
+// hasCapabilities reports whether the calling thread may have a capability.
+func hasCapabilities() bool {
+	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+	var held [2]unix.CapUserData
+	err := unix.Capget(&header, &held[0])
+	return err != nil || held != [2]unix.CapUserData{}
 }
 
 // listen applies the filter to the calling thread, and returns the listener for a Broker.

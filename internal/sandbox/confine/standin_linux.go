@@ -35,8 +35,8 @@ func (f *filter) askForSignals(group uint32) {
 }
 
 // truncation lets the broker truncate files by their paths.
-var truncation = change{unix.SYS_TRUNCATE, byPath, noFlags, func(_ *request, path string, args []uint64) error {
-	return unix.Truncate(path, int64(args[0]))
+var truncation = change{unix.SYS_TRUNCATE, byPath, noFlags, func(t target, args []uint64) error {
+	return unix.Truncate(t.path, int64(args[0]))
 }}
 
 // guardTruncation prevents that a process truncates a file which it cannot open for writing.

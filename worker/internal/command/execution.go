@@ -32,6 +32,7 @@ const (
 type execution struct {
 	*Executor
 	attempt runner.Attempt
+	grants  sandbox.Grants // those that the task has asked for
 	// ctx ends when the command must stop. Its cause is a runner.TaskError, runner.ErrSignalled or an error of the folder.
 	ctx  context.Context
 	stop context.CancelCauseFunc
@@ -97,11 +98,10 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	if err := x.cfg.Plain.Admit(a.Assign); err != nil {
 		return none, err
 	}
-	grants, err := x.cfg.Grants.Select(a.Assign.Grants)
-	if err != nil {
+	if x.grants, err = x.cfg.Grants.Select(a.Assign.Grants); err != nil {
 		return none, runner.Lasting(err)
 	}
-	contents := workdir.Contents{Shared: a.SharedFiles(), Input: a.Assign.GetAttached().GetInput(), Links: grants.Links()}
+	contents := workdir.Contents{Shared: a.SharedFiles(), Input: a.Assign.GetAttached().GetInput(), Links: x.grants.Links()}
 	folder, err := a.TakeFolder(x.ctx, x.cfg.Dir, contents)
 	if err != nil {
 		return none, cmp.Or(context.Cause(x.ctx), err)
@@ -165,6 +165,7 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	x.tree = nil
 	x.attempt.Unwatch(exit.CPU)
 	x.Agent.Unlock()
+	outdated := x.noteSandbox(tree, output)
 	x.attempt.Stdout, x.attempt.Stderr = output.End(false)
 	x.attempt.Usage = &api.Usage{Cpu: int64(exit.CPU), PeakMemory: exit.Peak}
 	if err = cmp.Or(context.Cause(x.ctx), err); err != nil {
@@ -173,7 +174,18 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	if exit.Exceeded == nil || witness.Signalled() {
 		err = x.attempt.CheckSignals(x.ctx, witness, endingOf(exit), time.Since(began))
 	}
-	return cmp.Or(err, x.checkExit(exit))
+	return cmp.Or(err, outdated, x.checkExit(exit))
+}
+
+// noteSandbox adds a line to standard error for each way in which the sandbox has affected a command that has ended. It
+// returns a fault of the worker if the sandbox would not hinder another attempt.
+func (x *execution) noteSandbox(tree *sandbox.Tree, output *subprocess.Output) error {
+	var messages string
+	output.Observed(func() { messages = x.lastErrors.Text() })
+	for _, note := range tree.Explain(messages) {
+		output.Append("farm: " + note)
+	}
+	return tree.Outdated(messages)
 }
 
 // wait waits for the end of a command. It stops the command after its timeout, or when it can have no result any more.
@@ -240,7 +252,8 @@ func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Ou
 	output.Observe = x.observe
 	output.Begin(subprocess.OutputOf(x.Agent, x.attempt.Attempt))
 	tree, err := x.cfg.Commands.Start(sandbox.Command{Argv: x.attempt.Work.Argv, Env: x.environment(folder),
-		Folders: []string{folder.Path(), folder.Temp()}, Stdout: theirs[0], Stderr: theirs[1], Memory: x.attempt.Grant.Memory, Grace: Grace})
+		Folders: []string{folder.Path(), folder.Temp()}, Stdout: theirs[0], Stderr: theirs[1], Memory: x.attempt.Grant.Memory, Grace: Grace,
+		Grants: x.grants})
 	if err != nil {
 		output.Close()
 		return nil, nil, x.explain(err, folder)

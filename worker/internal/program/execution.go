@@ -232,7 +232,7 @@ func (x *execution) prepare() (err error) {
 	}
 	switch p := x.process; {
 	case p == nil:
-	case !p.usable():
+	case !p.usable(), !p.child.HasGrants():
 		x.dropProcess()
 	case p.tidy && !forOneCall:
 		x.request.Folder = protocol.FolderUnchanged

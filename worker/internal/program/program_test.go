@@ -62,6 +62,18 @@ func TestProcessesAreSharedOnlyAmongEqualTasks(t *testing.T) {
 	}
 }
 
+func TestReplacedGrantGetsANewProcess(t *testing.T) {
+	u := use(t, sample)
+	task := tasks.Task{Grants: []string{"read:data"}}
+	first := u.process(task)
+	granted := filepath.Join(shared.dir, "granted")
+	u.must(os.Rename(granted, granted+tasks.NewID()))
+	u.must(os.Mkdir(granted, 0o700))
+	if a, b := u.process(task), u.process(task); a == first || a != b {
+		t.Errorf("processes %s and %s after %s", a, b, first)
+	}
+}
+
 func TestProcessThatDiesInThePoolFailsNoTask(t *testing.T) {
 	u := use(t, sample)
 	first := u.process(tasks.Task{})

@@ -22,7 +22,7 @@ import (
 //	no processes, memory or descriptors                     passing               doubtful
 //	no room, while other attempts hold space                passing               doubtful
 //	no room otherwise; a disk that refuses writes; Lasting  lasting               lasting
-//	all others, such as a vanished folder                   doubtful              doubtful
+//	all others, such as a vanished folder or a late mount   doubtful              doubtful
 //
 // A doubtful fault is passing, until one task has had maxDoubts of them on this worker.
 //

@@ -276,6 +276,24 @@ func (r *Output) Annotate(line string) {
 	}
 }
 
+// Observed calls f under the lock, after Observe has got all that the child has written.
+func (r *Output) Observed(f func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.drain()
+	f()
+}
+
+// Append adds a line to standard error, as if the child had written it.
+func (r *Output) Append(line string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if kept := r.streams[1].Kept; len(kept) > 0 && kept[len(kept)-1] != '\n' {
+		line = "\n" + line
+	}
+	r.add(1, []byte(line+"\n"))
+}
+
 // Begin starts to collect the output of a new attempt.
 func (r *Output) Begin(out OutputFunc) { r.Resume(out, Capture{}, Capture{}) }
 

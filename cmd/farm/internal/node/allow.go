@@ -34,6 +34,10 @@ func allowFlags(a *worker.Allowance) []cli.Flag {
 		cmdline.GrantFlag(&a.Grants),
 		cmdline.PassEnvFlag(&a.PassEnv),
 		cmdline.RepeatedFlag("hide", "keep the file or folder at `PATH` from commands, like farm's own data and tokens; may be repeated", &a.Hidden),
+		&cli.GenericFlag{Name: "local-folder", Hidden: true, Usage: "treat `FOLDER`, that of a local farm, like farm's other data", Value: cmdline.Setter(func(path string) error {
+			a.Secrets = append(a.Secrets, path)
+			return nil
+		})},
 		&cli.StringFlag{Name: "work-dir", Usage: "keep the cache and the private folders of programs and commands below `FOLDER` (default: /var/tmp)", Destination: &a.WorkDir},
 		size("cache-size", "cache up to `SIZE` of programs and shared files (default: 4GiB)", &a.CacheBytes),
 		size("folder-size", "let a program or command write up to `SIZE` into its private folder (default: 16GiB)", &a.FolderBytes),
@@ -51,7 +55,7 @@ func checkHidden(c *cli.Context) error {
 // hideToken keeps the token from programs and commands. tokenFile is the name of the flag with its file. The file of
 // settings can contain the token too.
 func hideToken(c *cli.Context, a *worker.Allowance, tokenFile string) {
-	a.Hidden = append(a.Hidden, c.String(tokenFile), c.String("config"))
+	a.Secrets = append(a.Secrets, c.String(tokenFile), c.String("config"))
 	token := strings.Clone(c.String("token"))
 	if token == "" || c.Context.Value(OwnProcess{}) == nil || c.Set("token", token) != nil {
 		return

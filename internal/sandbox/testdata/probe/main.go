@@ -78,7 +78,9 @@ func attempt(name, path string, n int) error {
 	case "chtimes":
 		return os.Chtimes(path, time.Unix(1, 0), time.Unix(1, 0))
 	case "xattr":
-		return unix.Setxattr(path, "user.probe", []byte("x"), 0)
+		return attributes(path)
+	case "setuid":
+		return os.Chmod(path, os.ModeSetuid|0o700)
 	case "symlink-read":
 		return errors.Join(os.Symlink(path, "link"), attempt("read", "link", 0))
 	case "symlink-chmod":
@@ -181,6 +183,22 @@ func attempt(name, path string, n int) error {
 		return nil
 	}
 	return misbehave(name, path, n)
+}
+
+// attributes sets, reads and removes an extended attribute.
+func attributes(path string) error {
+	const name = "user.probe"
+	if err := unix.Setxattr(path, name, []byte("xy"), 0); err != nil {
+		return err
+	}
+	value := make([]byte, 8)
+	if n, err := unix.Getxattr(path, name, value); err != nil || string(value[:n]) != "xy" {
+		return fmt.Errorf("the value is %q: %v", value, err)
+	}
+	if err := unix.Lsetxattr(path, name, nil, unix.XATTR_CREATE); err != unix.EEXIST {
+		return fmt.Errorf("a second creation: %v", err)
+	}
+	return unix.Removexattr(path, name)
 }
 
 // everyday does what ordinary programs do with files.

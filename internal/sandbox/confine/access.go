@@ -1,0 +1,16 @@
+package confine
+
+import "slices"
+
+// Access has the folders for which one command differs from others. All paths are real.
+type Access struct {
+	Own      []string // it can change these, although they lie in a hidden folder
+	Granted  []string // these stay mounted while it runs
+	ReadOnly []string
+	Writable []string // exceptions inside ReadOnly
+}
+
+func (a Access) equal(b Access) bool {
+	return slices.Equal(a.Own, b.Own) && slices.Equal(a.Granted, b.Granted) &&
+		slices.Equal(a.ReadOnly, b.ReadOnly) && slices.Equal(a.Writable, b.Writable)
+}

@@ -1,0 +1,42 @@
+//go:build linux && (amd64 || arm64)
+
+package confine
+
+import "golang.org/x/sys/unix"
+
+// attributeChanges change extended attributes, which include access lists. Only commands can make these calls. Their
+// broker has no capabilities, so the kernel permits it no more than it would permit the command.
+var attributeChanges = []change{
+	{unix.SYS_SETXATTR, byPath, noFlags, setAttribute},
+	{unix.SYS_LSETXATTR, byLink, noFlags, setAttribute},
+	{unix.SYS_FSETXATTR, byDescriptor, noFlags, setAttribute},
+	{unix.SYS_REMOVEXATTR, byPath, noFlags, removeAttribute},
+	{unix.SYS_LREMOVEXATTR, byLink, noFlags, removeAttribute},
+	{unix.SYS_FREMOVEXATTR, byDescriptor, noFlags, removeAttribute},
+}
+
+// maxAttributeBytes is the kernel's limit for the value of an attribute.
+const maxAttributeBytes = 64 << 10
+
+func setAttribute(t target, args []uint64) error {
+	name, err := t.readText(args[0])
+	if err != nil {
+		return err
+	}
+	if args[2] > maxAttributeBytes {
+		return unix.E2BIG
+	}
+	value, err := t.readAll(args[1], int(args[2]))
+	if err != nil {
+		return err
+	}
+	return unix.Setxattr(t.path, name, value, int(int32(args[3])))
+}
+
+func removeAttribute(t target, args []uint64) error {
+	name, err := t.readText(args[0])
+	if err != nil {
+		return err
+	}
+	return unix.Removexattr(t.path, name)
+}

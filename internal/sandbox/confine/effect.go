@@ -1,0 +1,15 @@
+package confine
+
+// Effects is a set of ways in which a Broker has answered differently from the kernel. Many tools ignore such
+// answers, so only the Broker knows of them.
+type Effects uint8
+
+// The members of Effects.
+const (
+	RefusedChange Effects = 1 << iota // of a protected file
+	RefusedOwner                      // that root could have given to a file
+	KeptOwner                         // of a file, although the call has succeeded; see Broker.IsPrivate
+	DroppedSetID                      // the mode of a file lacks the bit setuid or setgid
+	OtherOwner                        // a call has named another user or group, which fails in the user namespace of CoverAttr
+	UnreadCall                        // the system keeps the Broker from reading the arguments of a call
+)

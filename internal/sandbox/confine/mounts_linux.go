@@ -1,0 +1,51 @@
+//go:build linux && (amd64 || arm64)
+
+package confine
+
+import (
+	"errors"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// mountWatch notices mounts and unmounts.
+type mountWatch struct {
+	fd   int // no os.File, whose poller would take the events
+	seen bool
+}
+
+func watchMounts() (*mountWatch, error) {
+	const path = "/proc/self/mountinfo"
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, &os.PathError{Op: "open", Path: path, Err: err}
+	}
+	return &mountWatch{fd: fd}, nil
+}
+
+// changed reports whether a mount has changed since the start of the watch.
+func (w *mountWatch) changed() bool {
+	for !w.seen {
+		n, err := unix.Poll([]unix.PollFd{{Fd: int32(w.fd), Events: unix.POLLPRI}}, 0)
+		if !errors.Is(err, unix.EINTR) {
+			w.seen = n != 0
+			break
+		}
+	}
+	return w.seen
+}
+
+func (w *mountWatch) close() { _ = unix.Close(w.fd) }
+
+// openFolder returns a descriptor that only names a folder. An automounter mounts the folder first.
+func openFolder(path string) (int, error) {
+	return unix.Open(path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+}
+
+// forgetsInodes reports whether a file in the folder gets a new inode whenever nobody has it open. Landlock then
+// no longer finds its rule.
+func forgetsInodes(folder string) bool {
+	var st unix.Statfs_t
+	return unix.Statfs(folder, &st) == nil && st.Type == unix.V9FS_MAGIC
+}

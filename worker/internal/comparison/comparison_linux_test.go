@@ -1,0 +1,127 @@
+package comparison
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// user is an account that runs the shell and the farm.
+type user struct {
+	name string
+	id   uint32 // also of its first group
+}
+
+// mode is a way to start the worker.
+type mode struct {
+	name  string
+	flags []string
+	plain bool // it has no sandbox
+	hides bool // it has the flag --hide
+}
+
+var (
+	root  = user{"root", 0}
+	users = []user{root, {"daemon", 1}} // ssh needs an account that the system knows
+	modes = []mode{
+		{name: "sandbox", flags: []string{"--grant", "read:data=../data/genomes"}},
+		{name: "hide", flags: []string{"--grant", "read:data=../data/genomes", "--hide", "../home"}, hides: true},
+		{name: "no-sandbox", flags: []string{"--no-sandbox"}, plain: true},
+	}
+)
+
+// setting is a user with a mode.
+type setting struct {
+	user
+	mode
+}
+
+func (s setting) isRoot() bool { return s.user == root }
+
+func TestCommandsDoWhatTheyDoInAShell(t *testing.T) {
+	needRoot(t)
+	for _, u := range users {
+		for _, m := range modes {
+			t.Run(u.name+"/"+m.name, func(t *testing.T) {
+				t.Parallel()
+				machine := startMachine(t, setting{u, m})
+				for _, s := range scripts {
+					t.Run(s.name, func(t *testing.T) { compare(t, machine, s) })
+				}
+			})
+		}
+	}
+}
+
+func compare(t *testing.T, m *machine, s script) {
+	want := m.inShell(t, s.line)
+	got, messages := m.inFarm(t, s.line)
+	differences := want.differences(got)
+	if s.differs == nil || !s.differs(m.setting) {
+		// In a user namespace, any failure can be due to the sandbox.
+		falseAlarm := strings.Contains(messages, "sandbox") && want.code == 0 && !strings.Contains(s.line, "|| true")
+		if len(differences) > 0 || falseAlarm {
+			t.Errorf("%s\n%s", strings.Join(differences, "\n"), messages)
+		}
+		return
+	}
+	switch {
+	case len(differences) == 0:
+		t.Errorf("the outcome is the same, although the sandbox must change it\n%s", messages)
+	case !strings.Contains(messages, "sandbox") || !strings.Contains(messages, s.note):
+		t.Errorf("farm does not name the sandbox with %q\n%s\n%s", s.note, strings.Join(differences, "\n"), messages)
+	case s.succeeds && got.code != 0:
+		t.Errorf("exit code %d\n%s", got.code, messages)
+	}
+}
+
+// outcome is all that the comparison sees of a script.
+type outcome struct {
+	code   int
+	output string   // empty after a failure, for which farm prints none
+	files  []string // a line for each
+}
+
+func (shell outcome) differences(farm outcome) (lines []string) {
+	if shell.code != farm.code || shell.output != farm.output {
+		lines = append(lines, fmt.Sprintf("shell: exit code %d, %q\nfarm:  exit code %d, %q", shell.code, shell.output, farm.code, farm.output))
+	}
+	for _, file := range shell.files {
+		if !slices.Contains(farm.files, file) {
+			lines = append(lines, "shell: "+file)
+		}
+	}
+	for _, file := range farm.files {
+		if !slices.Contains(shell.files, file) {
+			lines = append(lines, "farm:  "+file)
+		}
+	}
+	return lines
+}
+
+// An automounter mounts a folder when a command first uses it. Landlock then has a rule only for the folder underneath.
+func TestFolderThatIsMountedWhileACommandRuns(t *testing.T) {
+	needRoot(t)
+	for _, u := range users {
+		t.Run(u.name, func(t *testing.T) {
+			t.Parallel()
+			m := startMachine(t, setting{u, modes[0]})
+			pipe := filepath.Join(m.dir, "runs", "pipe")
+			m.asRoot(t, m.dir, "mkdir scratch && mkfifo -m 666 "+pipe)
+			automounter := m.besideNode(t, fmt.Sprintf("cat %s && mount -t tmpfs none %s/scratch && echo hello >%[2]s/scratch/file && echo >%[1]s", pipe, m.dir))
+			got, messages := m.inFarm(t, fmt.Sprintf("test -e %s/scratch/file || { echo >%s; cat %[2]s; }; cat %[1]s/scratch/file", m.dir, pipe))
+			if got.code != 0 || got.output != "hello\n" {
+				t.Fatalf("exit code %d, %q\n%s", got.code, got.output, messages)
+			}
+			if err := automounter.Wait(); err != nil {
+				t.Error(err)
+			}
+			if _, err := os.Stat(m.dir + "/scratch/file"); err == nil {
+				t.Error("the mount has left its namespace")
+			}
+		})
+	}
+}
