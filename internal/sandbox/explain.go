@@ -130,6 +130,11 @@ func (c confinement) ruleAt(path string) string {
 		}
 	}
 	folder := filepath.Dir(path)
+	for _, way := range confine.Ways(slices.Concat(c.access.ReadOnly, c.ReadOnly, c.Hidden)) {
+		if confine.Within(folder, way) && unix.Access(way, unix.R_OK) != nil && unix.Access(path, unix.R_OK) == nil {
+			return "it cannot list " + way + ", so commands reach only granted folders there: use --grant and --use"
+		}
+	}
 	for _, protected := range slices.Concat(c.access.ReadOnly, c.ReadOnly, c.Hidden) {
 		if confine.Within(protected, folder) && unix.Access(folder, unix.W_OK) == nil {
 			return fmt.Sprintf("it protects %s, so commands cannot create, rename or remove entries directly in %s: use a subfolder that exists, or --out-dir", protected, folder)

@@ -96,9 +96,15 @@ func TestReadGrantsAreReadOnlyForCommands(t *testing.T) {
 		try("chmod @readable/out/new", true, "grant:write:inner")
 		try("write @readable/out/new", false)
 
+		// A link in the place of a folder for writing opens nothing that is read-only.
+		check(os.Rename(m.path("writable"), m.path("new")))
+		check(os.Symlink(m.path("readable/sub"), m.path("writable")))
+		try("write @readable/sub/new", false, "grant:write:out")
+		check(os.Remove(m.path("writable")))
+
 		// The operator replaces the folder.
 		check(os.Rename(m.path("readable"), m.path("old")))
-		check(os.Rename(m.path("writable"), m.path("readable")))
+		check(os.Rename(m.path("new"), m.path("readable")))
 		try("read @readable/file", true, "grant:read:in")
 		try("write @readable/file", false, "grant:read:in")
 
@@ -116,6 +122,17 @@ func TestReadGrantInsideAWriteGrantIsRefused(t *testing.T) {
 		if err := gs.CheckNesting(); (err != nil) != refused {
 			t.Errorf("%v: %v", grants, err)
 		}
+	}
+}
+
+func TestProgramFollowsNoLinkInThePlaceOfAGrant(t *testing.T) {
+	need(t, CheckPrograms())
+	m := newMachine(t)
+	spec := m.program(newOutput(t), "read @token", "grant:write:out")
+	check(os.RemoveAll(m.path("writable")))
+	check(os.Symlink(m.root, m.path("writable")))
+	if _, err := StartProgram(spec); err == nil || !strings.Contains(err.Error(), "a link has replaced") {
+		t.Error(err)
 	}
 }
 

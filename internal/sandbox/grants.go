@@ -92,11 +92,11 @@ func (gs Grants) Links() map[string]string {
 	return links
 }
 
-// folders returns the sorted paths to which the grants with this access lead now.
+// folders returns the sorted paths of the grants with this access.
 func (gs Grants) folders(access kinds.Access) (paths []string) {
 	for g, dir := range gs {
 		if g.Access == access {
-			paths = append(paths, realPath(dir))
+			paths = append(paths, dir)
 		}
 	}
 	slices.Sort(paths)
@@ -107,16 +107,11 @@ func (gs Grants) folders(access kinds.Access) (paths []string) {
 // worker offers for reading, or that it has asked for in this way, except in a folder that it has asked to write.
 func (gs Grants) access(own []string, asked Grants) confine.Access {
 	read, write := asked.folders(kinds.Read), asked.folders(kinds.Write)
-	a := confine.Access{Own: own, Granted: slices.Concat(read, write), ReadOnly: gs.folders(kinds.Read)}
-	for _, dir := range read {
+	a := confine.Access{Own: own, Granted: slices.Concat(read, write), Writable: write}
+	for _, dir := range slices.Concat(gs.folders(kinds.Read), read) {
+		dir = realPath(dir) // the operator may have put a link in its place
 		if !withinAny(dir, write) && !slices.Contains(a.ReadOnly, dir) {
 			a.ReadOnly = append(a.ReadOnly, dir)
-		}
-	}
-	for _, dir := range write {
-		holdsReadOnly := slices.ContainsFunc(a.ReadOnly, func(r string) bool { return confine.Within(r, dir) })
-		if withinAny(dir, a.ReadOnly) && !holdsReadOnly {
-			a.Writable = append(a.Writable, dir)
 		}
 	}
 	return a

@@ -7,7 +7,7 @@ type Access struct {
 	Own      []string // it can change these, although they lie in a hidden folder
 	Granted  []string // these stay mounted while it runs
 	ReadOnly []string
-	Writable []string // exceptions inside ReadOnly
+	Writable []string // also inside ReadOnly
 }
 
 func (a Access) equal(b Access) bool {

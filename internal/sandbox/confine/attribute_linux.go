@@ -2,7 +2,12 @@
 
 package confine
 
-import "golang.org/x/sys/unix"
+import (
+	"errors"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
 
 // attributeChanges change extended attributes, which include access lists. Only commands can make these calls. Their
 // broker has no capabilities, so the kernel permits it no more than it would permit the command.
@@ -30,7 +35,11 @@ func setAttribute(t target, args []uint64) error {
 	if err != nil {
 		return err
 	}
-	return unix.Setxattr(t.path, name, value, int(int32(args[3])))
+	err = unix.Setxattr(t.path, name, value, int(int32(args[3])))
+	if errors.Is(err, unix.EINVAL) && strings.HasPrefix(name, "system.") { // an access list with an unknown user or group
+		t.broker.note(OtherOwner)
+	}
+	return err
 }
 
 func removeAttribute(t target, args []uint64) error {

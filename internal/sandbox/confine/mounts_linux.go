@@ -38,9 +38,10 @@ func (w *mountWatch) changed() bool {
 
 func (w *mountWatch) close() { _ = unix.Close(w.fd) }
 
-// openFolder returns a descriptor that only names a folder. An automounter mounts the folder first.
-func openFolder(path string) (int, error) {
-	return unix.Open(path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+// openReal returns a descriptor that only names the file at a real path. It follows no link, because a command can have put
+// one in the place of a granted folder. With the flag O_DIRECTORY, an automounter mounts the folder first.
+func openReal(path string, flags uint64) (int, error) {
+	return unix.Openat2(unix.AT_FDCWD, path, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC | flags, Resolve: unix.RESOLVE_NO_SYMLINKS})
 }
 
 // forgetsInodes reports whether a file in the folder gets a new inode whenever nobody has it open. Landlock then

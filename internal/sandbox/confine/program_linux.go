@@ -14,7 +14,7 @@ import (
 // ProgramRules lists what a program can reach.
 type ProgramRules struct {
 	Executable  string
-	Read, Write []string // files and folders
+	Read, Write []string // real paths of files and folders
 	Network     bool
 	MaxLandlock int // for tests: use no later version of Landlock; 0: any
 }
@@ -105,7 +105,7 @@ func EnterProgram(r ProgramRules) (listener int, err error) {
 		return 0, err
 	}
 	defer rules.close()
-	keepOpen(slices.Concat(r.Read, r.Write, []string{r.Executable}))
+	_, _ = unix.Open(r.Executable, unix.O_PATH|unix.O_CLOEXEC, 0) // keeps its inode until it runs, as in CommandRules.hold
 	optional := libraryFiles
 	if r.Network {
 		optional = slices.Concat(optional, networkFiles)
@@ -113,8 +113,8 @@ func EnterProgram(r ProgramRules) (listener int, err error) {
 	for _, path := range optional {
 		_ = rules.allow(path, readRights) // systems have different ones
 	}
-	err = errors.Join(rules.allowAll(readRights|unix.LANDLOCK_ACCESS_FS_EXECUTE, r.Executable), rules.allowAll(readRights, r.Read...),
-		rules.allowAll(writeRights, r.Write...), rules.allowAll(writeRights, os.DevNull))
+	err = errors.Join(rules.allowAll(readRights|unix.LANDLOCK_ACCESS_FS_EXECUTE, r.Executable), rules.allowLasting(readRights, r.Read),
+		rules.allowLasting(writeRights, r.Write), rules.allowAll(writeRights, os.DevNull))
 	if err != nil {
 		return 0, err
 	}
@@ -124,17 +124,28 @@ func EnterProgram(r ProgramRules) (listener int, err error) {
 	return programFilter(uint32(os.Getpid()), r.Network, version).listen()
 }
 
-// keepOpen gives the program a descriptor that names each path, for the reasons of CommandRules.hold.
-func keepOpen(paths []string) {
+// allowLasting is like allowAll for real paths. The program inherits a descriptor that names each of them, for the
+// reasons of CommandRules.hold.
+func (r *ruleset) allowLasting(access uint64, paths []string) error {
 	for _, path := range paths {
-		fd, err := openFolder(path)
+		fd, err := openReal(path, unix.O_DIRECTORY)
 		if errors.Is(err, unix.ENOTDIR) {
-			fd, err = unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
+			fd, err = openReal(path, 0)
 		}
-		if err == nil { // otherwise its rule fails
-			_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0)
+		if errors.Is(err, unix.ELOOP) {
+			return fmt.Errorf("a link has replaced %s or a folder above it: restore the folder, or start the worker again", path)
+		}
+		if err == nil {
+			_, err = unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0)
+		}
+		if err == nil {
+			err = r.allowOpen(fd, access)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
+	return nil
 }
 
 func (r *ruleset) allowAll(access uint64, paths ...string) error {

@@ -68,6 +68,14 @@ func identities(paths ...[]string) (list []identity) {
 	return list
 }
 
+func identitySet(paths ...[]string) map[identity]bool {
+	set := map[identity]bool{}
+	for _, id := range identities(paths...) {
+		set[id] = true
+	}
+	return set
+}
+
 // Enter confines the calling thread and all that it starts. They can signal only each other. It returns the listener
 // for a Broker. The thread itself must not send signals, which the Go runtime does unless it has the setting
 // asyncpreemptoff. The caller must call Release when the thread ends, and also after an error.
@@ -82,7 +90,7 @@ func (c *CommandRules) Enter(access Access) (listener int, err error) {
 	}
 	defer set.close()
 	for _, folder := range slices.Concat(access.Own, access.Granted) {
-		if fd, err := openFolder(folder); err == nil {
+		if fd, err := openReal(folder, unix.O_DIRECTORY); err == nil {
 			c.hold(fd)
 		}
 	}
@@ -157,13 +165,9 @@ func (c *CommandRules) allowSurroundings(set *ruleset) error {
 	}
 	ways := Ways(protected)
 	// A rule applies to a file under all its names, so these are compared instead of paths.
-	excluded := map[identity]bool{}
-	for _, id := range identities(protected) {
-		excluded[id] = true
-	}
+	excluded := identitySet(protected, ways)
 	for _, folder := range ways {
 		s := stampOf(unix.AT_FDCWD, folder)
-		excluded[s.identity] = true
 		const clockStep = 20 * time.Millisecond // a second change within it can leave the same time
 		if time.Since(time.Unix(s.changed.Sec, int64(s.changed.Nsec))).Abs() < clockStep {
 			s.changed.Sec = 0
@@ -173,13 +177,12 @@ func (c *CommandRules) allowSurroundings(set *ruleset) error {
 	for _, folder := range ways {
 		c.allowEntries(set, folder, slices.Concat(protected, ways), excluded)
 	}
+	aroundHidden := identitySet(c.Hidden, Ways(c.Hidden))
 	for _, path := range slices.Concat(c.ReadOnly, c.access.ReadOnly) {
-		c.allowApart(set, path, unix.LANDLOCK_ACCESS_FS_READ_FILE)
+		c.allowApart(set, path, unix.LANDLOCK_ACCESS_FS_READ_FILE, aroundHidden)
 	}
 	for _, path := range c.access.Writable {
-		if !slices.ContainsFunc(protected, func(p string) bool { return Within(p, path) }) {
-			c.allowApart(set, path, commandRights)
-		}
+		c.allowApart(set, path, commandRights, excluded)
 	}
 	return nil
 }
@@ -209,17 +212,18 @@ func (c *CommandRules) allowEntries(set *ruleset, folder string, paths []string,
 	}
 }
 
-// allowApart gives rights to a real path, unless that overlaps a hidden one. It follows no link, because a command
-// can have put one there.
-func (c *CommandRules) allowApart(set *ruleset, path string, rights uint64) {
-	if slices.ContainsFunc(c.Hidden, func(h string) bool { return Within(path, h) || Within(h, path) }) {
+// allowApart gives rights to a real path, unless that is hidden or has one of the identities.
+func (c *CommandRules) allowApart(set *ruleset, path string, rights uint64, excluded map[identity]bool) {
+	if WithinAny(path, c.Hidden) {
 		return
 	}
-	fd, err := unix.Openat2(unix.AT_FDCWD, path, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC, Resolve: unix.RESOLVE_NO_SYMLINKS})
+	fd, err := openReal(path, 0)
 	if err != nil {
 		return // it may have been removed
 	}
-	_ = set.allowOpen(fd, rights) // as in allowEntries
-	c.mounts[path] = stampOf(fd, "").mount
+	if s := stampOf(fd, ""); !excluded[s.identity] {
+		_ = set.allowOpen(fd, rights) // as in allowEntries
+		c.mounts[path] = s.mount
+	}
 	c.hold(fd)
 }

@@ -9,6 +9,8 @@ type script struct {
 	note    string
 	// succeeds demands exit code 0 although the outcome differs.
 	succeeds bool
+	// denied means that a shell can report a denial too, which farm cannot tell from one of the sandbox.
+	denied bool
 }
 
 func inSandbox(s setting) bool { return !s.plain }
@@ -70,11 +72,12 @@ var scripts = []script{
 	{name: "a subfolder of the project", line: `cp text "$PROJECT/out" && rm "$PROJECT/out/text"`},
 
 	{name: "the folder of the project", line: `cp text "$PROJECT" && rm "$PROJECT/text"`, differs: withoutMounts, note: "use a subfolder"},
+	{name: "in a folder that cannot be listed", line: `cat "$PROJECT/../secrets/other/file"`, differs: withoutMounts, note: "cannot list"},
 	{name: "changing a grant", line: `gzip "$DATA/file" && gzip -d "$DATA/file.gz"`, differs: inSandbox, note: "read-only"},
 	{name: "the key of the node", line: `cat "$PROJECT/node/node.key" >/dev/null`, differs: inSandbox, note: "it hides"},
 	{name: "setuid", line: "chmod u+s text", differs: inSandbox, note: "setuid", succeeds: true},
-	{name: "chown", line: "chown 4200 text || true", differs: forRoot, note: "another owner", succeeds: true},
-	{name: "reading a file of another user", line: "cat foreign-closed || true", differs: forRoot, note: "root's privileges", succeeds: true},
+	{name: "chown", line: "chown 4200 text || true", differs: forRoot, note: "another owner", succeeds: true, denied: true},
+	{name: "reading a file of another user", line: "cat foreign-closed || true", differs: forRoot, note: "root's privileges", succeeds: true, denied: true},
 	{name: "an archive of another user", line: `tar c --owner 4200 --group 4200 tree | tar x -C "$PRIVATE" && cd "$PRIVATE" && touch tree/sub/new` + list,
 		differs: forRoot, note: "has left root as the owner", succeeds: true},
 }

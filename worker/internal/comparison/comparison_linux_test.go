@@ -61,8 +61,8 @@ func compare(t *testing.T, m *machine, s script) {
 	got, messages := m.inFarm(t, s.line)
 	differences := want.differences(got)
 	if s.differs == nil || !s.differs(m.setting) {
-		// In a user namespace, any failure can be due to the sandbox.
-		falseAlarm := strings.Contains(messages, "sandbox") && want.code == 0 && !strings.Contains(s.line, "|| true")
+		mayBlame := s.denied || want.code != 0 && inUserNamespace(m.setting)
+		falseAlarm := strings.Contains(messages, "sandbox") && !mayBlame
 		if len(differences) > 0 || falseAlarm {
 			t.Errorf("%s\n%s", strings.Join(differences, "\n"), messages)
 		}

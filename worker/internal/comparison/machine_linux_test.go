@@ -79,6 +79,7 @@ func startMachine(t *testing.T, s setting) *machine {
 	if out, err := m.command(binary, "secret", "create", m.secret()).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+	m.asRoot(t, m.dir, "mkdir secrets/other && touch secrets/other/file && chown 0:0 secrets && chmod 711 secrets")
 	id := fmt.Sprint(s.id)
 	argv := slices.Concat(ownMounts, []string{"setpriv", "--pdeathsig", "KILL", "--reuid", id, "--regid", id, "--groups", "4101,4102",
 		binary, "node", "--data", "node", "--secret", m.secret(), "--listen", "127.0.0.1:0", "--raft", "127.0.0.1:0", "--http", "off",
