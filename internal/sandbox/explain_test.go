@@ -3,6 +3,7 @@
 package sandbox
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"slices"
@@ -64,6 +65,19 @@ func TestYamaIsNamedAsTheCause(t *testing.T) {
 		if exit, out, notes := m.try(t, c, attempt); exit.Code != code || strings.Contains(notes, "ptrace_scope") != (code == 1) {
 			t.Errorf("%s: %v, %q, %q", attempt, exit, out, notes)
 		}
+	}
+}
+
+// serviceVariable makes the test binary run its tests without openat2, as in the packaged service.
+const serviceVariable = "SANDBOX_TEST_SERVICE"
+
+//farm:long
+func TestRulesHoldInThePackagedService(t *testing.T) {
+	need(t, errors.Join(CheckPrograms(), CheckCommands()))
+	cmd := exec.Command(self, "-test.v", "-test.run", "^Test(SandboxIsNamed|ReadGrantsAre|ProgramFollowsNoLink|ProcessNotices)")
+	cmd.Env = append(os.Environ(), serviceVariable+"=1")
+	if out, err := cmd.CombinedOutput(); err != nil || strings.Count(string(out), "\n--- PASS") != 4 {
+		t.Errorf("%v: %s", err, out)
 	}
 }
 

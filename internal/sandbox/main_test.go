@@ -38,6 +38,9 @@ func TestMain(m *testing.M) {
 	if os.Getenv(yamaVariable) != "" {
 		imitateLack(unix.SYS_PROCESS_VM_READV, unix.EPERM)
 	}
+	if os.Getenv(serviceVariable) != "" {
+		imitateLack(unix.SYS_OPENAT2, unix.ENOSYS)
+	}
 	dir, err := os.MkdirTemp("", "probe")
 	if err != nil {
 		panic(err)

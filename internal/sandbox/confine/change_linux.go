@@ -86,7 +86,7 @@ func (b Broker) carryOut(listener int, r *request, c change) error {
 	if err := control(listener, unix.SECCOMP_IOCTL_NOTIF_ID_VALID, unsafe.Pointer(&r.id)); err != nil {
 		return err // the number of the thread may belong to another one by now
 	}
-	opened := "/proc/self/fd/" + strconv.Itoa(fd)
+	opened := descriptorPath(fd)
 	var file, named unix.Stat_t
 	path, err := os.Readlink(opened)
 	if err != nil || unix.Fstat(fd, &file) != nil {
@@ -137,7 +137,7 @@ func (c change) open(r *request) (fd int, args []uint64, err error) {
 				path, how.Resolve = process+meant+rest, 0
 			}
 		}
-		fd, err = unix.Openat2(unix.AT_FDCWD, path, how)
+		fd, err = openWith(unix.AT_FDCWD, path, how)
 		return fd, args, err
 	}
 	from := process + "/cwd"
@@ -153,7 +153,7 @@ func (c change) open(r *request) (fd int, args []uint64, err error) {
 	}
 	folder := fd
 	defer func() { _ = unix.Close(folder) }()
-	fd, err = unix.Openat2(folder, path, how)
+	fd, err = openWith(folder, path, how)
 	return fd, args, err
 }
 

@@ -38,12 +38,6 @@ func (w *mountWatch) changed() bool {
 
 func (w *mountWatch) close() { _ = unix.Close(w.fd) }
 
-// openReal returns a descriptor that only names the file at a real path. It follows no link, because a command can have put
-// one in the place of a granted folder. With the flag O_DIRECTORY, an automounter mounts the folder first.
-func openReal(path string, flags uint64) (int, error) {
-	return unix.Openat2(unix.AT_FDCWD, path, &unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC | flags, Resolve: unix.RESOLVE_NO_SYMLINKS})
-}
-
 // forgetsInodes reports whether a file in the folder gets a new inode whenever nobody has it open. Landlock then
 // no longer finds its rule.
 func forgetsInodes(folder string) bool {
