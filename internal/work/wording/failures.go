@@ -42,7 +42,7 @@ func SinglePanic(failure string) string {
 // reports false if the worker could not start the program, because the message then has advice of its own.
 func MissesFile(failure string) bool {
 	failure = strings.ToLower(failure)
-	if strings.HasPrefix(failure, "cannot start ") {
+	if strings.HasPrefix(failure, "cannot start ") || strings.Contains(failure, "farm: the sandbox ") { // these have advice of their own
 		return false
 	}
 	return strings.Contains(failure, "no such file") || strings.Contains(failure, "permission denied")

@@ -151,6 +151,7 @@ func TestMissesFile(t *testing.T) {
 		"exit code 1 on worker n3; standard error:\n    cat: a: No such file or directory": true,
 		"open /etc/shadow: permission denied":                                              true,
 		`cannot start "./a" on worker n3; permission denied`:                               false,
+		"cp: a: Permission denied\nfarm: the sandbox may be the cause: it hides /a":        false,
 		"exit code 1 on worker n3":                                                         false,
 	} {
 		if MissesFile(failure) != want {
