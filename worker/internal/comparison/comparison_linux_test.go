@@ -102,6 +102,17 @@ func (shell outcome) differences(farm outcome) (lines []string) {
 	return lines
 }
 
+// A local farm hides its folder from commands, which must not cost them their groups.
+func TestLocalFarmKeepsTheGroups(t *testing.T) {
+	needRoot(t)
+	m := newMachine(t, setting{user: users[1]})
+	want, _ := run(m.command("id", "-G"))
+	got, messages := run(m.command(binary, "run", "--timeout", "1m", "--", "id", "-G"))
+	if got != want {
+		t.Errorf("the groups are %q, want %q\n%s", got, want, messages)
+	}
+}
+
 // An automounter mounts a folder when a command first uses it. Landlock then has a rule only for the folder underneath.
 func TestFolderThatIsMountedWhileACommandRuns(t *testing.T) {
 	needRoot(t)

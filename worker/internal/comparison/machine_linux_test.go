@@ -71,11 +71,17 @@ type machine struct {
 // ownMounts runs a command in a mount namespace that passes its mounts on, as that of a real machine does.
 var ownMounts = []string{"unshare", "--mount", "sh", "-c", `mount --make-rshared / && exec "$@"`, "-"}
 
-func startMachine(t *testing.T, s setting) *machine {
+// newMachine creates the folders.
+func newMachine(t *testing.T, s setting) *machine {
 	m := &machine{setting: s, dir: must(filepath.EvalSymlinks(must(os.MkdirTemp("", "comparison"))))}
 	t.Cleanup(func() { os.RemoveAll(m.dir) })
 	m.asRoot(t, m.dir, `chmod 755 . && mkdir -p home config runs work project/out data/genomes secrets && echo ACGT >data/genomes/file && chown -R "$OWNER" . && mkdir fixture`)
 	m.asRoot(t, m.dir+"/fixture", fixture)
+	return m
+}
+
+func startMachine(t *testing.T, s setting) *machine {
+	m := newMachine(t, s)
 	if out, err := m.command(binary, "secret", "create", m.secret()).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
