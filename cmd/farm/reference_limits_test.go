@@ -141,6 +141,7 @@ var limitTables = []struct {
 		{"time for which a worker keeps an idle process of a program", "worker/internal/program.IdleTime", "time"},
 		{"processes of a command", "internal/sandbox.MaxProcesses", "number"},
 		{"time for which a worker without the sandbox tries to kill them", "internal/sandbox.KillPatience", "time"},
+		{"files that the sandbox of a command keeps open, so that their rules last", "internal/sandbox/confine.MaxHeld", "number"},
 		{"one argument or variable of a command", "internal/work/argv.MaxArg", "bytes"},
 		{"its command line", "internal/work/argv.MaxBytes", "bytes"},
 		{"its variables", "internal/work/argv.MaxEnv", "bytes"},

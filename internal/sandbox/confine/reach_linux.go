@@ -16,8 +16,8 @@ import (
 // commandRights are the rights that a command has only outside the protected paths. It can list all folders.
 const commandRights = (landlockFS1 | landlockFS2 | landlockFS3) &^ (unix.LANDLOCK_ACCESS_FS_READ_DIR | unix.LANDLOCK_ACCESS_FS_EXECUTE)
 
-// maxHeld is the greatest number of files that CommandRules keeps open.
-const maxHeld = 512
+// MaxHeld is the greatest number of files that CommandRules keeps open.
+const MaxHeld = 512
 
 // CommandRules lets a command reach all files except some.
 //
@@ -113,7 +113,7 @@ func (c *CommandRules) Enter(access Access) (listener int, err error) {
 // hold takes a descriptor, and keeps it until Release. The rule for an open file lasts: an automounter does not remove
 // its file system, and 9p does not replace its inode.
 func (c *CommandRules) hold(fd int) {
-	if len(c.held) == maxHeld {
+	if len(c.held) == MaxHeld {
 		_ = unix.Close(fd)
 		return
 	}
