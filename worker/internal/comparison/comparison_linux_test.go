@@ -45,6 +45,9 @@ func TestCommandsDoWhatTheyDoInAShell(t *testing.T) {
 	needRoot(t)
 	for _, u := range users {
 		for _, m := range modes {
+			if u == root && m.hides {
+				continue // root has the same mounts without the flag
+			}
 			t.Run(u.name+"/"+m.name, func(t *testing.T) {
 				t.Parallel()
 				machine := startMachine(t, setting{u, m})
