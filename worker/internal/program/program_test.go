@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -59,6 +61,18 @@ func TestProcessesAreSharedOnlyAmongEqualTasks(t *testing.T) {
 		if again := u.process(tasks.Task{}); again != first {
 			t.Errorf("after other %s: process %s instead of %s", name, again, first)
 		}
+	}
+}
+
+func TestReplacedGrantGetsANewProcess(t *testing.T) {
+	u := use(t, sample)
+	task := tasks.Task{Grants: []string{"read:data"}}
+	first := u.process(task)
+	granted := filepath.Join(shared.dir, "granted")
+	u.must(os.Rename(granted, granted+tasks.NewID()))
+	u.must(os.Mkdir(granted, 0o700))
+	if a, b := u.process(task), u.process(task); a == first || a != b {
+		t.Errorf("processes %s and %s after %s", a, b, first)
 	}
 }
 
