@@ -10,7 +10,7 @@ package api
 const ClusterKey = "farm-cluster"
 
 // LeaderKey is a key in the trailer of a call. If a worker connects to a node that is not the
-// leader, its value is the address of the leader.
+// leader, its value is the address of the leader. A call of Relay has that address in its metadata.
 const LeaderKey = "farm-leader"
 
 // WorkerKey is a key in the metadata of a call for chunks. Its value is the name of the worker machine

@@ -10204,6 +10204,51 @@ func (x *Location) GetNodes() []string {
 	return nil
 }
 
+// Piece has the next bytes of a relayed connection.
+type Piece struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Piece) Reset() {
+	*x = Piece{}
+	mi := &file_farm_proto_msgTypes[105]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Piece) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Piece) ProtoMessage() {}
+
+func (x *Piece) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[105]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Piece.ProtoReflect.Descriptor instead.
+func (*Piece) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{105}
+}
+
+func (x *Piece) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 type AttemptRef struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Task    string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
@@ -10218,7 +10263,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10230,7 +10275,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10243,7 +10288,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -10296,7 +10341,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10308,7 +10353,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10321,7 +10366,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Complete) GetTask() string {
@@ -10465,7 +10510,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10477,7 +10522,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10490,7 +10535,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -10547,7 +10592,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10559,7 +10604,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10572,7 +10617,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Item) GetKey() string {
@@ -10614,7 +10659,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10626,7 +10671,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10639,7 +10684,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -10670,7 +10715,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10682,7 +10727,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10695,7 +10740,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -10730,7 +10775,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10742,7 +10787,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10755,7 +10800,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Executable) GetArch() string {
@@ -10782,7 +10827,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10794,7 +10839,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10807,7 +10852,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -10834,7 +10879,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10846,7 +10891,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10859,7 +10904,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -10887,7 +10932,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10899,7 +10944,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10912,7 +10957,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -10945,7 +10990,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10957,7 +11002,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10970,7 +11015,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -10990,7 +11035,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11002,7 +11047,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11015,7 +11060,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -11042,7 +11087,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11054,7 +11099,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11067,7 +11112,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -11094,7 +11139,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11106,7 +11151,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11119,7 +11164,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -11150,7 +11195,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11162,7 +11207,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11175,7 +11220,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -11351,7 +11396,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11363,7 +11408,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11376,7 +11421,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -11430,7 +11475,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11442,7 +11487,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11455,7 +11500,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Assign) GetTask() string {
@@ -11675,7 +11720,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11687,7 +11732,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11700,7 +11745,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Dependency) GetTask() string {
@@ -11752,7 +11797,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11764,7 +11809,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11777,7 +11822,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -11817,7 +11862,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11829,7 +11874,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11842,7 +11887,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Shared) GetOwn() string {
@@ -11891,7 +11936,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11903,7 +11948,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11916,7 +11961,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -11945,7 +11990,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11957,7 +12002,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11970,7 +12015,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -12006,7 +12051,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12018,7 +12063,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12031,7 +12076,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -12067,7 +12112,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12079,7 +12124,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12092,7 +12137,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -12132,7 +12177,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12144,7 +12189,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12157,7 +12202,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Commit) GetId() string {
@@ -12198,7 +12243,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12210,7 +12255,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12223,7 +12268,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -12267,7 +12312,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12279,7 +12324,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12292,7 +12337,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -12334,7 +12379,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12346,7 +12391,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12359,7 +12404,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -12387,7 +12432,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12399,7 +12444,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12412,7 +12457,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -12445,7 +12490,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12457,7 +12502,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12470,7 +12515,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -12529,7 +12574,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12541,7 +12586,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12554,7 +12599,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -12608,7 +12653,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12620,7 +12665,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12633,7 +12678,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 type RemoveRequest struct {
@@ -12645,7 +12690,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12657,7 +12702,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12670,7 +12715,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -12691,7 +12736,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12703,7 +12748,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12716,7 +12761,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -12748,7 +12793,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12760,7 +12805,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12773,7 +12818,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 type TrustReply struct {
@@ -12785,7 +12830,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12797,7 +12842,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12810,7 +12855,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -12834,7 +12879,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12846,7 +12891,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12859,7 +12904,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Security) GetMode() string {
@@ -12912,7 +12957,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12924,7 +12969,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12937,7 +12982,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Token) GetId() string {
@@ -13043,7 +13088,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13055,7 +13100,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13068,7 +13113,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -13102,7 +13147,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13114,7 +13159,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13127,7 +13172,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -13146,7 +13191,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13158,7 +13203,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13171,7 +13216,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -13190,7 +13235,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13202,7 +13247,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13215,7 +13260,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -13235,7 +13280,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13247,7 +13292,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13260,7 +13305,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -13279,7 +13324,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13291,7 +13336,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13304,7 +13349,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -13328,7 +13373,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13340,7 +13385,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13353,7 +13398,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -13408,7 +13453,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13420,7 +13465,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13433,7 +13478,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -13452,7 +13497,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13464,7 +13509,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13477,7 +13522,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -13490,7 +13535,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13502,7 +13547,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13515,7 +13560,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -13537,7 +13582,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13549,7 +13594,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13562,7 +13607,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Enroll) GetNode() string {
@@ -13595,7 +13640,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13607,7 +13652,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13620,7 +13665,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -13633,7 +13678,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13645,7 +13690,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13658,7 +13703,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -14561,7 +14606,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x05level\x18\x02 \x01(\x04R\x05level\x12\x14\n" +
 	"\x05leads\x18\x03 \x01(\bR\x05leads\x12\x16\n" +
 	"\x06leader\x18\x04 \x01(\tR\x06leader\x12\x14\n" +
-	"\x05nodes\x18\x05 \x03(\tR\x05nodes\"T\n" +
+	"\x05nodes\x18\x05 \x03(\tR\x05nodes\"\x1b\n" +
+	"\x05Piece\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"T\n" +
 	"\n" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
@@ -14864,7 +14911,9 @@ const file_farm_proto_rawDesc = "" +
 	"\aWorkers\x124\n" +
 	"\x06Attach\x12\x13.farm.v1.FromWorker\x1a\x11.farm.v1.ToWorker(\x010\x012>\n" +
 	"\aLocator\x123\n" +
-	"\x06Locate\x12\x16.farm.v1.LocateRequest\x1a\x11.farm.v1.Location2\x98\x01\n" +
+	"\x06Locate\x12\x16.farm.v1.LocateRequest\x1a\x11.farm.v1.Location24\n" +
+	"\x05Relay\x12+\n" +
+	"\x05Carry\x12\x0e.farm.v1.Piece\x1a\x0e.farm.v1.Piece(\x010\x012\x98\x01\n" +
 	"\x05Parts\x122\n" +
 	"\x05Offer\x12\x13.farm.v1.OfferParts\x1a\x14.farm.v1.PartsNeeded\x12,\n" +
 	"\x03Put\x12\x11.farm.v1.PutParts\x1a\x12.farm.v1.PartsKept\x12-\n" +
@@ -14890,7 +14939,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 163)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 164)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -15000,64 +15049,65 @@ var file_farm_proto_goTypes = []any{
 	(*Usage)(nil),             // 105: farm.v1.Usage
 	(*LocateRequest)(nil),     // 106: farm.v1.LocateRequest
 	(*Location)(nil),          // 107: farm.v1.Location
-	(*AttemptRef)(nil),        // 108: farm.v1.AttemptRef
-	(*Complete)(nil),          // 109: farm.v1.Complete
-	(*Condition)(nil),         // 110: farm.v1.Condition
-	(*Item)(nil),              // 111: farm.v1.Item
-	(*Manifest)(nil),          // 112: farm.v1.Manifest
-	(*Attachments)(nil),       // 113: farm.v1.Attachments
-	(*Executable)(nil),        // 114: farm.v1.Executable
-	(*OfferParts)(nil),        // 115: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 116: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 117: farm.v1.PutParts
-	(*PartsKept)(nil),         // 118: farm.v1.PartsKept
-	(*GetParts)(nil),          // 119: farm.v1.GetParts
-	(*PartsFound)(nil),        // 120: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 121: farm.v1.ToWorker
-	(*Instruction)(nil),       // 122: farm.v1.Instruction
-	(*Welcome)(nil),           // 123: farm.v1.Welcome
-	(*Assign)(nil),            // 124: farm.v1.Assign
-	(*Dependency)(nil),        // 125: farm.v1.Dependency
-	(*Load)(nil),              // 126: farm.v1.Load
-	(*Shared)(nil),            // 127: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 128: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 129: farm.v1.Stamp
-	(*Access)(nil),            // 130: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 131: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 132: farm.v1.Commit
-	(*ReadVariables)(nil),     // 133: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 134: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 135: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 136: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 137: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 138: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 139: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 140: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 141: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 142: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 143: farm.v1.TrustReply
-	(*Security)(nil),          // 144: farm.v1.Security
-	(*Token)(nil),             // 145: farm.v1.Token
-	(*CreateToken)(nil),       // 146: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 147: farm.v1.ListTokens
-	(*TokenList)(nil),         // 148: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 149: farm.v1.RemoveToken
-	(*ReadAudit)(nil),         // 150: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 151: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 152: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 153: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 154: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 155: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 156: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 157: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 158: farm.v1.BackupData
-	nil,                       // 159: farm.v1.Work.ArgsEntry
-	nil,                       // 160: farm.v1.Work.FilesEntry
-	nil,                       // 161: farm.v1.Submit.ResourcesEntry
-	nil,                       // 162: farm.v1.JobSpec.FilesEntry
-	nil,                       // 163: farm.v1.Overview.TasksEntry
-	nil,                       // 164: farm.v1.TaskWork.FilesEntry
-	nil,                       // 165: farm.v1.Resources.CountedEntry
+	(*Piece)(nil),             // 108: farm.v1.Piece
+	(*AttemptRef)(nil),        // 109: farm.v1.AttemptRef
+	(*Complete)(nil),          // 110: farm.v1.Complete
+	(*Condition)(nil),         // 111: farm.v1.Condition
+	(*Item)(nil),              // 112: farm.v1.Item
+	(*Manifest)(nil),          // 113: farm.v1.Manifest
+	(*Attachments)(nil),       // 114: farm.v1.Attachments
+	(*Executable)(nil),        // 115: farm.v1.Executable
+	(*OfferParts)(nil),        // 116: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 117: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 118: farm.v1.PutParts
+	(*PartsKept)(nil),         // 119: farm.v1.PartsKept
+	(*GetParts)(nil),          // 120: farm.v1.GetParts
+	(*PartsFound)(nil),        // 121: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 122: farm.v1.ToWorker
+	(*Instruction)(nil),       // 123: farm.v1.Instruction
+	(*Welcome)(nil),           // 124: farm.v1.Welcome
+	(*Assign)(nil),            // 125: farm.v1.Assign
+	(*Dependency)(nil),        // 126: farm.v1.Dependency
+	(*Load)(nil),              // 127: farm.v1.Load
+	(*Shared)(nil),            // 128: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 129: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 130: farm.v1.Stamp
+	(*Access)(nil),            // 131: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 132: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 133: farm.v1.Commit
+	(*ReadVariables)(nil),     // 134: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 135: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 136: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 137: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 138: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 139: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 140: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 141: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 142: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 143: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 144: farm.v1.TrustReply
+	(*Security)(nil),          // 145: farm.v1.Security
+	(*Token)(nil),             // 146: farm.v1.Token
+	(*CreateToken)(nil),       // 147: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 148: farm.v1.ListTokens
+	(*TokenList)(nil),         // 149: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 150: farm.v1.RemoveToken
+	(*ReadAudit)(nil),         // 151: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 152: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 153: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 154: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 155: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 156: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 157: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 158: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 159: farm.v1.BackupData
+	nil,                       // 160: farm.v1.Work.ArgsEntry
+	nil,                       // 161: farm.v1.Work.FilesEntry
+	nil,                       // 162: farm.v1.Submit.ResourcesEntry
+	nil,                       // 163: farm.v1.JobSpec.FilesEntry
+	nil,                       // 164: farm.v1.Overview.TasksEntry
+	nil,                       // 165: farm.v1.TaskWork.FilesEntry
+	nil,                       // 166: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -15083,8 +15133,8 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	40,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	41,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	133, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	132, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	134, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	133, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	42,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	44,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	45,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
@@ -15104,14 +15154,14 @@ var file_farm_proto_depIdxs = []int32{
 	51,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	52,  // 42: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	12,  // 43: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	146, // 44: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	147, // 45: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	149, // 46: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	150, // 47: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	153, // 48: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	154, // 49: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	155, // 50: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	156, // 51: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	147, // 44: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	148, // 45: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	150, // 46: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	151, // 47: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	154, // 48: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	155, // 49: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	156, // 50: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	157, // 51: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
 	89,  // 52: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	7,   // 53: farm.v1.Reply.error:type_name -> farm.v1.Error
 	53,  // 54: farm.v1.Reply.task:type_name -> farm.v1.Task
@@ -15121,7 +15171,7 @@ var file_farm_proto_depIdxs = []int32{
 	71,  // 58: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
 	73,  // 59: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
 	77,  // 60: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	134, // 61: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	135, // 61: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
 	78,  // 62: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
 	79,  // 63: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
 	80,  // 64: farm.v1.Reply.history:type_name -> farm.v1.History
@@ -15134,18 +15184,18 @@ var file_farm_proto_depIdxs = []int32{
 	16,  // 71: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
 	92,  // 72: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	13,  // 73: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	144, // 74: farm.v1.Reply.security:type_name -> farm.v1.Security
-	148, // 75: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	151, // 76: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	145, // 74: farm.v1.Reply.security:type_name -> farm.v1.Security
+	149, // 75: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	152, // 76: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 77: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 78: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	159, // 79: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	160, // 79: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	33,  // 80: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	160, // 81: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	161, // 81: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	8,   // 82: farm.v1.Submit.work:type_name -> farm.v1.Work
 	21,  // 83: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	161, // 84: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	113, // 85: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	162, // 84: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	114, // 85: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	14,  // 86: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	7,   // 87: farm.v1.Refusal.error:type_name -> farm.v1.Error
 	9,   // 88: farm.v1.Schedule.task:type_name -> farm.v1.Submit
@@ -15157,32 +15207,32 @@ var file_farm_proto_depIdxs = []int32{
 	24,  // 94: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	24,  // 95: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	27,  // 96: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	112, // 97: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	111, // 98: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	113, // 97: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	112, // 98: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	43,  // 99: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	162, // 100: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	113, // 101: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	163, // 100: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	114, // 101: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
 	55,  // 102: farm.v1.Task.error:type_name -> farm.v1.TaskError
 	57,  // 103: farm.v1.Task.failed:type_name -> farm.v1.InputError
 	57,  // 104: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	112, // 105: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	112, // 106: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	113, // 105: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	113, // 106: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
 	97,  // 107: farm.v1.Task.progress:type_name -> farm.v1.Progress
 	54,  // 108: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	9,   // 109: farm.v1.Task.options:type_name -> farm.v1.Submit
-	112, // 110: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	113, // 110: farm.v1.Task.files:type_name -> farm.v1.Manifest
 	55,  // 111: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
 	105, // 112: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
 	55,  // 113: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
 	57,  // 114: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
 	57,  // 115: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	112, // 116: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	113, // 116: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
 	55,  // 117: farm.v1.InputError.error:type_name -> farm.v1.TaskError
 	59,  // 118: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
 	55,  // 119: farm.v1.Failure.error:type_name -> farm.v1.TaskError
 	53,  // 120: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
 	31,  // 121: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	163, // 122: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	164, // 122: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
 	64,  // 123: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
 	65,  // 124: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
 	66,  // 125: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
@@ -15190,25 +15240,25 @@ var file_farm_proto_depIdxs = []int32{
 	69,  // 127: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
 	105, // 128: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
 	8,   // 129: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	164, // 130: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	113, // 131: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	165, // 130: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	114, // 131: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
 	74,  // 132: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
 	75,  // 133: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	112, // 134: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	113, // 134: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
 	79,  // 135: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
 	82,  // 136: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
 	83,  // 137: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	111, // 138: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	112, // 138: farm.v1.Namespace.stored:type_name -> farm.v1.Item
 	81,  // 139: farm.v1.History.versions:type_name -> farm.v1.Version
 	43,  // 140: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
 	84,  // 141: farm.v1.JobList.jobs:type_name -> farm.v1.Job
 	90,  // 142: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
 	92,  // 143: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
 	26,  // 144: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	144, // 145: farm.v1.Status.security:type_name -> farm.v1.Security
+	145, // 145: farm.v1.Status.security:type_name -> farm.v1.Security
 	87,  // 146: farm.v1.Status.problems:type_name -> farm.v1.Problem
 	91,  // 147: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	136, // 148: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	137, // 148: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
 	88,  // 149: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
 	104, // 150: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
 	104, // 151: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
@@ -15217,106 +15267,108 @@ var file_farm_proto_depIdxs = []int32{
 	97,  // 154: farm.v1.Event.progress:type_name -> farm.v1.Progress
 	53,  // 155: farm.v1.Event.task:type_name -> farm.v1.Task
 	103, // 156: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	109, // 157: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	108, // 158: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	108, // 159: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	110, // 157: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	109, // 158: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	109, // 159: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
 	96,  // 160: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
 	97,  // 161: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
 	102, // 162: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
 	99,  // 163: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
 	101, // 164: farm.v1.FromWorker.use:type_name -> farm.v1.Use
 	7,   // 165: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	108, // 166: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	108, // 167: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	109, // 166: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	109, // 167: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
 	104, // 168: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	165, // 169: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	166, // 169: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
 	2,   // 170: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	111, // 171: farm.v1.Complete.put:type_name -> farm.v1.Item
+	112, // 171: farm.v1.Complete.put:type_name -> farm.v1.Item
 	56,  // 172: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
 	9,   // 173: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	130, // 174: farm.v1.Complete.access:type_name -> farm.v1.Access
-	110, // 175: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	112, // 176: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	131, // 174: farm.v1.Complete.access:type_name -> farm.v1.Access
+	111, // 175: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	113, // 176: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
 	105, // 177: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	112, // 178: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	112, // 179: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	114, // 180: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	112, // 181: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	112, // 182: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	112, // 183: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	113, // 178: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	113, // 179: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	115, // 180: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	113, // 181: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	113, // 182: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	113, // 183: farm.v1.Executable.content:type_name -> farm.v1.Manifest
 	7,   // 184: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
 	7,   // 185: farm.v1.PartsKept.error:type_name -> farm.v1.Error
 	7,   // 186: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	122, // 187: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	123, // 188: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	124, // 189: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	108, // 190: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	108, // 191: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	108, // 192: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	108, // 193: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	123, // 187: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	124, // 188: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	125, // 189: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	109, // 190: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	109, // 191: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	109, // 192: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	109, // 193: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
 	100, // 194: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	123, // 195: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	124, // 195: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
 	43,  // 196: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	126, // 197: farm.v1.Assign.load:type_name -> farm.v1.Load
-	127, // 198: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	112, // 199: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	125, // 200: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	127, // 197: farm.v1.Assign.load:type_name -> farm.v1.Load
+	128, // 198: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	113, // 199: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	126, // 200: farm.v1.Assign.after:type_name -> farm.v1.Dependency
 	104, // 201: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	113, // 202: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	112, // 203: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	111, // 204: farm.v1.Load.items:type_name -> farm.v1.Item
-	128, // 205: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	108, // 206: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	129, // 207: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	111, // 208: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	129, // 209: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	131, // 210: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	114, // 202: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	113, // 203: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	112, // 204: farm.v1.Load.items:type_name -> farm.v1.Item
+	129, // 205: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	109, // 206: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	130, // 207: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	112, // 208: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	130, // 209: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	132, // 210: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
 	33,  // 211: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	111, // 212: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	130, // 213: farm.v1.Commit.access:type_name -> farm.v1.Access
+	112, // 212: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	131, // 213: farm.v1.Commit.access:type_name -> farm.v1.Access
 	32,  // 214: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	129, // 215: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	129, // 216: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	135, // 217: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	130, // 215: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	130, // 216: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	136, // 217: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
 	77,  // 218: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
 	7,   // 219: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	136, // 220: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	136, // 221: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	137, // 220: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	137, // 221: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
 	7,   // 222: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	145, // 223: farm.v1.Security.token:type_name -> farm.v1.Token
-	145, // 224: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	145, // 225: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	152, // 226: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	146, // 223: farm.v1.Security.token:type_name -> farm.v1.Token
+	146, // 224: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	146, // 225: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	153, // 226: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
 	3,   // 227: farm.v1.Farm.Do:input_type -> farm.v1.Calls
 	5,   // 228: farm.v1.Farm.One:input_type -> farm.v1.Call
 	94,  // 229: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	157, // 230: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	158, // 230: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
 	98,  // 231: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
 	106, // 232: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	115, // 233: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	117, // 234: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	119, // 235: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	137, // 236: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	138, // 237: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	140, // 238: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	139, // 239: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	142, // 240: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 241: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 242: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	95,  // 243: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	158, // 244: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	121, // 245: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	107, // 246: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	116, // 247: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	118, // 248: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	120, // 249: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	90,  // 250: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	141, // 251: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	141, // 252: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	141, // 253: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	143, // 254: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	241, // [241:255] is the sub-list for method output_type
-	227, // [227:241] is the sub-list for method input_type
+	108, // 233: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	116, // 234: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	118, // 235: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	120, // 236: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	138, // 237: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	139, // 238: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	141, // 239: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	140, // 240: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	143, // 241: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 242: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 243: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	95,  // 244: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	159, // 245: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	122, // 246: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	107, // 247: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	108, // 248: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	117, // 249: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	119, // 250: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	121, // 251: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	90,  // 252: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	142, // 253: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	142, // 254: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	142, // 255: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	144, // 256: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	242, // [242:257] is the sub-list for method output_type
+	227, // [227:242] is the sub-list for method input_type
 	227, // [227:227] is the sub-list for extension type_name
 	227, // [227:227] is the sub-list for extension extendee
 	0,   // [0:227] is the sub-list for field type_name
@@ -15413,7 +15465,7 @@ func file_farm_proto_init() {
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[119].OneofWrappers = []any{
+	file_farm_proto_msgTypes[120].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -15425,16 +15477,16 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[134].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[135].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   163,
+			NumMessages:   164,
 			NumExtensions: 0,
-			NumServices:   5,
+			NumServices:   6,
 		},
 		GoTypes:           file_farm_proto_goTypes,
 		DependencyIndexes: file_farm_proto_depIdxs,

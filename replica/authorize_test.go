@@ -106,7 +106,7 @@ var permitted = map[string]string{
 	"run work worker admin":      "Parts/Offer Parts/Put",
 	"run admin": `submit cancel set delete drop restore fork import open_job seal_job cancel_job retry_job retry_task drop_task
 		put_schedule change_schedule change_tasks commit`,
-	"work worker admin": "Workers/Attach Locator/Locate",
+	"work worker admin": "Workers/Attach Locator/Locate Relay/Carry",
 	"admin node":        "enroll",
 	"admin": `Farm/Backup Peers/Info Peers/Remove Peers/HandOver set_queue drain_worker stop_worker create_token list_tokens remove_token read_audit secure
 		require_tokens rotate_authority confirm_backup`,

@@ -179,6 +179,7 @@ func (n *Node) serve() {
 	api.RegisterFarmServer(n.server, n.router)
 	api.RegisterWorkersServer(n.server, n.router)
 	api.RegisterLocatorServer(n.server, n.router.Locator())
+	api.RegisterRelayServer(n.server, n.router.Relay())
 	api.RegisterPeersServer(n.server, n.members)
 	api.RegisterPartsServer(n.server, n.router)
 	n.health = health.NewServer()

@@ -10,16 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"farm/api"
 	"farm/internal/agent"
 	"farm/internal/leaderstream"
-	"farm/internal/net/slowlink"
 	"farm/internal/resources/offer"
-	"farm/internal/text"
 	"farm/internal/work/label"
 	"farm/internal/work/names"
 	"farm/tasks/internal/conn"
@@ -168,7 +164,7 @@ func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
 	if err := o.defaults(); err != nil {
 		return fmt.Errorf("serve: %w", err)
 	}
-	r := newRunner(context.WithoutCancel(ctx), m, o, agent.Config{Dial: (&leaderDialer{conn: c.conn}).dial, Echo: true,
+	r := newRunner(context.WithoutCancel(ctx), m, o, agent.Config{Dial: newLeaderDialer(c.conn, o.Logger).dial, Echo: true,
 		Fatal: func(err error) bool { return fatalError(err) != nil }, Quit: c.conn.Context().Done()})
 	r.client = c
 	if n := len(r.handlers); n == 0 || n > MaxHandlers {
@@ -203,52 +199,4 @@ func fatalError(err error) error {
 		return fmt.Errorf("%w: %s", ErrInvalid, status.Convert(err).Message())
 	}
 	return conn.Denial(err)
-}
-
-// leaderDialer opens streams to the leader. Only one goroutine uses it.
-type leaderDialer struct {
-	conn *conn.Conn
-	next string // address of the leader from a node's answer; empty: start with the client's node
-}
-
-func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
-	if err := d.conn.CheckSuccessor(); err != nil {
-		return nil, err
-	}
-	addr := d.next
-	d.next = ""
-	if addr == "" {
-		var err error
-		if addr, err = d.conn.WorkerAddress(ctx); err != nil {
-			return nil, err
-		}
-	}
-	defer conn.AwaitDialTurn(ctx, addr)()
-	client, err := d.conn.Dial(addr, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage)))
-	if err != nil {
-		return nil, err
-	}
-	context.AfterFunc(ctx, func() { client.Close() })
-	g, err := api.NewWorkersClient(client).Attach(d.conn.WithCluster(ctx), grpc.ForceCodecV2(text.NewCodec(text.Repair)))
-	if err != nil {
-		return nil, err
-	}
-	return &leaderStream{g, slowlink.NewProbe(g.Context()), d}, nil
-}
-
-// leaderStream stores the leader's address if the stream ends with one.
-type leaderStream struct {
-	api.Workers_AttachClient
-	*slowlink.Probe
-	d *leaderDialer
-}
-
-func (s *leaderStream) Recv() (*api.ToWorker, error) {
-	m, err := s.Workers_AttachClient.Recv()
-	if err != nil {
-		if where := s.Trailer().Get(api.LeaderKey); len(where) == 1 {
-			s.d.next = where[0]
-		}
-	}
-	return m, err
 }

@@ -225,6 +225,7 @@ var limitTables = []struct {
 		{"greatest patience of a worker", "scheduler.MaxPatience", "time"},
 		{"time that a node holds a call while there is no leader", "replica.HoldTime", "time"},
 		{"connections to the API of a node; fewer with a low limit of open files", "replica.MaxConnections", "number"},
+		{"workers that a node relays to the leader, or a 32nd of the limit of open files", "internal/sys/openfiles.MaxRelays", "number"},
 		{"state of a farm", "fsm.MaxStateBytes", "bytes"},
 	}},
 }

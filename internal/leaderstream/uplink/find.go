@@ -1,6 +1,7 @@
 package uplink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -33,6 +35,8 @@ const (
 	levelWait = 2 * time.Second
 )
 
+var errNoAnswer = errors.New("no node answers")
+
 // answer is the reply of one node.
 type answer struct {
 	addr     string
@@ -46,7 +50,8 @@ type answer struct {
 type search struct {
 	*Link
 	ctx     context.Context
-	cluster string
+	cluster string // empty until the worker has found its first leader
+	named   string // ID of the farm whose node has first named other addresses
 	answers chan answer
 	asked   map[string]bool
 	waiting []string  // addresses that have not been asked, in order
@@ -64,7 +69,7 @@ func (l *Link) findLeader(ctx context.Context) (*route, error) {
 	next, warn := time.NewTicker(askNextAfter), time.NewTicker(warnFirst)
 	defer next.Stop()
 	defer warn.Stop()
-	reason := errors.New("no node answers")
+	reason := errNoAnswer
 	for s.askNext(); ; {
 		select {
 		case <-ctx.Done():
@@ -84,14 +89,16 @@ func (l *Link) findLeader(ctx context.Context) (*route, error) {
 			}
 			if a.err != nil {
 				reason = fmt.Errorf("%s: %s", a.addr, status.Convert(a.err).Message())
-				if s.cluster == "" {
+				if s.cluster == "" && s.named == "" {
 					reason = fmt.Errorf("%w; --join needs the --listen or --advertise address of a node", reason)
 				}
 				s.askNext()
 			} else {
-				s.follow(a.location)
+				s.follow(a.addr, a.location)
 				if a.location.Leader == "" {
 					reason = fmt.Errorf("%s knows no leader", a.addr)
+				} else if errors.Is(reason, errNoAnswer) {
+					reason = fmt.Errorf("%s names the leader %s, which does not answer", a.addr, a.location.Leader)
 				}
 			}
 		}
@@ -99,12 +106,15 @@ func (l *Link) findLeader(ctx context.Context) (*route, error) {
 }
 
 // known returns the ID of the farm, and the addresses to ask in random order. The last leader comes last,
-// because its stream has ended.
+// because its stream has ended. The node that has named it comes first, because the worker may reach no other.
 func (l *Link) known() (cluster string, addrs []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	addrs = slices.Concat(l.nodes, l.cfg.Join)
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+	if i := slices.Index(addrs, l.guide); i > 0 {
+		addrs[0], addrs[i] = addrs[i], addrs[0]
+	}
 	if r := l.leader.Load(); r != nil {
 		addrs = append(slices.DeleteFunc(addrs, func(a string) bool { return a == r.addr }), r.addr)
 	}
@@ -132,8 +142,20 @@ func (l *Link) followMembers(ctx context.Context, r *route) {
 	}
 }
 
-// follow asks the leader that a node has named, and notes the other members.
-func (s *search) follow(at *api.Location) {
+// noteGuide records that the node at addr has named the leader, and can relay to it.
+func (l *Link) noteGuide(addr, leader string) {
+	l.dialer.Named(addr, leader)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.guide = addr
+}
+
+// follow asks the leader that the node at from has named, and notes the other members.
+func (s *search) follow(from string, at *api.Location) {
+	s.named = cmp.Or(s.named, at.Cluster)
+	if at.Leader != "" && !at.Leads {
+		s.noteGuide(from, at.Leader)
+	}
 	s.ask(at.Leader)
 	for _, addr := range at.Nodes {
 		if !s.asked[addr] && !slices.Contains(s.waiting, addr) {
@@ -158,12 +180,16 @@ func (s *search) ask(addr string) bool {
 		return false
 	}
 	s.asked[addr] = true
-	go s.keepAsking(addr)
+	cluster := s.cluster
+	if !slices.Contains(s.cfg.Join, addr) { // on the worker's network, the address can belong to another farm
+		cluster = cmp.Or(cluster, s.named)
+	}
+	go s.keepAsking(addr, cluster)
 	return true
 }
 
-// keepAsking asks a node until the search ends.
-func (s *search) keepAsking(addr string) {
+// keepAsking asks a node of a cluster until the search ends. The cluster can be empty.
+func (s *search) keepAsking(addr, cluster string) {
 	var channel *credential.Channel
 	hangUp := func() {
 		if channel != nil {
@@ -175,15 +201,19 @@ func (s *search) keepAsking(addr string) {
 	for began, pause := time.Now(), pauseMin; ; pause = min(2*pause, pauseMax) {
 		a := answer{addr: addr}
 		if channel == nil {
-			channel, a.err = credential.Dial(addr, s.cfg.Token.Handshake, dialOptions...)
+			channel, a.err = s.connect(addr, grpc.WithContextDialer(s.dialer.Dial))
 		}
 		if a.err == nil {
-			a.location, a.err = s.locate(channel)
+			a.location, a.err = s.locate(channel, cluster)
 		}
-		if at := a.location; a.err != nil {
+		switch at := a.location; {
+		case a.err != nil:
+			s.dialer.Failed(addr)
 			hangUp() // gRPC would wait ever longer before it connects again
-		} else if at.Leads && at.Cluster != "" && at.Level >= s.cfg.LeastLevel {
+		case at.Leads && at.Cluster != "" && at.Level >= s.cfg.LeastLevel:
 			a.channel = channel
+		case !at.Leads && at.Leader == addr:
+			hangUp() // the leader's address is forwarded to another node, so the next connection needs a relay
 		}
 		select {
 		case <-s.ctx.Done():
@@ -205,8 +235,8 @@ func (s *search) keepAsking(addr string) {
 	}
 }
 
-func (s *search) locate(channel *credential.Channel) (*api.Location, error) {
-	ctx, cancel := context.WithTimeout(s.outgoing(s.ctx, s.cluster), askTimeout)
+func (s *search) locate(channel *credential.Channel, cluster string) (*api.Location, error) {
+	ctx, cancel := context.WithTimeout(s.outgoing(s.ctx, cluster), askTimeout)
 	defer cancel()
 	at, err := api.NewLocatorClient(channel).Locate(ctx, &api.LocateRequest{})
 	return at, channel.Explain(err)
@@ -235,7 +265,7 @@ func (s *search) refusalIn(a answer) error {
 		}
 	case first && status.Code(a.err) == codes.Unimplemented:
 		return status.Errorf(codes.PermissionDenied, "worker machines need feature level %d, but the node at %s runs an older version of farm: upgrade all nodes", s.cfg.LeastLevel, a.addr)
-	case first && credential.Untrusted(a.err):
+	case first && credential.Untrusted(a.err) && slices.Contains(s.cfg.Join, a.addr):
 		return status.Errorf(codes.Unauthenticated, "the token does not fit the farm at %s: %v", a.addr, a.err)
 	case status.Code(a.err) == codes.Unauthenticated && s.cfg.Token == nil:
 		return status.Error(codes.Unauthenticated, `this farm is secured: create a token with "farm token create --worker", and pass it with --token or --token-file`)

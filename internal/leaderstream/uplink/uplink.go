@@ -1,11 +1,13 @@
 // Package uplink connects a worker machine with the leader of its farm. It finds the leader through any node,
-// and carries the worker's stream and its chunks over one connection. It never makes the calls of a client.
+// and carries the worker's stream and its chunks over one connection, which another node may relay. It never
+// makes the calls of a client.
 package uplink
 
 import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +21,7 @@ import (
 	"farm/api"
 	"farm/internal/credential"
 	"farm/internal/leaderstream"
+	"farm/internal/leaderstream/relay"
 	"farm/internal/net/slowlink"
 	"farm/internal/text"
 )
@@ -39,12 +42,14 @@ type Config struct {
 // Link is the way from one worker to the leader. Create it with New.
 type Link struct {
 	cfg     Config
+	dialer  *relay.Dialer
 	leader  atomic.Pointer[route] // of the newest stream; nil before the first
 	refresh time.Duration         // see followMembers
 
 	mu      sync.Mutex
 	cluster string   // ID of the farm that the worker has found first
 	nodes   []string // addresses of the members, as the newest leader has named them
+	guide   string   // address of the node that has last named a leader
 }
 
 // route is a connection to the leader of a cluster.
@@ -54,7 +59,11 @@ type route struct {
 }
 
 // New returns a link. It connects when Dial is called.
-func New(cfg Config) *Link { return &Link{cfg: cfg, refresh: refreshEvery} }
+func New(cfg Config) *Link {
+	l := &Link{cfg: cfg, refresh: refreshEvery}
+	l.dialer = relay.NewDialer(relay.Config{Connect: l.connect, WithCluster: l.withCluster, Log: cfg.Log})
+	return l
+}
 
 var dialOptions = []grpc.DialOption{
 	grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(api.MaxWorkerMessage), grpc.MaxCallSendMsgSize(api.MaxMessage)),
@@ -64,6 +73,18 @@ var dialOptions = []grpc.DialOption{
 	grpc.WithInitialWindowSize(4 << 20),
 	grpc.WithInitialConnWindowSize(8 << 20),
 	grpc.WithContextDialer(slowlink.Dial),
+}
+
+// connect returns a channel to a node. Unless options change that, the connection is direct.
+func (l *Link) connect(addr string, options ...grpc.DialOption) (*credential.Channel, error) {
+	return credential.Dial(addr, l.cfg.Token.Handshake, slices.Concat(dialOptions, options)...)
+}
+
+// withCluster is outgoing for the farm that the worker has found first.
+func (l *Link) withCluster(ctx context.Context) context.Context {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.outgoing(ctx, l.cluster)
 }
 
 // Dial is a leaderstream.Dialer. It waits until it has found the leader, or until the farm refuses the worker.

@@ -45,8 +45,11 @@ func count(c net.Conn, err error) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &countingConn{Conn: c}, nil
+	return Observable(c), nil
 }
+
+// Observable returns a connection that a Probe can observe.
+func Observable(c net.Conn) net.Conn { return &countingConn{Conn: c} }
 
 type countingConn struct {
 	net.Conn
@@ -103,7 +106,7 @@ type Probe struct {
 }
 
 // NewProbe returns a probe for the connection of the gRPC stream with the given context. If the
-// connection comes from neither Dial nor Listener, the probe never reports progress.
+// connection comes from none of Dial, Listener and Observable, the probe never reports progress.
 func NewProbe(stream context.Context) *Probe {
 	p := &Probe{traffic: new(traffic)}
 	if ends, ok := peer.FromContext(stream); ok {

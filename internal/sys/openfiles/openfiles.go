@@ -16,6 +16,7 @@ const (
 	MaxStrangers  = 128  // that have not been admitted, at each other port
 	MaxHandshakes = 2048 // likewise at the API port, where many callers arrive at once
 	MaxPeers      = 256  // admitted ones at the raft port; each peer needs about four
+	MaxRelays     = 4096 // to the leader, for workers that cannot reach it
 )
 
 const (
@@ -68,6 +69,10 @@ func (l Limit) Handshakes() int { return l.share(8, MaxHandshakes) }
 
 // Peers returns the greatest number of admitted connections at the raft port.
 func (l Limit) Peers() int { return l.share(16, MaxPeers) }
+
+// Relays returns the greatest number of connections that a node opens to the leader for workers. They are
+// part of the room for outgoing connections.
+func (l Limit) Relays() int { return l.share(32, MaxRelays) }
 
 func (l Limit) share(parts, most int) int { return min(max(int(l)/parts, 1), most) }
 

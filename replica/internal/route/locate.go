@@ -22,6 +22,9 @@ type locator struct {
 func (n locator) Locate(ctx context.Context, _ *api.LocateRequest) (*api.Location, error) {
 	leads := n.store.Leads() && (n.store.Level() >= scheduler.WorkerMachines || n.store.Barrier(ctx) == nil)
 	l := &api.Location{Cluster: n.store.Cluster(), Level: n.store.Level(), Leads: leads, Leader: n.store.LeaderAPI()}
+	if !leads && l.Leader == n.store.APIAddr { // a worker would conclude that it has reached another node
+		l.Leader = ""
+	}
 	for _, s := range n.store.Raft.Servers() {
 		_, addr, _ := consensus.SplitAddress(s.Address)
 		l.Nodes = append(l.Nodes, addr)

@@ -43,6 +43,7 @@ var methodRules = map[string]rule{
 	api.Farm_Backup_FullMethodName:    {right: scheduler.MayManage},
 	api.Workers_Attach_FullMethodName: {right: scheduler.MayWork | scheduler.MayCompute},
 	api.Locator_Locate_FullMethodName: {right: scheduler.MayWork | scheduler.MayCompute},
+	api.Relay_Carry_FullMethodName:    {right: scheduler.MayWork | scheduler.MayCompute},
 	api.Parts_Offer_FullMethodName:    {right: scheduler.MayRun | scheduler.MayWork | scheduler.MayCompute},
 	api.Parts_Put_FullMethodName:      {right: scheduler.MayRun | scheduler.MayWork | scheduler.MayCompute},
 	api.Parts_Get_FullMethodName:      {right: scheduler.MayRead | scheduler.MayCompute}, // only readers of a value know the hashes of its chunks; see also ChunkWorker

@@ -102,27 +102,27 @@ func (c *Conn) updateMembers(s *session, st *api.Status) {
 	c.addrs = addrs
 }
 
-// WorkerAddress returns the address at which a worker should look for the leader. In a farm with many workers
-// it asks for the leader first, which costs the nodes less than a connection that they refuse.
-func (c *Conn) WorkerAddress(ctx context.Context) (string, error) {
+// WorkerAddresses returns the address of the client's node, at which a worker can look for the leader. In a farm with many
+// workers it also asks for the leader, which costs the nodes less than a connection that they refuse.
+func (c *Conn) WorkerAddresses(ctx context.Context) (own, leader string, err error) {
 	node, err := c.Current(ctx)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	c.mu.Lock()
 	crowded := c.crowded()
 	c.mu.Unlock()
 	if !crowded {
-		return node.Addr, nil
+		return node.Addr, "", nil
 	}
 	r, err := c.Do(ctx, membersQuestion(), false)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	for _, n := range r.GetStatus().GetNodes() {
 		if n.Id == r.GetStatus().GetLeader() && n.Api != "" {
-			return n.Api, nil
+			return node.Addr, n.Api, nil
 		}
 	}
-	return "", fmt.Errorf("%w: there is no leader", ErrUnavailable)
+	return "", "", fmt.Errorf("%w: there is no leader", ErrUnavailable)
 }

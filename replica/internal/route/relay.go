@@ -1,0 +1,81 @@
+package route
+
+import (
+	"context"
+	"net"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/internal/leaderstream/relay"
+	"farm/internal/net/hosts"
+	"farm/internal/sys/openfiles"
+	"farm/scheduler"
+)
+
+// relayDialTimeout limits the wait for a connection to the leader. It allows for one lost packet.
+const relayDialTimeout = 2 * time.Second
+
+// Relay returns the service through which workers connect that cannot reach the leader.
+func (n *Router) Relay() api.RelayServer {
+	return relayServer{n: n, open: make(chan struct{}, openfiles.Current().Relays())}
+}
+
+type relayServer struct {
+	api.UnimplementedRelayServer
+	n    *Router
+	open chan struct{} // holds a token for each relayed connection
+}
+
+// Carry implements api.RelayServer. The connection to the leader has no key of this node, and ends when
+// another node leads.
+func (r relayServer) Carry(g api.Relay_CarryServer) error {
+	addr, err := r.destination(g.Context())
+	if err != nil {
+		return err
+	}
+	select {
+	case r.open <- struct{}{}:
+		defer func() { <-r.open }()
+	default:
+		return status.Errorf(codes.ResourceExhausted, "node %s relays %d workers, which is its limit: raise its ulimit -n, or let workers reach each node",
+			r.n.store.ID, cap(r.open))
+	}
+	ctx, cancel := r.n.leaderStreams.add(g.Context(), addr)
+	defer cancel()
+	conn, err := dialLeader(ctx, addr)
+	if err != nil {
+		return status.Errorf(codes.Unavailable, "node %s cannot reach the leader: %v", r.n.store.ID, err)
+	}
+	context.AfterFunc(ctx, func() { conn.Close() })
+	if err := g.Send(&api.Piece{}); err != nil {
+		return err
+	}
+	relay.Pump(conn, g)
+	return nil
+}
+
+// destination returns the leader's address, if this node can relay a call to it. The caller names the
+// address, but cannot choose it.
+func (r relayServer) destination(ctx context.Context) (string, error) {
+	st := r.n.store
+	addr := st.LeaderAPI()
+	switch {
+	case addr == "" || addr == st.APIAddr || !slices.Contains(metadata.ValueFromIncomingContext(ctx, api.LeaderKey), addr):
+		return "", status.Errorf(codes.Unavailable, "node %s does not follow the leader that the call names", st.ID)
+	case st.Level() < scheduler.ReturningWorkers: // the leader would take the end of this node for the death of the worker
+		return "", status.Errorf(codes.FailedPrecondition, "nodes relay from feature level %d, but the farm has level %d: upgrade all nodes, and start them without --hold-level",
+			scheduler.ReturningWorkers, st.Level())
+	}
+	return addr, nil
+}
+
+func dialLeader(ctx context.Context, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, relayDialTimeout)
+	defer cancel()
+	return hosts.Dial(ctx, addr)
+}
