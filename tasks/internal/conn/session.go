@@ -124,7 +124,8 @@ var dialOptions = []grpc.DialOption{
 
 // openAny opens a stream to the next node. If that node neither accepts nor refuses for a while,
 // openAny tries the other nodes at the same time, and returns the first stream that opens. It also
-// returns the number of known nodes. An error means that no node accepted.
+// returns the number of known nodes. An error means that no node accepted. While some addresses stay silent, openAny
+// repeats the given ones that have failed, because the client may reach no others.
 func (c *Conn) openAny() (s *session, round int, err error) {
 	type opened struct {
 		s    *session
@@ -133,6 +134,7 @@ func (c *Conn) openAny() (s *session, round int, err error) {
 	}
 	answers := make(chan opened, MaxNodes)
 	var tried []*session
+	var again []string // given addresses that have failed
 	next := func(addr string, n int) {
 		ctx, fail := context.WithCancelCause(c.ctx)
 		x := &session{addr: addr, ctx: ctx, fail: fail}
@@ -177,8 +179,16 @@ func (c *Conn) openAny() (s *session, round int, err error) {
 				err = a.err
 			} else if !errors.Is(err, ErrDenied) {
 				err = fmt.Errorf("%s: %w", a.s.addr, a.err)
+				if slices.Contains(c.givenAddrs, a.s.addr) {
+					again = append(again, a.s.addr)
+				}
 			}
 		case <-patience.C:
+			if len(again) > 0 && len(tried) >= round && len(tried) < MaxNodes {
+				next(again[0], round)
+				again = again[1:]
+				pending++
+			}
 		}
 		if len(tried) < round {
 			next(c.nextAddress())
