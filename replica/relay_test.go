@@ -154,8 +154,9 @@ func (f *walledFarm) await(what string, ok func(*scheduler.State) bool) {
 // wantSuccess checks that the task "long" succeeds in its first attempt.
 func (f *walledFarm) wantSuccess() {
 	f.t.Helper()
-	time.Sleep(sleeperTime)
-	i, err := f.admin.Get(f.t.Context(), "long")
+	ctx, cancel := context.WithTimeout(f.t.Context(), 2*sleeperTime)
+	defer cancel()
+	i, err := f.admin.Wait(ctx, "long")
 	f.must(err)
 	if i.State != tasks.Succeeded || i.Attempt != 1 || len(i.Causes) > 0 {
 		f.t.Errorf("the task is %s in attempt %d: %q", i.State, i.Attempt, i.Causes)

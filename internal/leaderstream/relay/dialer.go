@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"farm/internal/credential"
 	"farm/internal/net/slowlink"
@@ -82,7 +84,8 @@ func (d *Dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return d.race(ctx, addr)
 }
 
-// race returns the first connection that opens, or the first error.
+// race returns the first connection that opens, or the first error. If the relay has lost this leader too,
+// race does not wait for the direct connection, so that the worker can look for the next leader.
 func (d *Dialer) race(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -113,6 +116,9 @@ func (d *Dialer) race(ctx context.Context, addr string) (net.Conn, error) {
 			return nil, cmp.Or(first, ctx.Err())
 		case err := <-failed:
 			first = cmp.Or(first, err)
+			if status.Code(err) == codes.Unavailable {
+				return nil, first
+			}
 			running--
 		case <-slow.C:
 		}

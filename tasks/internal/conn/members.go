@@ -96,6 +96,7 @@ func (c *Conn) updateMembers(s *session, st *api.Status) {
 		}
 		if move && n.Id == st.Leader && n.Api != s.addr && st.Term > c.movedTerm && c.session == s {
 			c.movedTerm, c.preferredAddr = st.Term, n.Api
+			c.nextAddr = max(slices.Index(addrs, s.addr), 0) // if the leader is out of reach, the client returns
 			s.fail(errMove)
 		}
 	}
