@@ -351,6 +351,7 @@ type Call struct {
 	//	*Call_SealJob
 	//	*Call_GetJob
 	//	*Call_CancelJob
+	//	*Call_LimitJob
 	//	*Call_ListJobs
 	//	*Call_ListFailures
 	//	*Call_RetryJob
@@ -695,6 +696,15 @@ func (x *Call) GetCancelJob() *CancelJob {
 	return nil
 }
 
+func (x *Call) GetLimitJob() *LimitJob {
+	if x != nil {
+		if x, ok := x.Op.(*Call_LimitJob); ok {
+			return x.LimitJob
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetListJobs() *ListJobs {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ListJobs); ok {
@@ -1023,6 +1033,10 @@ type Call_CancelJob struct {
 	CancelJob *CancelJob `protobuf:"bytes,33,opt,name=cancel_job,json=cancelJob,proto3,oneof"`
 }
 
+type Call_LimitJob struct {
+	LimitJob *LimitJob `protobuf:"bytes,650,opt,name=limit_job,json=limitJob,proto3,oneof"`
+}
+
 type Call_ListJobs struct {
 	ListJobs *ListJobs `protobuf:"bytes,34,opt,name=list_jobs,json=listJobs,proto3,oneof"`
 }
@@ -1172,6 +1186,8 @@ func (*Call_SealJob) isCall_Op() {}
 func (*Call_GetJob) isCall_Op() {}
 
 func (*Call_CancelJob) isCall_Op() {}
+
+func (*Call_LimitJob) isCall_Op() {}
 
 func (*Call_ListJobs) isCall_Op() {}
 
@@ -4568,6 +4584,59 @@ func (x *GetJob) GetWait() bool {
 	return false
 }
 
+// LimitJob changes the number of a job's attempts that can run at the same time. It needs feature level 4.
+type LimitJob struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Concurrency   uint32                 `protobuf:"varint,2,opt,name=concurrency,proto3" json:"concurrency,omitempty"` // 0: no limit
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LimitJob) Reset() {
+	*x = LimitJob{}
+	mi := &file_farm_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LimitJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LimitJob) ProtoMessage() {}
+
+func (x *LimitJob) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
+func (*LimitJob) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *LimitJob) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *LimitJob) GetConcurrency() uint32 {
+	if x != nil {
+		return x.Concurrency
+	}
+	return 0
+}
+
 type CancelJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4577,7 +4646,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4589,7 +4658,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4602,7 +4671,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{43}
+	return file_farm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CancelJob) GetId() string {
@@ -4624,7 +4693,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4636,7 +4705,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4649,7 +4718,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{44}
+	return file_farm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -4683,7 +4752,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4695,7 +4764,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4708,7 +4777,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RetryJob) GetId() string {
@@ -4757,7 +4826,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4769,7 +4838,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4782,7 +4851,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListJobs) GetState() string {
@@ -4809,7 +4878,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4821,7 +4890,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4834,7 +4903,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -4862,7 +4931,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4874,7 +4943,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4887,7 +4956,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -4915,7 +4984,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4927,7 +4996,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4940,7 +5009,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -5026,7 +5095,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5038,7 +5107,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5051,7 +5120,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Task) GetId() string {
@@ -5467,7 +5536,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5479,7 +5548,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5492,7 +5561,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -5550,7 +5619,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5562,7 +5631,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5575,7 +5644,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *TaskError) GetKind() string {
@@ -5637,7 +5706,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5649,7 +5718,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5662,7 +5731,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -5809,7 +5878,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5821,7 +5890,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5834,7 +5903,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -5862,7 +5931,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5874,7 +5943,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5887,7 +5956,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -5924,7 +5993,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5936,7 +6005,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5949,7 +6018,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Failure) GetTask() string {
@@ -6002,7 +6071,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6014,7 +6083,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6027,7 +6096,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -6085,7 +6154,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6097,7 +6166,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6110,7 +6179,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -6177,7 +6246,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6189,7 +6258,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6202,7 +6271,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 type Overview struct {
@@ -6223,7 +6292,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6235,7 +6304,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6248,7 +6317,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -6339,7 +6408,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6351,7 +6420,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6364,7 +6433,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -6450,7 +6519,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6462,7 +6531,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6475,7 +6544,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -6528,7 +6597,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6540,7 +6609,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6553,7 +6622,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -6620,7 +6689,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6632,7 +6701,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6645,7 +6714,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -6702,7 +6771,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6714,7 +6783,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6727,7 +6796,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -6779,7 +6848,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6791,7 +6860,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6804,7 +6873,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -6907,7 +6976,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6919,7 +6988,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6932,7 +7001,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GetWork) GetTask() string {
@@ -6954,7 +7023,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6966,7 +7035,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6979,7 +7048,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -7019,7 +7088,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7031,7 +7100,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7044,7 +7113,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -7063,7 +7132,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7075,7 +7144,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7088,7 +7157,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -7110,7 +7179,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7122,7 +7191,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7135,7 +7204,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -7177,7 +7246,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7189,7 +7258,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7202,7 +7271,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ItemChange) GetName() string {
@@ -7238,7 +7307,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7250,7 +7319,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7263,7 +7332,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -7306,7 +7375,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7318,7 +7387,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7331,7 +7400,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -7400,7 +7469,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7412,7 +7481,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7425,7 +7494,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -7463,7 +7532,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7475,7 +7544,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7488,7 +7557,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Namespace) GetName() string {
@@ -7592,7 +7661,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7604,7 +7673,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7617,7 +7686,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -7640,7 +7709,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7652,7 +7721,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7665,7 +7734,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -7715,7 +7784,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7727,7 +7796,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7740,7 +7809,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -7782,7 +7851,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7794,7 +7863,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7807,7 +7876,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Declaration) GetName() string {
@@ -7859,13 +7928,14 @@ type Job struct {
 	Spec          *JobSpec `protobuf:"bytes,503,opt,name=spec,proto3" json:"spec,omitempty"`
 	Cancelled     uint64   `protobuf:"varint,526,opt,name=cancelled,proto3" json:"cancelled,omitempty"`                              // cancelled tasks among failed; counted from feature level 3
 	FoldCancelled uint64   `protobuf:"varint,527,opt,name=fold_cancelled,json=foldCancelled,proto3" json:"fold_cancelled,omitempty"` // the same for fold_failed
+	Concurrency   uint32   `protobuf:"varint,650,opt,name=concurrency,proto3" json:"concurrency,omitempty"`                          // see LimitJob
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7877,7 +7947,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7890,7 +7960,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Job) GetId() string {
@@ -8061,6 +8131,13 @@ func (x *Job) GetFoldCancelled() uint64 {
 	return 0
 }
 
+func (x *Job) GetConcurrency() uint32 {
+	if x != nil {
+		return x.Concurrency
+	}
+	return 0
+}
+
 type JobList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // the newest first
@@ -8070,7 +8147,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8082,7 +8159,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8095,7 +8172,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -8134,7 +8211,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8146,7 +8223,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8159,7 +8236,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Status) GetLeader() string {
@@ -8317,7 +8394,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8329,7 +8406,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8342,7 +8419,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Problem) GetKind() string {
@@ -8399,7 +8476,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8411,7 +8488,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8424,7 +8501,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -8465,7 +8542,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8477,7 +8554,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8490,7 +8567,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -8541,7 +8618,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8553,7 +8630,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8566,7 +8643,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -8784,7 +8861,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8796,7 +8873,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8809,7 +8886,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -8854,7 +8931,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8866,7 +8943,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8879,7 +8956,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -9015,7 +9092,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9027,7 +9104,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9040,7 +9117,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SetAside) GetWork() string {
@@ -9089,7 +9166,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9101,7 +9178,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9114,7 +9191,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -9153,7 +9230,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9165,7 +9242,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9178,7 +9255,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -9265,7 +9342,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9277,7 +9354,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9290,7 +9367,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Output) GetTask() string {
@@ -9341,7 +9418,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9353,7 +9430,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9366,7 +9443,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Progress) GetTask() string {
@@ -9427,7 +9504,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9439,7 +9516,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9452,7 +9529,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -9566,7 +9643,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9578,7 +9655,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9591,7 +9668,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -9663,7 +9740,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9675,7 +9752,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9688,7 +9765,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -9730,7 +9807,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9742,7 +9819,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9755,7 +9832,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -9781,7 +9858,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9793,7 +9870,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9806,7 +9883,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -9845,7 +9922,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9857,7 +9934,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9870,7 +9947,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Hello) GetWorker() string {
@@ -9990,7 +10067,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10002,7 +10079,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10015,7 +10092,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -10050,7 +10127,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10062,7 +10139,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10075,7 +10152,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -10100,7 +10177,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10112,7 +10189,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10125,7 +10202,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 type Location struct {
@@ -10141,7 +10218,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10153,7 +10230,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10166,7 +10243,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Location) GetCluster() string {
@@ -10218,7 +10295,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10230,7 +10307,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10243,7 +10320,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -10296,7 +10373,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10308,7 +10385,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10321,7 +10398,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Complete) GetTask() string {
@@ -10465,7 +10542,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10477,7 +10554,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10490,7 +10567,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -10547,7 +10624,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10559,7 +10636,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10572,7 +10649,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Item) GetKey() string {
@@ -10614,7 +10691,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10626,7 +10703,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10639,7 +10716,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -10670,7 +10747,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10682,7 +10759,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10695,7 +10772,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -10730,7 +10807,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10742,7 +10819,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10755,7 +10832,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Executable) GetArch() string {
@@ -10782,7 +10859,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10794,7 +10871,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10807,7 +10884,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -10834,7 +10911,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10846,7 +10923,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10859,7 +10936,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -10887,7 +10964,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10899,7 +10976,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10912,7 +10989,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -10945,7 +11022,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10957,7 +11034,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10970,7 +11047,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -10990,7 +11067,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11002,7 +11079,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11015,7 +11092,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -11042,7 +11119,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11054,7 +11131,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11067,7 +11144,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -11094,7 +11171,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11106,7 +11183,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11119,7 +11196,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -11150,7 +11227,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11162,7 +11239,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11175,7 +11252,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -11351,7 +11428,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11363,7 +11440,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11376,7 +11453,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -11430,7 +11507,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11442,7 +11519,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11455,7 +11532,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Assign) GetTask() string {
@@ -11675,7 +11752,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11687,7 +11764,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11700,7 +11777,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Dependency) GetTask() string {
@@ -11752,7 +11829,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11764,7 +11841,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11777,7 +11854,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -11817,7 +11894,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11829,7 +11906,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11842,7 +11919,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Shared) GetOwn() string {
@@ -11891,7 +11968,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11903,7 +11980,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11916,7 +11993,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -11945,7 +12022,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11957,7 +12034,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11970,7 +12047,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -12006,7 +12083,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12018,7 +12095,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12031,7 +12108,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -12067,7 +12144,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12079,7 +12156,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12092,7 +12169,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -12132,7 +12209,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12144,7 +12221,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12157,7 +12234,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Commit) GetId() string {
@@ -12198,7 +12275,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12210,7 +12287,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12223,7 +12300,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -12267,7 +12344,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12279,7 +12356,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12292,7 +12369,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -12334,7 +12411,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12346,7 +12423,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12359,7 +12436,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -12387,7 +12464,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12399,7 +12476,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12412,7 +12489,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -12445,7 +12522,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12457,7 +12534,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12470,7 +12547,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -12529,7 +12606,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12541,7 +12618,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12554,7 +12631,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -12608,7 +12685,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12620,7 +12697,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12633,7 +12710,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 type RemoveRequest struct {
@@ -12645,7 +12722,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12657,7 +12734,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12670,7 +12747,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -12691,7 +12768,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12703,7 +12780,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12716,7 +12793,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -12748,7 +12825,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12760,7 +12837,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12773,7 +12850,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 type TrustReply struct {
@@ -12785,7 +12862,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12797,7 +12874,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12810,7 +12887,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -12834,7 +12911,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12846,7 +12923,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12859,7 +12936,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Security) GetMode() string {
@@ -12912,7 +12989,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12924,7 +13001,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12937,7 +13014,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Token) GetId() string {
@@ -13043,7 +13120,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13055,7 +13132,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13068,7 +13145,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -13102,7 +13179,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13114,7 +13191,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13127,7 +13204,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -13146,7 +13223,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13158,7 +13235,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13171,7 +13248,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -13190,7 +13267,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13202,7 +13279,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13215,7 +13292,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -13235,7 +13312,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13247,7 +13324,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13260,7 +13337,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -13279,7 +13356,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13291,7 +13368,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13304,7 +13381,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -13328,7 +13405,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13340,7 +13417,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13353,7 +13430,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -13408,7 +13485,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13420,7 +13497,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13433,7 +13510,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -13452,7 +13529,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13464,7 +13541,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13477,7 +13554,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -13490,7 +13567,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13502,7 +13579,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13515,7 +13592,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -13537,7 +13614,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13549,7 +13626,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13562,7 +13639,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Enroll) GetNode() string {
@@ -13595,7 +13672,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13607,7 +13684,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13620,7 +13697,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -13633,7 +13710,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13645,7 +13722,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13658,7 +13735,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -13677,7 +13754,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xcc\x16\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xff\x16\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -13714,7 +13791,8 @@ const file_farm_proto_rawDesc = "" +
 	"\bseal_job\x18\x1f \x01(\v2\x10.farm.v1.SealJobH\x00R\asealJob\x12*\n" +
 	"\aget_job\x18  \x01(\v2\x0f.farm.v1.GetJobH\x00R\x06getJob\x123\n" +
 	"\n" +
-	"cancel_job\x18! \x01(\v2\x12.farm.v1.CancelJobH\x00R\tcancelJob\x120\n" +
+	"cancel_job\x18! \x01(\v2\x12.farm.v1.CancelJobH\x00R\tcancelJob\x121\n" +
+	"\tlimit_job\x18\x8a\x05 \x01(\v2\x11.farm.v1.LimitJobH\x00R\blimitJob\x120\n" +
 	"\tlist_jobs\x18\" \x01(\v2\x11.farm.v1.ListJobsH\x00R\blistJobs\x12=\n" +
 	"\rlist_failures\x18\x8c\x01 \x01(\v2\x15.farm.v1.ListFailuresH\x00R\flistFailures\x121\n" +
 	"\tretry_job\x18\x8d\x01 \x01(\v2\x11.farm.v1.RetryJobH\x00R\bretryJob\x12,\n" +
@@ -14026,7 +14104,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x06inputs\x18\xc0\x02 \x01(\x04R\x06inputs\",\n" +
 	"\x06GetJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04wait\x18\x02 \x01(\bR\x04wait\"\x1b\n" +
+	"\x04wait\x18\x02 \x01(\bR\x04wait\"<\n" +
+	"\bLimitJob\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
+	"\vconcurrency\x18\x02 \x01(\rR\vconcurrency\"\x1b\n" +
 	"\tCancelJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"4\n" +
 	"\fListFailures\x12\x10\n" +
@@ -14329,7 +14410,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\x9d\x05\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xc0\x05\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -14363,7 +14444,8 @@ const file_farm_proto_rawDesc = "" +
 	"peakMemory\x12%\n" +
 	"\x04spec\x18\xf7\x03 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x1d\n" +
 	"\tcancelled\x18\x8e\x04 \x01(\x04R\tcancelled\x12&\n" +
-	"\x0efold_cancelled\x18\x8f\x04 \x01(\x04R\rfoldCancelled\"+\n" +
+	"\x0efold_cancelled\x18\x8f\x04 \x01(\x04R\rfoldCancelled\x12!\n" +
+	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\"+\n" +
 	"\aJobList\x12 \n" +
 	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xf2\x04\n" +
 	"\x06Status\x12\x16\n" +
@@ -14890,7 +14972,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 163)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 164)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -14938,126 +15020,127 @@ var file_farm_proto_goTypes = []any{
 	(*JobSpec)(nil),           // 43: farm.v1.JobSpec
 	(*SealJob)(nil),           // 44: farm.v1.SealJob
 	(*GetJob)(nil),            // 45: farm.v1.GetJob
-	(*CancelJob)(nil),         // 46: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 47: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 48: farm.v1.RetryJob
-	(*ListJobs)(nil),          // 49: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 50: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 51: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 52: farm.v1.StopWorker
-	(*Task)(nil),              // 53: farm.v1.Task
-	(*AttemptLog)(nil),        // 54: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 55: farm.v1.TaskError
-	(*Outcome)(nil),           // 56: farm.v1.Outcome
-	(*InputError)(nil),        // 57: farm.v1.InputError
-	(*FailureList)(nil),       // 58: farm.v1.FailureList
-	(*Failure)(nil),           // 59: farm.v1.Failure
-	(*TaskList)(nil),          // 60: farm.v1.TaskList
-	(*SearchTasks)(nil),       // 61: farm.v1.SearchTasks
-	(*GetOverview)(nil),       // 62: farm.v1.GetOverview
-	(*Overview)(nil),          // 63: farm.v1.Overview
-	(*QueueActivity)(nil),     // 64: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 65: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 66: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 67: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 68: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 69: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 70: farm.v1.GetWork
-	(*TaskWork)(nil),          // 71: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 72: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 73: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 74: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 75: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 76: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 77: farm.v1.Variable
-	(*NamespaceList)(nil),     // 78: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 79: farm.v1.Namespace
-	(*History)(nil),           // 80: farm.v1.History
-	(*Version)(nil),           // 81: farm.v1.Version
-	(*VariableInfo)(nil),      // 82: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 83: farm.v1.Declaration
-	(*Job)(nil),               // 84: farm.v1.Job
-	(*JobList)(nil),           // 85: farm.v1.JobList
-	(*Status)(nil),            // 86: farm.v1.Status
-	(*Problem)(nil),           // 87: farm.v1.Problem
-	(*LimitUsage)(nil),        // 88: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 89: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 90: farm.v1.NodeInfo
-	(*Mark)(nil),              // 91: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 92: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 93: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 94: farm.v1.WatchRequest
-	(*Event)(nil),             // 95: farm.v1.Event
-	(*Output)(nil),            // 96: farm.v1.Output
-	(*Progress)(nil),          // 97: farm.v1.Progress
-	(*FromWorker)(nil),        // 98: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 99: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 100: farm.v1.CheckpointReply
-	(*Use)(nil),               // 101: farm.v1.Use
-	(*Slots)(nil),             // 102: farm.v1.Slots
-	(*Hello)(nil),             // 103: farm.v1.Hello
-	(*Resources)(nil),         // 104: farm.v1.Resources
-	(*Usage)(nil),             // 105: farm.v1.Usage
-	(*LocateRequest)(nil),     // 106: farm.v1.LocateRequest
-	(*Location)(nil),          // 107: farm.v1.Location
-	(*AttemptRef)(nil),        // 108: farm.v1.AttemptRef
-	(*Complete)(nil),          // 109: farm.v1.Complete
-	(*Condition)(nil),         // 110: farm.v1.Condition
-	(*Item)(nil),              // 111: farm.v1.Item
-	(*Manifest)(nil),          // 112: farm.v1.Manifest
-	(*Attachments)(nil),       // 113: farm.v1.Attachments
-	(*Executable)(nil),        // 114: farm.v1.Executable
-	(*OfferParts)(nil),        // 115: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 116: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 117: farm.v1.PutParts
-	(*PartsKept)(nil),         // 118: farm.v1.PartsKept
-	(*GetParts)(nil),          // 119: farm.v1.GetParts
-	(*PartsFound)(nil),        // 120: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 121: farm.v1.ToWorker
-	(*Instruction)(nil),       // 122: farm.v1.Instruction
-	(*Welcome)(nil),           // 123: farm.v1.Welcome
-	(*Assign)(nil),            // 124: farm.v1.Assign
-	(*Dependency)(nil),        // 125: farm.v1.Dependency
-	(*Load)(nil),              // 126: farm.v1.Load
-	(*Shared)(nil),            // 127: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 128: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 129: farm.v1.Stamp
-	(*Access)(nil),            // 130: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 131: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 132: farm.v1.Commit
-	(*ReadVariables)(nil),     // 133: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 134: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 135: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 136: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 137: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 138: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 139: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 140: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 141: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 142: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 143: farm.v1.TrustReply
-	(*Security)(nil),          // 144: farm.v1.Security
-	(*Token)(nil),             // 145: farm.v1.Token
-	(*CreateToken)(nil),       // 146: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 147: farm.v1.ListTokens
-	(*TokenList)(nil),         // 148: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 149: farm.v1.RemoveToken
-	(*ReadAudit)(nil),         // 150: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 151: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 152: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 153: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 154: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 155: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 156: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 157: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 158: farm.v1.BackupData
-	nil,                       // 159: farm.v1.Work.ArgsEntry
-	nil,                       // 160: farm.v1.Work.FilesEntry
-	nil,                       // 161: farm.v1.Submit.ResourcesEntry
-	nil,                       // 162: farm.v1.JobSpec.FilesEntry
-	nil,                       // 163: farm.v1.Overview.TasksEntry
-	nil,                       // 164: farm.v1.TaskWork.FilesEntry
-	nil,                       // 165: farm.v1.Resources.CountedEntry
+	(*LimitJob)(nil),          // 46: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 47: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 48: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 49: farm.v1.RetryJob
+	(*ListJobs)(nil),          // 50: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 51: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 52: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 53: farm.v1.StopWorker
+	(*Task)(nil),              // 54: farm.v1.Task
+	(*AttemptLog)(nil),        // 55: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 56: farm.v1.TaskError
+	(*Outcome)(nil),           // 57: farm.v1.Outcome
+	(*InputError)(nil),        // 58: farm.v1.InputError
+	(*FailureList)(nil),       // 59: farm.v1.FailureList
+	(*Failure)(nil),           // 60: farm.v1.Failure
+	(*TaskList)(nil),          // 61: farm.v1.TaskList
+	(*SearchTasks)(nil),       // 62: farm.v1.SearchTasks
+	(*GetOverview)(nil),       // 63: farm.v1.GetOverview
+	(*Overview)(nil),          // 64: farm.v1.Overview
+	(*QueueActivity)(nil),     // 65: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 66: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 67: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 68: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 69: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 70: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 71: farm.v1.GetWork
+	(*TaskWork)(nil),          // 72: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 73: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 74: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 75: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 76: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 77: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 78: farm.v1.Variable
+	(*NamespaceList)(nil),     // 79: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 80: farm.v1.Namespace
+	(*History)(nil),           // 81: farm.v1.History
+	(*Version)(nil),           // 82: farm.v1.Version
+	(*VariableInfo)(nil),      // 83: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 84: farm.v1.Declaration
+	(*Job)(nil),               // 85: farm.v1.Job
+	(*JobList)(nil),           // 86: farm.v1.JobList
+	(*Status)(nil),            // 87: farm.v1.Status
+	(*Problem)(nil),           // 88: farm.v1.Problem
+	(*LimitUsage)(nil),        // 89: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 90: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 91: farm.v1.NodeInfo
+	(*Mark)(nil),              // 92: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 93: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 94: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 95: farm.v1.WatchRequest
+	(*Event)(nil),             // 96: farm.v1.Event
+	(*Output)(nil),            // 97: farm.v1.Output
+	(*Progress)(nil),          // 98: farm.v1.Progress
+	(*FromWorker)(nil),        // 99: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 100: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 101: farm.v1.CheckpointReply
+	(*Use)(nil),               // 102: farm.v1.Use
+	(*Slots)(nil),             // 103: farm.v1.Slots
+	(*Hello)(nil),             // 104: farm.v1.Hello
+	(*Resources)(nil),         // 105: farm.v1.Resources
+	(*Usage)(nil),             // 106: farm.v1.Usage
+	(*LocateRequest)(nil),     // 107: farm.v1.LocateRequest
+	(*Location)(nil),          // 108: farm.v1.Location
+	(*AttemptRef)(nil),        // 109: farm.v1.AttemptRef
+	(*Complete)(nil),          // 110: farm.v1.Complete
+	(*Condition)(nil),         // 111: farm.v1.Condition
+	(*Item)(nil),              // 112: farm.v1.Item
+	(*Manifest)(nil),          // 113: farm.v1.Manifest
+	(*Attachments)(nil),       // 114: farm.v1.Attachments
+	(*Executable)(nil),        // 115: farm.v1.Executable
+	(*OfferParts)(nil),        // 116: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 117: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 118: farm.v1.PutParts
+	(*PartsKept)(nil),         // 119: farm.v1.PartsKept
+	(*GetParts)(nil),          // 120: farm.v1.GetParts
+	(*PartsFound)(nil),        // 121: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 122: farm.v1.ToWorker
+	(*Instruction)(nil),       // 123: farm.v1.Instruction
+	(*Welcome)(nil),           // 124: farm.v1.Welcome
+	(*Assign)(nil),            // 125: farm.v1.Assign
+	(*Dependency)(nil),        // 126: farm.v1.Dependency
+	(*Load)(nil),              // 127: farm.v1.Load
+	(*Shared)(nil),            // 128: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 129: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 130: farm.v1.Stamp
+	(*Access)(nil),            // 131: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 132: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 133: farm.v1.Commit
+	(*ReadVariables)(nil),     // 134: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 135: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 136: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 137: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 138: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 139: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 140: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 141: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 142: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 143: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 144: farm.v1.TrustReply
+	(*Security)(nil),          // 145: farm.v1.Security
+	(*Token)(nil),             // 146: farm.v1.Token
+	(*CreateToken)(nil),       // 147: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 148: farm.v1.ListTokens
+	(*TokenList)(nil),         // 149: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 150: farm.v1.RemoveToken
+	(*ReadAudit)(nil),         // 151: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 152: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 153: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 154: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 155: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 156: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 157: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 158: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 159: farm.v1.BackupData
+	nil,                       // 160: farm.v1.Work.ArgsEntry
+	nil,                       // 161: farm.v1.Work.FilesEntry
+	nil,                       // 162: farm.v1.Submit.ResourcesEntry
+	nil,                       // 163: farm.v1.JobSpec.FilesEntry
+	nil,                       // 164: farm.v1.Overview.TasksEntry
+	nil,                       // 165: farm.v1.TaskWork.FilesEntry
+	nil,                       // 166: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -15067,12 +15150,12 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	30,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	31,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	61,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	62,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	67,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	70,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	72,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	76,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	62,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	63,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	68,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	71,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	73,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	77,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	32,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	33,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	34,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -15083,243 +15166,244 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	40,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	41,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	133, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	132, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	134, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	133, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	42,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	44,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	45,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	46,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	49,  // 29: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	47,  // 30: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	48,  // 31: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	50,  // 32: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	22,  // 33: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	23,  // 34: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	10,  // 35: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	11,  // 36: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	17,  // 37: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	18,  // 38: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	19,  // 39: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	20,  // 40: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	51,  // 41: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	52,  // 42: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	12,  // 43: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	146, // 44: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	147, // 45: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	149, // 46: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	150, // 47: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	153, // 48: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	154, // 49: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	155, // 50: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	156, // 51: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	89,  // 52: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	7,   // 53: farm.v1.Reply.error:type_name -> farm.v1.Error
-	53,  // 54: farm.v1.Reply.task:type_name -> farm.v1.Task
-	60,  // 55: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	63,  // 56: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	68,  // 57: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	71,  // 58: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	73,  // 59: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	77,  // 60: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	134, // 61: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	78,  // 62: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	79,  // 63: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	80,  // 64: farm.v1.Reply.history:type_name -> farm.v1.History
-	84,  // 65: farm.v1.Reply.job:type_name -> farm.v1.Job
-	85,  // 66: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	58,  // 67: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	86,  // 68: farm.v1.Reply.status:type_name -> farm.v1.Status
-	25,  // 69: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	15,  // 70: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	16,  // 71: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	92,  // 72: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	13,  // 73: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	144, // 74: farm.v1.Reply.security:type_name -> farm.v1.Security
-	148, // 75: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	151, // 76: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 77: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 78: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	159, // 79: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	33,  // 80: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	160, // 81: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	8,   // 82: farm.v1.Submit.work:type_name -> farm.v1.Work
-	21,  // 83: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	161, // 84: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	113, // 85: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	14,  // 86: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	7,   // 87: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	9,   // 88: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	15,  // 89: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	15,  // 90: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	24,  // 91: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	24,  // 92: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	26,  // 93: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	24,  // 94: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	24,  // 95: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	27,  // 96: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	112, // 97: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	111, // 98: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	43,  // 99: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	162, // 100: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	113, // 101: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	55,  // 102: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	57,  // 103: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	57,  // 104: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	112, // 105: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	112, // 106: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	97,  // 107: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	54,  // 108: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	9,   // 109: farm.v1.Task.options:type_name -> farm.v1.Submit
-	112, // 110: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	55,  // 111: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	105, // 112: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	55,  // 113: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	57,  // 114: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	57,  // 115: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	112, // 116: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	55,  // 117: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	59,  // 118: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	55,  // 119: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	53,  // 120: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	31,  // 121: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	163, // 122: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	64,  // 123: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	65,  // 124: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	66,  // 125: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	65,  // 126: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	69,  // 127: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	105, // 128: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	8,   // 129: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	164, // 130: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	113, // 131: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	74,  // 132: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	75,  // 133: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	112, // 134: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	79,  // 135: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	82,  // 136: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	83,  // 137: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	111, // 138: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	81,  // 139: farm.v1.History.versions:type_name -> farm.v1.Version
-	43,  // 140: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	84,  // 141: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	90,  // 142: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	92,  // 143: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	26,  // 144: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	144, // 145: farm.v1.Status.security:type_name -> farm.v1.Security
-	87,  // 146: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	91,  // 147: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	136, // 148: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	88,  // 149: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	104, // 150: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	104, // 151: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	93,  // 152: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	96,  // 153: farm.v1.Event.output:type_name -> farm.v1.Output
-	97,  // 154: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	53,  // 155: farm.v1.Event.task:type_name -> farm.v1.Task
-	103, // 156: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	109, // 157: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	108, // 158: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	108, // 159: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	96,  // 160: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	97,  // 161: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	102, // 162: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	99,  // 163: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	101, // 164: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	7,   // 165: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	108, // 166: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	108, // 167: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	104, // 168: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	165, // 169: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 170: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	111, // 171: farm.v1.Complete.put:type_name -> farm.v1.Item
-	56,  // 172: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 173: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	130, // 174: farm.v1.Complete.access:type_name -> farm.v1.Access
-	110, // 175: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	112, // 176: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	105, // 177: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	112, // 178: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	112, // 179: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	114, // 180: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	112, // 181: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	112, // 182: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	112, // 183: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 184: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 185: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 186: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	122, // 187: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	123, // 188: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	124, // 189: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	108, // 190: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	108, // 191: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	108, // 192: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	108, // 193: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	100, // 194: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	123, // 195: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 196: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	126, // 197: farm.v1.Assign.load:type_name -> farm.v1.Load
-	127, // 198: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	112, // 199: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	125, // 200: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	104, // 201: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	113, // 202: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	112, // 203: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	111, // 204: farm.v1.Load.items:type_name -> farm.v1.Item
-	128, // 205: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	108, // 206: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	129, // 207: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	111, // 208: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	129, // 209: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	131, // 210: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 211: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	111, // 212: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	130, // 213: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 214: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	129, // 215: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	129, // 216: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	135, // 217: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	77,  // 218: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 219: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	136, // 220: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	136, // 221: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 222: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	145, // 223: farm.v1.Security.token:type_name -> farm.v1.Token
-	145, // 224: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	145, // 225: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	152, // 226: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 227: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 228: farm.v1.Farm.One:input_type -> farm.v1.Call
-	94,  // 229: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	157, // 230: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	98,  // 231: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	106, // 232: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	115, // 233: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	117, // 234: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	119, // 235: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	137, // 236: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	138, // 237: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	140, // 238: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	139, // 239: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	142, // 240: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 241: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 242: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	95,  // 243: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	158, // 244: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	121, // 245: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	107, // 246: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	116, // 247: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	118, // 248: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	120, // 249: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	90,  // 250: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	141, // 251: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	141, // 252: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	141, // 253: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	143, // 254: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	241, // [241:255] is the sub-list for method output_type
-	227, // [227:241] is the sub-list for method input_type
-	227, // [227:227] is the sub-list for extension type_name
-	227, // [227:227] is the sub-list for extension extendee
-	0,   // [0:227] is the sub-list for field type_name
+	47,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	46,  // 29: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	50,  // 30: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	48,  // 31: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	49,  // 32: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	51,  // 33: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	22,  // 34: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	23,  // 35: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	10,  // 36: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	11,  // 37: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	17,  // 38: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	18,  // 39: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	19,  // 40: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	20,  // 41: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	52,  // 42: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	53,  // 43: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	12,  // 44: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	147, // 45: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	148, // 46: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	150, // 47: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	151, // 48: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	154, // 49: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	155, // 50: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	156, // 51: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	157, // 52: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	90,  // 53: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	7,   // 54: farm.v1.Reply.error:type_name -> farm.v1.Error
+	54,  // 55: farm.v1.Reply.task:type_name -> farm.v1.Task
+	61,  // 56: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	64,  // 57: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	69,  // 58: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	72,  // 59: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	74,  // 60: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	78,  // 61: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	135, // 62: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	79,  // 63: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	80,  // 64: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	81,  // 65: farm.v1.Reply.history:type_name -> farm.v1.History
+	85,  // 66: farm.v1.Reply.job:type_name -> farm.v1.Job
+	86,  // 67: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	59,  // 68: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	87,  // 69: farm.v1.Reply.status:type_name -> farm.v1.Status
+	25,  // 70: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	15,  // 71: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	16,  // 72: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	93,  // 73: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	13,  // 74: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	145, // 75: farm.v1.Reply.security:type_name -> farm.v1.Security
+	149, // 76: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	152, // 77: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 78: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 79: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	160, // 80: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	33,  // 81: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	161, // 82: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	8,   // 83: farm.v1.Submit.work:type_name -> farm.v1.Work
+	21,  // 84: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	162, // 85: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	114, // 86: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	14,  // 87: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	7,   // 88: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	9,   // 89: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	15,  // 90: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	15,  // 91: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	24,  // 92: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	24,  // 93: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	26,  // 94: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	24,  // 95: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	24,  // 96: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	27,  // 97: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	113, // 98: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	112, // 99: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	43,  // 100: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	163, // 101: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	114, // 102: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	56,  // 103: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	58,  // 104: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	58,  // 105: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	113, // 106: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	113, // 107: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	98,  // 108: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	55,  // 109: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	9,   // 110: farm.v1.Task.options:type_name -> farm.v1.Submit
+	113, // 111: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	56,  // 112: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	106, // 113: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	56,  // 114: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	58,  // 115: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	58,  // 116: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	113, // 117: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	56,  // 118: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	60,  // 119: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	56,  // 120: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	54,  // 121: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	31,  // 122: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	164, // 123: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	65,  // 124: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	66,  // 125: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	67,  // 126: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	66,  // 127: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	70,  // 128: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	106, // 129: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	8,   // 130: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	165, // 131: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	114, // 132: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	75,  // 133: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	76,  // 134: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	113, // 135: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	80,  // 136: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	83,  // 137: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	84,  // 138: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	112, // 139: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	82,  // 140: farm.v1.History.versions:type_name -> farm.v1.Version
+	43,  // 141: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	85,  // 142: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	91,  // 143: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	93,  // 144: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	26,  // 145: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	145, // 146: farm.v1.Status.security:type_name -> farm.v1.Security
+	88,  // 147: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	92,  // 148: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	137, // 149: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	89,  // 150: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	105, // 151: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	105, // 152: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	94,  // 153: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	97,  // 154: farm.v1.Event.output:type_name -> farm.v1.Output
+	98,  // 155: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	54,  // 156: farm.v1.Event.task:type_name -> farm.v1.Task
+	104, // 157: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	110, // 158: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	109, // 159: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	109, // 160: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	97,  // 161: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	98,  // 162: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	103, // 163: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	100, // 164: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	102, // 165: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	7,   // 166: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	109, // 167: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	109, // 168: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	105, // 169: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	166, // 170: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 171: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	112, // 172: farm.v1.Complete.put:type_name -> farm.v1.Item
+	57,  // 173: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 174: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	131, // 175: farm.v1.Complete.access:type_name -> farm.v1.Access
+	111, // 176: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	113, // 177: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	106, // 178: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	113, // 179: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	113, // 180: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	115, // 181: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	113, // 182: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	113, // 183: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	113, // 184: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 185: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 186: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 187: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	123, // 188: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	124, // 189: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	125, // 190: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	109, // 191: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	109, // 192: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	109, // 193: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	109, // 194: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	101, // 195: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	124, // 196: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 197: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	127, // 198: farm.v1.Assign.load:type_name -> farm.v1.Load
+	128, // 199: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	113, // 200: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	126, // 201: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	105, // 202: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	114, // 203: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	113, // 204: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	112, // 205: farm.v1.Load.items:type_name -> farm.v1.Item
+	129, // 206: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	109, // 207: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	130, // 208: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	112, // 209: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	130, // 210: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	132, // 211: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 212: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	112, // 213: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	131, // 214: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 215: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	130, // 216: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	130, // 217: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	136, // 218: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	78,  // 219: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 220: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	137, // 221: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	137, // 222: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 223: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	146, // 224: farm.v1.Security.token:type_name -> farm.v1.Token
+	146, // 225: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	146, // 226: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	153, // 227: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 228: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 229: farm.v1.Farm.One:input_type -> farm.v1.Call
+	95,  // 230: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	158, // 231: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	99,  // 232: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	107, // 233: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	116, // 234: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	118, // 235: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	120, // 236: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	138, // 237: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	139, // 238: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	141, // 239: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	140, // 240: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	143, // 241: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 242: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 243: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	96,  // 244: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	159, // 245: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	122, // 246: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	108, // 247: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	117, // 248: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	119, // 249: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	121, // 250: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	91,  // 251: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	142, // 252: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	142, // 253: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	142, // 254: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	144, // 255: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	242, // [242:256] is the sub-list for method output_type
+	228, // [228:242] is the sub-list for method input_type
+	228, // [228:228] is the sub-list for extension type_name
+	228, // [228:228] is the sub-list for extension extendee
+	0,   // [0:228] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -15355,6 +15439,7 @@ func file_farm_proto_init() {
 		(*Call_SealJob)(nil),
 		(*Call_GetJob)(nil),
 		(*Call_CancelJob)(nil),
+		(*Call_LimitJob)(nil),
 		(*Call_ListJobs)(nil),
 		(*Call_ListFailures)(nil),
 		(*Call_RetryJob)(nil),
@@ -15407,13 +15492,13 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[92].OneofWrappers = []any{
+	file_farm_proto_msgTypes[93].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[119].OneofWrappers = []any{
+	file_farm_proto_msgTypes[120].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -15425,14 +15510,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[134].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[135].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   163,
+			NumMessages:   164,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

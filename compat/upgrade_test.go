@@ -33,12 +33,14 @@ func TestUpgradeKeepsWork(t *testing.T) {
 		m.checkNoCheckpoints()
 		m.checkNoResources()
 		m.checkNoLossLimits()
+		m.checkNoJobLimits()
 		m.checkUsage(false)
 	}
 
 	m.upgradeAll()
 	m.checkCheckpoints()
 	m.checkResources()
+	m.checkJobLimits()
 	m.checkUsage(true)
 	m.expect("shop", "stock += 4; stock", "6")
 	_, err = order.Wait(m.ctx)

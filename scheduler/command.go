@@ -71,7 +71,8 @@ const (
 	cmdCreateAllowed   = 82 // CreateToken with Grant.Allow
 	cmdHeld            = 83 // attempts, then the WorkerUp to which they belong
 	cmdOrderWorker     = 84
-	cmdNewest          = cmdOrderWorker
+	cmdLimitJob        = 85
+	cmdNewest          = cmdLimitJob
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -582,6 +583,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &SealJob{ID: r.String(), Total: r.Uint()}
 	case cmdCancelJob:
 		return &CancelJob{ID: r.String()}
+	case cmdLimitJob:
+		return &LimitJob{ID: r.String(), Concurrency: uint32(r.Uint())}
 	case cmdTick:
 		return &Tick{}
 	case cmdUpload:

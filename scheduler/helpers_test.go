@@ -559,6 +559,8 @@ func (g *traffic) job() Command {
 			c.Fold, c.Ordered = "n0", g.s.Level >= OrderedFolds && !g.one(3)
 		}
 		return c
+	case g.s.Level >= JobLimits && g.one(3):
+		return &LimitJob{ID: id, Concurrency: g.rnd.Uint32N(3)}
 	case g.one(3):
 		return &CancelJob{ID: id}
 	case g.one(3):

@@ -51,6 +51,9 @@ type Job struct {
 	// peak memory, see recordUsage.
 	CPUMicros, PeakKiB uint64
 
+	// Concurrency is the number of its attempts that can run at the same time, or 0 for any number. See LimitJob.
+	Concurrency uint32
+
 	// Attached has the attachments that its tasks inherit, or is nil.
 	Attached *Attachments
 
@@ -79,6 +82,10 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == cancelledTasksVersion {
 		cancelledTasks, cancelledFolds, v = r.Uint(), r.Uint(), r.Byte()
 	}
+	var concurrency uint32
+	if v == limitedVersion {
+		concurrency, v = uint32(r.Uint()), r.Byte()
+	}
 	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
@@ -86,6 +93,7 @@ func decodeJob(b []byte) (*Job, error) {
 		Failed: r.Uint(), Folds: r.Uint(), Folded: r.Uint(), FoldFailed: r.Uint(), LastFold: r.String(), FirstError: r.String(), Created: r.Int(), Finished: r.Int()}
 	j.CPUMicros, j.PeakKiB = usage.CPUMicros, usage.PeakKiB
 	j.Attached, j.released = attached, released
+	j.Concurrency = concurrency
 	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
@@ -152,6 +160,9 @@ func (j *Job) append(b []byte) []byte {
 	}
 	if j.CancelledTasks+j.CancelledFolds > 0 {
 		b = wire.AppendUint(wire.AppendUint(append(b, cancelledTasksVersion), j.CancelledTasks), j.CancelledFolds)
+	}
+	if j.Concurrency > 0 {
+		b = wire.AppendUint(append(b, limitedVersion), uint64(j.Concurrency))
 	}
 	b = append(b, format)
 	b = wire.AppendString(b, j.ID)

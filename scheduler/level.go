@@ -121,6 +121,8 @@ const (
 	SickWorkers = 4
 	// lossLimits is the level from which tasks can have the option FailAfterLosses, see task_losses.go.
 	lossLimits = 4
+	// JobLimits is the level from which a job can limit its running attempts, see job_limit.go.
+	JobLimits = 4
 )
 
 // RaiseLevel raises the feature level.

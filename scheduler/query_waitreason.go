@@ -58,6 +58,8 @@ func (w WaitReasons) ofPlacement(t *placement.Task) WaitReason {
 		return WaitReason{Text: "a limit of its key", Limited: true}
 	case placement.QueueLimit:
 		return WaitReason{Text: "a limit of its queue", Limited: true}
+	case placement.JobAtLimit:
+		return WaitReason{Text: "the limit of its job (-j)", Limited: true}
 	}
 	return WaitReason{Text: w.describer.WaitsFor(t), Stuck: !t.Served()}
 }

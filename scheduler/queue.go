@@ -133,8 +133,8 @@ func (l queueList) hasRoomFor(o *TaskOptions, level uint64) Result {
 	case o.Key == "" || q.HasKey(o.Key):
 	case p.Keys() >= maxKeys(level):
 		return refuse(Limit, "%d keys are in use, which is the limit", p.Keys())
-	case q != nil && q.State().Keys >= MaxKeys:
-		return refuse(Limit, "%d keys are in use in queue %s, which is the limit", q.State().Keys, name)
+	case q != nil && q.Keys() >= MaxKeys:
+		return refuse(Limit, "%d keys are in use in queue %s, which is the limit", q.Keys(), name)
 	}
 	if p.NeedsSets() >= MaxNeedsSets && !p.HasNeeds(o.Needs) {
 		return refuse(Limit, "waiting and running tasks have %d different sets of needs, which is the limit", p.NeedsSets())

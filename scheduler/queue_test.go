@@ -147,6 +147,10 @@ func (s *State) canStart(t *TaskRecord) bool {
 			held, _ = s.held(q.KeyLimits, k.Next, name, key)
 		}
 	}
+	if j := s.jobs[t.Job]; j != nil && j.Concurrency > 0 && t.FoldOf == "" {
+		running := s.live.where(func(o *TaskRecord) bool { return o.Job == t.Job && o.FoldOf == "" && o.State == Running })
+		held = held || len(running) >= int(j.Concurrency)
+	}
 	return !held
 }
 

@@ -182,6 +182,8 @@ func (s *State) Step(c Command) Result {
 		r = s.sealJob(c)
 	case *CancelJob:
 		r = s.cancelJob(c)
+	case *LimitJob:
+		r = limitJob(s, c)
 	case *Replace:
 		r = s.replace(c)
 	case *Tick:

@@ -34,7 +34,7 @@ func (s *State) joinPlacement(t *TaskRecord) {
 	if t.Kind != Run {
 		return
 	}
-	d := placement.Demand{Needs: s.access.tokens.needsOf(t), Avoid: s.health.avoided(t)}
+	d := placement.Demand{Needs: s.access.tokens.needsOf(t), Avoid: s.health.avoided(t), JobLimit: s.jobs[t.Job].limitOf(t)}
 	if o := t.Options; o != nil {
 		d.Queue, d.Key, d.Request = o.Queue, o.Key, o.Requires.request()
 	}

@@ -55,6 +55,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	cancel ID, retry ID, discard ID
 //	level [to=N]                        raise the feature level, to the newest if N is not given
 //	open JOB [fold=N] [ordered] [work=KIND] [program=ARCH:PART] [shared=PART], seal JOB [total=N], stop JOB
+//	limit JOB conc=N
 //	replace JOB task=ID by=ID,... [round=N] [more]
 //	tick
 //	show NAME ...                       show tasks, namespaces, workers or jobs
@@ -284,6 +285,8 @@ func (p *player) command() Command {
 		return &SealJob{ID: name, Total: uint64(f.number("total", 0))}
 	case "stop":
 		return &CancelJob{ID: name}
+	case "limit":
+		return &LimitJob{ID: name, Concurrency: uint32(f.number("conc", 0))}
 	case "replace":
 		return p.replace(name)
 	case "queue":

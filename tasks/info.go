@@ -488,6 +488,8 @@ type Job struct {
 	Parameters                string // for a program: the names of Call's parameters with commas, if it has several
 	KeepFiles                 bool
 	ProgramBytes, SharedBytes int64
+	// Concurrency is the number of its tasks that can run at the same time, or 0 for any number. See Client.LimitJob.
+	Concurrency int
 
 	cancelling bool // the job is cancelled, but some of its tasks have not ended
 }
@@ -498,6 +500,7 @@ func newJob(j *api.Job) *Job {
 		Inputs: j.GetInputs(), Done: j.GetDone(), Retries: j.GetRetries(), Incomplete: incompleteText(j), cancelling: j.GetCancelling(),
 		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
 	job.Cancelled, job.FoldCancelled = j.GetCancelled(), j.GetFoldCancelled()
+	job.Concurrency = int(j.GetConcurrency())
 	if s := j.GetSpec(); s != nil {
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
 		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles

@@ -82,6 +82,10 @@ type Map struct {
 	// inputs take. It changes no outcome, unless Call changes package variables: farm divides a task
 	// whose inputs cannot succeed together.
 	Chunk int
+	// Concurrency is the number of inputs that can run at the same time, on all workers together. The farm keeps
+	// it with the job, see Client.LimitJob. With 0, a new job has no limit and a continued one keeps its limit;
+	// NoLimit removes that. A limit needs feature level 4.
+	Concurrency int
 	// Timeout and Retries apply to each input.
 	Timeout  time.Duration
 	Retries  int

@@ -90,6 +90,11 @@ func (m *mapper) check(ctx context.Context) error {
 			return err
 		}
 	}
+	if n := m.spec.Concurrency; n != 0 && n != NoLimit {
+		if err := m.c.checkConcurrency(ctx, n); err != nil {
+			return err
+		}
+	}
 	if k := m.spec.kind(); k.Name != kinds.Cell {
 		return m.c.conn.CheckKind(ctx, k)
 	}

@@ -244,9 +244,12 @@ func (m *mapper) openJob(ctx context.Context) error {
 	return nil
 }
 
-// openOrResume is like openJob, but it also resumes a cancelled job, if the farm can do that.
+// openOrResume is like openJob, but it also sets the limit, and resumes a cancelled job if the farm can do that.
 func (m *mapper) openOrResume(ctx context.Context) error {
-	if err := m.openJob(ctx); err != nil || !m.job.resumable() {
+	if err := m.openJob(ctx); err != nil {
+		return err
+	}
+	if err := m.limitJob(ctx); err != nil || !m.job.resumable() {
 		return err
 	}
 	known, err := m.c.conn.AtLevel(ctx, resumeLevel)

@@ -110,6 +110,7 @@ type expectedJob struct {
 	cancelled bool
 	ended     bool
 	round     uint64
+	most      uint32          // attempts that can run at once; 0: no limit
 	tasks     []string        // IDs of the tasks that count
 	owed      map[string]bool // tasks that succeeded after the job was cancelled, and are not folded
 	folded    map[string]bool // tasks whose fold succeeded
@@ -242,6 +243,8 @@ func describe(cmd scheduler.Command, r scheduler.Result) string {
 		text += " " + x.ID
 	case *scheduler.CancelJob:
 		text += " " + x.ID
+	case *scheduler.LimitJob:
+		text += fmt.Sprintf(" %s: %d", x.ID, x.Concurrency)
 	case *scheduler.Retry:
 		text += " " + x.ID
 	case *scheduler.WorkerSlots:
@@ -415,6 +418,8 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 		c.checkLosses(b, true, "worker "+x.Worker+" started again")
 	case *scheduler.OpenJob:
 		c.jobs[x.ID] = &expectedJob{fold: x.Fold, owed: map[string]bool{}, folded: map[string]bool{}}
+	case *scheduler.LimitJob:
+		c.jobs[x.ID].most = x.Concurrency
 	case *scheduler.RaiseLevel:
 		c.oldAttempts = map[attemptID]bool{}
 		for _, k := range c.tasks {

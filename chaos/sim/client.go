@@ -49,6 +49,10 @@ func (w *world) inject(e *Event) {
 		w.request("seal "+e.ID, func() scheduler.Command { return &scheduler.SealJob{ID: e.ID, Total: uint64(e.N)} })
 	case doCancelJob:
 		w.request("cancel job "+e.ID, func() scheduler.Command { return &scheduler.CancelJob{ID: e.ID} })
+	case doLimitJob:
+		w.request(strings.Join(strings.Fields(e.String()), " "), func() scheduler.Command {
+			return &scheduler.LimitJob{ID: e.ID, Concurrency: uint32(max(e.N, 0))}
+		})
 	case doRetry:
 		w.request(fmt.Sprintf("retry %s %s %d", e.ID, e.Arg, e.N), func() scheduler.Command { return e.retryCommand(w.checker.finalState(e.Arg)) })
 	case doQueue:

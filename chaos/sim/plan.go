@@ -60,6 +60,7 @@ const (
 	doOpenJob   = "open-job"   // ID NS
 	doSealJob   = "seal-job"   // ID N
 	doCancelJob = "cancel-job" // ID
+	doLimitJob  = "limit-job"  // ID N
 	doRetry     = "retry"      // ID N Arg: retry task Arg of job ID in round N
 	doRead      = "read"       // ID
 	doQueue     = "queue"      // ID Op N For Try, see opPause
@@ -135,6 +136,7 @@ func Draw(seed uint64) *Plan {
 	d.addLateReturns()
 	d.addResources()
 	d.addSickness()
+	d.addJobLimits()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan
 }

@@ -156,6 +156,7 @@ func (c *checker) checkLimits(k *expectedTask) {
 	if q.paused {
 		c.w.fail("limit", "task %s starts in queue %s, which is paused", k.id, k.queue)
 	}
+	c.checkJobLimit(k)
 	c.checkLimit(k.queue, q.most, q.every, func(o *expectedTask) bool { return o.queue == k.queue })
 	if k.key != "" {
 		c.checkLimit(k.queue+"/"+k.key, q.mostKey, q.everyOfKey, func(o *expectedTask) bool { return o.queue == k.queue && o.key == k.key })

@@ -196,7 +196,7 @@ func (c *checker) oldestRequest() *scheduler.TaskRecord {
 			continue
 		}
 		q := c.queues.of(k.queue)
-		if t.Namespace == "" && !t.IsTransaction() && t.NotBefore <= c.clock && t.Awaits() == nil && k.key == "" && !q.paused && q.most == 0 && q.every.Count == 0 {
+		if t.Namespace == "" && !t.IsTransaction() && t.NotBefore <= c.clock && t.Awaits() == nil && k.key == "" && !q.paused && q.most == 0 && q.every.Count == 0 && c.jobLimit(k) == 0 {
 			k.waitingAfter = t.Attempt + 1
 		}
 		if oldest == nil || t.Order < oldest.Order {

@@ -112,7 +112,7 @@ func (c *checker) mustContinue(id attemptID) bool {
 		return false
 	}
 	q := c.queues.of(k.queue)
-	return q.most == 0 && q.mostKey == 0 && (len(x.versions) == 0 || len(c.bank.sharers) == 0 && maps.Equal(x.versions, c.versionsOf(k)))
+	return c.jobLimit(k) == 0 && q.most == 0 && q.mostKey == 0 && (len(x.versions) == 0 || len(c.bank.sharers) == 0 && maps.Equal(x.versions, c.versionsOf(k)))
 }
 
 // checkReturn checks that the lost attempts of a worker continue when it registers, and forgets the others.
@@ -159,6 +159,7 @@ func (c *checker) checkResumed(e *scheduler.Effect) {
 	if k.key != "" {
 		c.checkLimit(k.queue+"/"+k.key, q.mostKey, scheduler.Rate{}, func(o *expectedTask) bool { return o.queue == k.queue && o.key == k.key })
 	}
+	c.checkJobLimit(k)
 	c.w.stats.Continued++
 }
 

@@ -31,7 +31,7 @@ type app struct {
 func (a *app) run(ctx context.Context, args []string) int {
 	args = loginFlagsFirst(args)
 	c := a.cli(args)
-	err := c.RunContext(ctx, helpOfSubcommand(c, args))
+	err := c.RunContext(ctx, cmdline.SeparateNumbers(c, helpOfSubcommand(c, args)))
 	if lost := context.Cause(ctx); errors.Is(lost, console.ErrOutput) {
 		err = lost // the failed write is the reason for every other error
 	}

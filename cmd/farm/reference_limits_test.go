@@ -99,6 +99,8 @@ var limitTables = []struct {
 	}},
 	{"Jobs", []limit{
 		{"unfinished jobs", "scheduler.MaxJobs", "number"},
+		{"greatest value of `-j`", "scheduler.MaxJobConcurrency", "number"},
+		{"slots that `-j` gives a local farm", "cmd/farm/internal/connect.maxLeastSlots", "number"},
 		{"inputs in one task", "tasks.MaxChunk", "number"},
 		{"the same if they are very short, and farm chooses the number", "internal/taskopts/batches.Large", "number"},
 		{"inputs in one task, together", "tasks.MaxChunkBytes", "bytes"},

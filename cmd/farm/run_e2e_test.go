@@ -92,7 +92,7 @@ func TestRun(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"Inputs": f.testInputs, "Files": f.testFiles, "Environment": f.testEnvironment, "Output": f.testOutput, "Failures": f.testFailures,
 		"Folds": f.testFolds, "FollowAndCancel": f.testFollowAndCancel, "OutputLimit": f.testOutputLimit, "LikeParallel": f.testLikeParallel,
-		"Tables": f.testTables, "Advice": f.testAdvice,
+		"Tables": f.testTables, "Advice": f.testAdvice, "Limit": f.testLimit, "Timers": f.testTimers,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 	}

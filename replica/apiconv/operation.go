@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
@@ -72,6 +73,8 @@ func OperationOf(c *api.Call) *Operation {
 		return sealJob(op.SealJob)
 	case *api.Call_CancelJob:
 		return Change(&scheduler.CancelJob{ID: op.CancelJob.Id}, ShowJob(op.CancelJob.Id))
+	case *api.Call_LimitJob:
+		return limitJob(op.LimitJob)
 	case *api.Call_ListMapTasks:
 		return &Operation{Reply: listMapTasks(op.ListMapTasks)}
 	case *api.Call_ListFailures:
@@ -215,6 +218,15 @@ func sealJob(q *api.SealJob) *Operation {
 			c.Inputs = q.Inputs
 		}
 		return c, nil
+	}}
+}
+
+func limitJob(q *api.LimitJob) *Operation {
+	return &Operation{Reply: ShowJob(q.GetId()), Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
+		if s.Level < scheduler.JobLimits { // the command would stop the nodes of earlier releases
+			return nil, taskopts.ErrConcurrencyLevel
+		}
+		return &scheduler.LimitJob{ID: q.GetId(), Concurrency: q.GetConcurrency()}, nil
 	}}
 }
 

@@ -155,7 +155,7 @@ func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 // Job describes a job for clients.
 func Job(j *scheduler.Job) *api.Job {
 	v := &api.Job{Id: j.ID, Total: j.Total, Succeeded: j.Succeeded, Failed: j.Failed, Folds: j.Folds, Folded: j.Folded,
-		Cancelled: j.CancelledTasks, FoldCancelled: j.CancelledFolds,
+		Cancelled: j.CancelledTasks, FoldCancelled: j.CancelledFolds, Concurrency: j.Concurrency,
 		FoldFailed: j.FoldFailed, LastFold: j.LastFold, FirstError: j.FirstError, Created: j.Created, Finished: j.Finished,
 		Inputs: j.Inputs, Done: j.Done, Retries: j.Round, Spawned: j.Spawned, By: j.By,
 		Incomplete: incomplete(j), Cancelling: j.Cancelled && j.Finished == 0, CpuMicros: int64(j.CPUMicros), PeakMemory: int64(j.PeakKiB) * resources.KiB}

@@ -9,7 +9,7 @@ type Booking struct {
 	Shared bool
 }
 
-// Book counts an attempt for its worker and for the limits of its queue and key. Take or CanFollow
+// Book counts an attempt for its worker and for the limits of its queue, key and job. Take or CanFollow
 // must have allowed it.
 func (p *Placement) Book(b Booking) { p.book(b, p.startAttempt) }
 
@@ -19,6 +19,9 @@ func (p *Placement) LoadBooking(b Booking) { p.book(b, func(l *limiter) { l.runn
 
 func (p *Placement) book(b Booking, count func(*limiter)) {
 	count(&b.Task.bucket.subqueue.queue.limiter)
+	if j := b.Task.bucket.subqueue.job; j != nil {
+		count(&j.limiter)
+	}
 	if k := b.Task.bucket.key; k != nil {
 		p.changeRunning(k, func() { count(&k.limiter) })
 	}
@@ -34,6 +37,9 @@ func (p *Placement) book(b Booking, count func(*limiter)) {
 // had been enqueued with this order.
 func (p *Placement) Release(b Booking, served uint64) {
 	p.endAttempt(&b.Task.bucket.subqueue.queue.limiter)
+	if j := b.Task.bucket.subqueue.job; j != nil {
+		p.endAttempt(&j.limiter)
+	}
 	if k := b.Task.bucket.key; k != nil {
 		p.changeRunning(k, func() {
 			p.endAttempt(&k.limiter)

@@ -6,11 +6,12 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// subqueue is the part of a queue whose tasks have the same needs and the same request.
+// subqueue is the part of a queue whose tasks have the same needs, request and limit of a job.
 type subqueue struct {
 	queue       *Queue
 	needs       *needsSet
 	request     *request // nil: none
+	job         *job     // nil: no limit of a job applies
 	bucketCount int      // number of its buckets
 	ready       heap.Heap[*bucket]
 	turns       heap.Heap[byTurn[*bucket]]
@@ -26,7 +27,7 @@ type subqueue struct {
 	noRoomAt    int
 }
 
-// bucket is a group of candidates with the same needs, request, queue and key.
+// bucket is a group of candidates with the same subqueue and key.
 type bucket struct {
 	subqueue   *subqueue
 	key        *key // nil: tasks without a key
@@ -40,6 +41,11 @@ type subqueueKey struct {
 	queue   *Queue
 	needs   *needsSet
 	request *request
+	job     *job
+}
+
+func (sub *subqueue) key() subqueueKey {
+	return subqueueKey{sub.queue, sub.needs, sub.request, sub.job}
 }
 
 type bucketKey struct {
@@ -70,11 +76,11 @@ func (p *Placement) updateBucket(b *bucket) {
 
 func (p *Placement) updateSubqueue(sub *subqueue) {
 	if sub.request != nil {
-		p.asking.Update(sub, sub.ready.Len() > 0)
+		p.asking.Update(sub, sub.ready.Len() > 0 && !sub.heldByJob())
 		return
 	}
 	g := sub.needs.group
-	g.ready.Update(sub, sub.ready.Len() > 0 && !sub.queue.limiter.blocked)
+	g.ready.Update(sub, sub.ready.Len() > 0 && !sub.queue.limiter.blocked && !sub.heldByJob())
 	p.updateSubqueueTurn(sub)
 	p.updateGroup(g)
 }
@@ -87,13 +93,16 @@ func (p *Placement) updateGroup(g *workerGroup) {
 // ---- buckets of live tasks ----
 
 // openBucket returns a bucket, and creates it if necessary.
-func (p *Placement) openBucket(q *Queue, set *needsSet, r *request, k *key) *bucket {
-	sub := p.subqueues[subqueueKey{q, set, r}]
+func (p *Placement) openBucket(at subqueueKey, k *key) *bucket {
+	sub, r := p.subqueues[at], at.request
 	if sub == nil {
-		sub = &subqueue{queue: q, needs: set, request: r}
-		p.subqueues[subqueueKey{q, set, r}] = sub
-		set.subqueues = append(set.subqueues, sub)
-		q.subqueues = append(q.subqueues, sub)
+		sub = &subqueue{queue: at.queue, needs: at.needs, request: r, job: at.job}
+		p.subqueues[at] = sub
+		at.needs.subqueues = append(at.needs.subqueues, sub)
+		at.queue.subqueues = append(at.queue.subqueues, sub)
+		if at.job != nil {
+			at.job.subqueues = append(at.job.subqueues, sub)
+		}
 		if r != nil {
 			r.subqueues++
 			p.findServer(sub)
@@ -126,7 +135,10 @@ func (p *Placement) removeEmptyBucket(b *bucket) {
 	}
 	sub.bucketCount--
 	if sub.bucketCount == 0 {
-		delete(p.subqueues, subqueueKey{sub.queue, sub.needs, sub.request})
+		delete(p.subqueues, sub.key())
+		if sub.job != nil {
+			p.leaveJob(sub)
+		}
 		if r := sub.request; r != nil {
 			p.expiries.Remove(byEnd{sub})
 			r.subqueues--

@@ -18,6 +18,7 @@ const (
 	Paused     Obstacle = iota + 1 // its queue is paused
 	KeyLimit                       // its key is at a limit
 	QueueLimit                     // its queue is at a limit
+	JobAtLimit                     // its job is at its limit
 	NoWorker                       // no worker with its needs has room
 )
 
@@ -30,6 +31,8 @@ func (t *Task) Obstacle() Obstacle {
 		return KeyLimit
 	case q.limiter.blocked:
 		return QueueLimit
+	case t.bucket.subqueue.heldByJob():
+		return JobAtLimit
 	}
 	return NoWorker
 }
@@ -54,6 +57,9 @@ func (d Describer) WaitsFor(t *Task) string {
 	}
 	if l := &t.bucket.subqueue.queue.limiter; l.blocked {
 		return "queue " + l.queue.name + l.reason(p.now)
+	}
+	if sub.heldByJob() {
+		return "the limit of job " + sub.job.name + " (-j)" + sub.job.limiter.reason(p.now)
 	}
 	at := subqueueKey{needs: sub.needs, request: sub.request}
 	text := d.texts[at]
@@ -87,7 +93,7 @@ func (w *Worker) keptFrom(r *request, now int64) bool {
 // reason describes why the limiter is blocked.
 func (l *limiter) reason(now int64) string {
 	switch b := l.limits(); {
-	case l.key == nil && l.queue.settings.Paused:
+	case l.paused():
 		return ", it is paused"
 	case b.Concurrency > 0 && l.running >= int(b.Concurrency):
 		return fmt.Sprintf(", %d of at most %d run", l.running, b.Concurrency)

@@ -1,5 +1,5 @@
 // Package placement finds the next task that can start, and its worker. It knows the capacity, the
-// labels and the offers of workers, the queues and keys with their limits, and the needs and requests of tasks.
+// labels and the offers of workers, the queues, keys and jobs with their limits, and the needs and requests of tasks.
 //
 // It never reads a clock, depends on map order, encodes a record, refuses a request or knows a
 // feature level or a namespace. Package scheduler does the last four, and calls it in this order:
@@ -17,11 +17,11 @@
 // # The tree of heaps
 //
 // Next must find the best task that can start, however many others wait for a label or a limit.
-// Candidates with the same needs, queue and key therefore share a bucket, and all of them can start
+// Candidates with the same needs, queue, key and limit of a job (job.go) therefore share a bucket, and all of them can start
 // or none. The buckets are in a tree of heaps:
 //
 //	Placement.readyGroups    worker groups that have room for the needs of waiting tasks
-//	  workerGroup.ready      subqueues whose queue is below its limits
+//	  workerGroup.ready      subqueues whose queue and job are below their limits
 //	    subqueue.ready       buckets whose key is below its limits
 //	      bucket.candidates  candidates
 //

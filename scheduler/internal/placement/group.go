@@ -12,7 +12,7 @@ type needsSet struct {
 	needs     []string
 	avoids    *avoidance  // nil unless its tasks avoid workers
 	key       string      // see needsKey
-	subqueues []*subqueue // one for each queue and request with such tasks; none in a spare set
+	subqueues []*subqueue // one for each queue, request and job with such tasks; none in a spare set
 	group     *workerGroup
 	served    bool // a worker of the group takes work, see UpdateServed
 }

@@ -35,14 +35,15 @@ func (r *Rate) Slack() int64 {
 
 func (b *Limits) none() bool { return b.Concurrency == 0 && b.Rate.Count == 0 }
 
-// limiter applies the limits of a queue or a key. While a limit is reached, it is blocked, and
+// limiter applies the limits of a queue, a key or a job. While a limit is reached, it is blocked, and
 // its buckets are not in their heaps.
 type limiter struct {
-	queue   *Queue
-	key     *key // nil: limiter of the queue itself
-	running int  // booked attempts
-	kept    int  // candidates with a reservation, which count as if they had started
-	waiting int  // candidates in its buckets
+	queue   *Queue // nil for a job
+	key     *key   // nil: limiter of the queue itself, or of a job
+	job     *job   // nil for a queue or key
+	running int    // booked attempts
+	kept    int    // candidates with a reservation, which count as if they had started
+	waiting int    // candidates in its buckets; 0 for a job, which has no rate
 	// next is the time at which the next attempt would be due if all had started evenly (the
 	// theoretical arrival time of the GCRA algorithm). 0 means that none has started.
 	next      int64
@@ -67,18 +68,24 @@ func (l *limiter) Before(o *limiter) bool {
 func (l *limiter) Position() *heap.Position { return &l.heapIndex }
 
 func (l *limiter) limits() *Limits {
+	if l.job != nil {
+		return &l.job.limits
+	}
 	if l.key != nil {
 		return &l.queue.settings.KeyLimits
 	}
 	return &l.queue.settings.Limits
 }
 
+// paused reports whether the limiter is that of a paused queue.
+func (l *limiter) paused() bool { return l.key == nil && l.job == nil && l.queue.settings.Paused }
+
 // check reports whether a limit is reached. until is the time at which a rate allows the next
 // attempt, or 0.
 func (l *limiter) check(now int64) (blocked bool, until int64) {
 	b := l.limits()
 	switch {
-	case l.key == nil && l.queue.settings.Paused:
+	case l.paused():
 		return true, 0
 	case b.Concurrency > 0 && l.running+l.kept >= int(b.Concurrency):
 		return true, 0
@@ -128,6 +135,12 @@ func (p *Placement) updateLimiter(l *limiter) {
 	l.countKeyHeld(-l.waiting)
 	l.blocked = blocked
 	l.countKeyHeld(l.waiting)
+	if l.job != nil {
+		for _, sub := range l.job.subqueues {
+			p.updateSubqueue(sub)
+		}
+		return
+	}
 	if l.key == nil {
 		for _, sub := range l.queue.subqueues {
 			if sub.request == nil {

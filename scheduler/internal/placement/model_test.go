@@ -27,6 +27,7 @@ type modelWorker struct {
 type modelTask struct {
 	task Task // the model does not read it
 	Demand
+	job      string
 	priority int32
 	order    uint64
 	alone    bool
@@ -125,6 +126,12 @@ func (m *model) held(of keyName) (held bool, until int64) {
 // limiters returns the names of the queue and, if it has one, the key of a task.
 func (t *modelTask) limiters() []keyName { return slices.Compact([]keyName{{t.queue(), ""}, t.key()}) }
 
+// jobIsFull reports whether the job of a task is at its limit.
+func (m *model) jobIsFull(t *modelTask) bool {
+	counted := m.where(func(o *modelTask) bool { return o.JobLimit == t.JobLimit && (o.booked() || m.reserves(o)) })
+	return t.JobLimit.Concurrency > 0 && len(counted) >= int(t.JobLimit.Concurrency)
+}
+
 func (m *model) obstacle(t *modelTask) Obstacle {
 	queue, _ := m.held(keyName{t.queue(), ""})
 	key, _ := m.held(t.key())
@@ -135,6 +142,8 @@ func (m *model) obstacle(t *modelTask) Obstacle {
 		return KeyLimit
 	case queue:
 		return QueueLimit
+	case m.jobIsFull(t):
+		return JobAtLimit
 	}
 	return NoWorker
 }

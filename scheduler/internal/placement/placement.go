@@ -16,7 +16,7 @@ type Placement struct {
 
 	requests      map[RequestKey]*request
 	keyedRequests int                  // see Requests
-	asking        heap.Heap[*subqueue] // subqueues with a request and a ready bucket, also while their queue is blocked
+	asking        heap.Heap[*subqueue] // subqueues with a request and a ready bucket that no job holds, also while their queue is blocked
 	expiries      heap.Heap[byEnd]     // subqueues with a duration whose server has an end
 	changedOffers []*Worker            // see noteOffer
 	gains         gains
@@ -25,6 +25,7 @@ type Placement struct {
 
 	queues []*Queue // by name
 	keys   int      // number of keys in all queues
+	jobs   map[JobLimit]*job
 	idle   heap.Heap[*key]
 	timers heap.Heap[*limiter] // limiters with waiting tasks that time will unblock
 
@@ -44,8 +45,8 @@ type Placement struct {
 // New returns a Placement with no workers and only the default queue.
 func New(store Store) *Placement {
 	p := &Placement{store: store, buckets: map[bucketKey]*bucket{}, subqueues: map[subqueueKey]*subqueue{}, needsSets: map[string]*needsSet{},
-		requests: map[RequestKey]*request{}}
-	p.defaultBucket = p.openBucket(p.openQueue(DefaultQueue), p.openNeedsSet(nil, nil), nil, nil)
+		requests: map[RequestKey]*request{}, jobs: map[JobLimit]*job{}}
+	p.defaultBucket = p.openBucket(subqueueKey{queue: p.openQueue(DefaultQueue), needs: p.openNeedsSet(nil, nil)}, nil)
 	return p
 }
 

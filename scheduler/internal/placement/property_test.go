@@ -26,6 +26,8 @@ func TestAgainstModel(t *testing.T) {
 			exact: rapid.Bool().Draw(t, "exact")}
 		d.p = New(d.store)
 		d.asking = d.exact && rapid.Bool().Draw(t, "requests")
+		d.limited = rapid.Bool().Draw(t, "limits of jobs")
+		d.jobLimits = map[string]JobLimit{"j1": {"j1", 1}, "j2": {"j2", 2}}
 		d.queues, d.keys = map[string]*QueueRecord{}, map[keyName]*KeyRecord{}
 		for _, name := range queueNames {
 			d.queues[name] = &QueueRecord{Name: name}
@@ -45,13 +47,15 @@ func TestAgainstModel(t *testing.T) {
 // driver changes a Placement and the model in the same way.
 type driver struct {
 	model
-	p      *Placement
-	store  *memoryStore
-	rnd    *rand.Rand
-	fair   bool
-	exact  bool
-	asking bool   // tasks can have requests
-	last   uint64 // newest order
+	p         *Placement
+	store     *memoryStore
+	rnd       *rand.Rand
+	fair      bool
+	exact     bool
+	asking    bool // tasks can have requests
+	limited   bool // tasks can have the limit of a job
+	jobLimits map[string]JobLimit
+	last      uint64 // newest order
 }
 
 func (d *driver) one(in int) bool { return d.rnd.IntN(in) == 0 }
@@ -95,6 +99,8 @@ func (d *driver) drawLimits() (l Limits) {
 func (d *driver) change() {
 	t, w := pick(d, d.tasks), pick(d, d.workers)
 	switch n := d.rnd.IntN(40); {
+	case n == 0 && d.limited && t != nil:
+		d.limitJob(t.job)
 	case n < 12 && len(d.tasks) < 30:
 		d.submit()
 	case n < 22:
@@ -156,6 +162,10 @@ func (d *driver) changeWorker(id string) {
 func (d *driver) submit() {
 	t := &modelTask{Demand: Demand{Needs: d.labels(), Queue: pick(d, []string{"", DefaultQueue, "q1", "q2"}), Key: pick(d, []string{"", "", "a", "b", "c"})},
 		priority: d.rnd.Int32N(5) / 3, order: d.nextOrder(), alone: d.one(15)}
+	if d.limited && d.one(2) {
+		t.job = pick(d, []string{"j1", "j2"})
+		t.JobLimit = d.jobLimits[t.job]
+	}
 	if d.asking && d.one(2) {
 		t.Request = d.drawRequest()
 	}
@@ -170,6 +180,19 @@ func (d *driver) submit() {
 	d.setDeferred(t, d.one(5))
 	if !t.deferred {
 		d.enqueue(t)
+	}
+}
+
+// limitJob changes or removes the limit of a job.
+func (d *driver) limitJob(name string) {
+	var limit JobLimit
+	if name != "" && !d.one(4) {
+		limit = JobLimit{name, 1 + d.rnd.Uint32N(3)}
+	}
+	d.jobLimits[name] = limit
+	for _, t := range d.where(func(t *modelTask) bool { return t.job == name }) {
+		t.JobLimit = limit
+		d.p.SetJobLimit(&t.task, limit, t.booked())
 	}
 }
 
@@ -227,7 +250,7 @@ func (d *driver) follow() error {
 	}
 	w, q := first.worker, d.queues[t.queue()]
 	want := suits(w, t) && !w.capacity.Drain && !w.Exclusive && !q.Paused && q.Limits == Limits{} && (t.Key == "" || q.KeyLimits == Limits{})
-	want = want && !t.asks() && !d.wanted(w)
+	want = want && t.JobLimit.Concurrency == 0 && !t.asks() && !d.wanted(w)
 	if w.CanFollow(&t.task) != want {
 		return fmt.Errorf("task %d can follow on %s: %v", t.order, w.ID, !want)
 	}

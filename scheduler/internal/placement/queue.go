@@ -41,11 +41,13 @@ type QueueState struct {
 	Keys     int
 }
 
-// State describes the queue. Its time does not depend on the number of keys.
+// State describes the queue. Its time depends only on the keys of jobs that are at their limit, not on all keys.
 func (q *Queue) State() QueueState {
 	s := QueueState{QueueRecord: q.record(), Tasks: q.tasks, Running: q.limiter.running, Waiting: q.limiter.waiting, Deferred: q.deferred, Limited: q.keyHeld, Keys: len(q.keys)}
 	if q.limiter.blocked {
 		s.Limited = s.Waiting
+	} else {
+		s.Limited += q.heldByJobs()
 	}
 	return s
 }
@@ -57,6 +59,9 @@ func (q *Queue) Tasks() int {
 	}
 	return q.tasks
 }
+
+// Keys returns QueueState.Keys.
+func (q *Queue) Keys() int { return len(q.keys) }
 
 // SetQueue changes the settings of a queue, and creates it if necessary. keysToo must be set if KeyLimits
 // may have changed.

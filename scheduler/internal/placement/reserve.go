@@ -96,7 +96,7 @@ func (p *Placement) toReserve(sub *subqueue) *Worker {
 
 // reserve reserves a worker for a candidate that can act, but cannot start.
 //
-// The candidate also keeps a place within the limits of its queue and key, because a round in which a limit
+// The candidate also keeps a place within the limits of its queue, key and job, because a round in which a limit
 // holds it back would give its worker away. And its key takes the last turn, so that the turn is this
 // candidate's when the worker is empty.
 func (p *Placement) reserve(t *Task) {
@@ -107,7 +107,7 @@ func (p *Placement) reserve(t *Task) {
 	sub.reserves, w.reserved = true, sub.request
 	w.sum.Add(sub.request.Amounts)
 	w.updateMembers()
-	p.keepPlaces(sub.queue, k, 1)
+	p.keepPlaces(sub, k, 1)
 }
 
 // endRound undoes all reservations.
@@ -117,21 +117,24 @@ func (p *Placement) endRound() {
 		w.sum.Remove(w.reserved.Amounts)
 		r.sub.reserves, w.reserved = false, nil
 		p.updateWorker(w)
-		p.keepPlaces(r.sub.queue, r.key, -1)
+		p.keepPlaces(r.sub, r.key, -1)
 	}
 	clear(p.reservations)
 	p.reservations, p.reserved = p.reservations[:0], [classes]int{}
 }
 
-// keepPlaces adds by to limiter.kept of a queue and a key, which can be nil.
-func (p *Placement) keepPlaces(q *Queue, k *key, by int) {
+// keepPlaces adds by to limiter.kept of the queue and the job of a subqueue, and of a key, which can be nil.
+func (p *Placement) keepPlaces(sub *subqueue, k *key, by int) {
 	keep := func(l *limiter) {
 		l.kept += by
 		if !l.limits().none() {
 			p.updateLimiter(l)
 		}
 	}
-	keep(&q.limiter)
+	keep(&sub.queue.limiter)
+	if sub.job != nil {
+		keep(&sub.job.limiter)
+	}
 	if k != nil {
 		p.changeTurn(k, func() { keep(&k.limiter) })
 	}

@@ -3,8 +3,11 @@ package placement
 // CanResume reports whether an attempt that the worker has begun earlier can be booked again. It is no new start, so only
 // the needs of the task and the limits for concurrent attempts apply.
 func (w *Worker) CanResume(t *Task) bool {
-	k := t.bucket.key
-	return w.fits(t.bucket.subqueue.needs.needs) && t.bucket.subqueue.queue.limiter.hasPlace() && (k == nil || k.limiter.hasPlace())
+	sub, k := t.bucket.subqueue, t.bucket.key
+	if sub.job != nil && !sub.job.limiter.hasPlace() {
+		return false
+	}
+	return w.fits(sub.needs.needs) && sub.queue.limiter.hasPlace() && (k == nil || k.limiter.hasPlace())
 }
 
 // hasPlace reports whether one more attempt can run at the same time.

@@ -81,11 +81,16 @@ func (p *Placement) LoadKey(r KeyRecord) {
 	k.stored, k.limiter.next, k.served = true, r.Next, r.Served
 }
 
-// Loaded blocks the queues and keys whose limits are reached. Call it when all records, tasks and
+// Loaded blocks the queues, keys and jobs whose limits are reached. Call it when all records, tasks and
 // bookings are loaded.
 func (p *Placement) Loaded() {
 	for _, q := range p.queues {
 		p.updateLimiter(&q.limiter)
+		for _, sub := range q.subqueues {
+			if sub.job != nil {
+				p.updateLimiter(&sub.job.limiter)
+			}
+		}
 		for _, k := range q.keysByName() {
 			p.updateLimiter(&k.limiter)
 			p.removeIdleKey(k)

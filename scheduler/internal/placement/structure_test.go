@@ -16,12 +16,12 @@ func checkBuckets(p *Placement, live []*Task) error {
 	}
 	for at, b := range p.buckets {
 		sub, g := b.subqueue, b.subqueue.needs.group
-		inGroup := sub.request == nil && !sub.queue.limiter.blocked
-		if (sub.request != nil && sub.ready.Len() > 0) != slices.Contains(p.asking.Items(), sub) || !ordered(p.asking) {
+		inGroup := sub.request == nil && !sub.queue.limiter.blocked && !sub.heldByJob()
+		if (sub.request != nil && sub.ready.Len() > 0 && !sub.heldByJob()) != slices.Contains(p.asking.Items(), sub) || !ordered(p.asking) {
 			return fmt.Errorf("the subqueues with requests are incomplete or out of order at %q", sub.needs.needs)
 		}
 		open := b.key == nil || !b.key.limiter.blocked
-		if at.subqueue != sub || at.key != b.key || p.subqueues[subqueueKey{sub.queue, sub.needs, sub.request}] != sub || tasks[b] != b.tasks || b.tasks == 0 && b != p.defaultBucket {
+		if at.subqueue != sub || at.key != b.key || p.subqueues[sub.key()] != sub || tasks[b] != b.tasks || b.tasks == 0 && b != p.defaultBucket {
 			return fmt.Errorf("the bucket of %q has %d tasks, counted %d", sub.needs.needs, tasks[b], b.tasks)
 		}
 		subqueues[sub]++
@@ -47,6 +47,11 @@ func checkBuckets(p *Placement, live []*Task) error {
 	for sub, n := range subqueues {
 		if sub.bucketCount != n || !slices.Contains(sub.needs.subqueues, sub) || !slices.Contains(sub.queue.subqueues, sub) {
 			return fmt.Errorf("a subqueue of %q has %d buckets, counted %d", sub.needs.needs, n, sub.bucketCount)
+		}
+	}
+	for limit, j := range p.jobs {
+		if len(j.subqueues) == 0 || slices.ContainsFunc(j.subqueues, func(sub *subqueue) bool { return subqueues[sub] == 0 || sub.job != j }) {
+			return fmt.Errorf("the job %v has no subqueues, or wrong ones", limit)
 		}
 	}
 	if len(p.subqueues) != len(subqueues) {

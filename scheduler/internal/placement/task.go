@@ -15,11 +15,12 @@ type Task struct {
 
 // Demand describes where a task can run and which limits apply to it.
 type Demand struct {
-	Needs   []string // labels and handlers that its worker must have, sorted
-	Queue   string   // empty means DefaultQueue
-	Key     string   // empty: the limits of keys do not apply
-	Request Request
-	Avoid   []Avoid // see avoid.go
+	Needs    []string // labels and handlers that its worker must have, sorted
+	Queue    string   // empty means DefaultQueue
+	Key      string   // empty: the limits of keys do not apply
+	JobLimit JobLimit
+	Request  Request
+	Avoid    []Avoid // see avoid.go
 }
 
 // Join counts a live task in its queue and key, and creates these if necessary.
@@ -35,8 +36,8 @@ func (p *Placement) Join(t *Task, d Demand) {
 }
 
 func (p *Placement) bucketFor(d Demand) *bucket {
-	r := p.openRequest(&d.Request)
-	if len(d.Needs) == 0 && d.Queue == "" && d.Key == "" && r == nil && len(d.Avoid) == 0 {
+	r, j := p.openRequest(&d.Request), p.openJob(d.JobLimit)
+	if len(d.Needs) == 0 && d.Queue == "" && d.Key == "" && r == nil && j == nil && len(d.Avoid) == 0 {
 		return p.defaultBucket
 	}
 	q := p.defaultBucket.subqueue.queue
@@ -47,7 +48,7 @@ func (p *Placement) bucketFor(d Demand) *bucket {
 	if d.Key != "" {
 		k = p.openKey(q, d.Key)
 	}
-	return p.openBucket(q, p.openNeedsSet(d.Needs, newAvoidance(d.Avoid, r)), r, k)
+	return p.openBucket(subqueueKey{q, p.openNeedsSet(d.Needs, newAvoidance(d.Avoid, r)), r, j}, k)
 }
 
 // Leave is the opposite of Join. The task must be neither a candidate nor booked. Leave does nothing

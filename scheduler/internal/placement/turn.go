@@ -93,7 +93,7 @@ func (b *bucket) updateTurn() {
 
 func (p *Placement) updateSubqueueTurn(sub *subqueue) {
 	g := sub.needs.group
-	g.turns.Update(byTurn[*subqueue]{sub}, sub.turns.Len() > 0 && !sub.queue.limiter.blocked)
+	g.turns.Update(byTurn[*subqueue]{sub}, sub.turns.Len() > 0 && !sub.queue.limiter.blocked && !sub.heldByJob())
 	p.updateGroupTurn(g)
 }
 

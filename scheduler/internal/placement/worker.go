@@ -83,7 +83,7 @@ func (w *Worker) freeSlots() int { return int(w.capacity.Slots) - w.load }
 func (w *Worker) CanFollow(t *Task) bool {
 	q := t.bucket.subqueue.queue
 	unlimited := !q.settings.Paused && q.settings.Limits.none() && (t.bucket.key == nil || q.settings.KeyLimits.none())
-	return unlimited && w.accepts() && t.group().has(w) && t.request() == nothing && !w.in.wanted(w)
+	return unlimited && t.bucket.subqueue.job == nil && w.accepts() && t.group().has(w) && t.request() == nothing && !w.in.wanted(w)
 }
 
 // ---- changes ----

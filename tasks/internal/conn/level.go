@@ -66,6 +66,11 @@ func (c *Conn) CheckLossLimit(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.LossesLevel, taskopts.ErrLossesLevel)
 }
 
+// CheckJobLimit returns an error unless all nodes know the limits of jobs.
+func (c *Conn) CheckJobLimit(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.ConcurrencyLevel, taskopts.ErrConcurrencyLevel)
+}
+
 // requireLevel returns ErrInvalid with the given reason if the farm is below a feature level.
 func (c *Conn) requireLevel(ctx context.Context, level uint64, reason error) error {
 	ok, err := c.AtLevel(ctx, level)

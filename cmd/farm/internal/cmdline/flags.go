@@ -178,8 +178,8 @@ var wrongValue = regexp.MustCompile(`(?s)^invalid value (".*") for flag -(\S+): 
 // otherSpellings has flags that users know from other commands and programs, with the flag that they mean.
 var otherSpellings = map[string]string{"gpu": "--resource gpu=N", "gpus": "--resource gpu=N", "mem": "--memory", "cores": "--cpus", "addr": "--join"}
 
-// concurrencyFlag matches the flags with which make, parallel and xargs limit their processes.
-var concurrencyFlag = regexp.MustCompile(`^([jP][0-9]*|jobs|max-procs|parallel|concurrency)$`)
+// concurrencyFlag matches the flags with which other programs limit their processes.
+var concurrencyFlag = regexp.MustCompile(`^(P[0-9]*|j[-+].*|max-procs|parallel|concurrency)$`)
 
 // FlagError returns the error for wrong flags of a verb. err is the error of the flag parser.
 func FlagError(path string, flags []cli.Flag, err error) error {
@@ -206,8 +206,8 @@ func FlagError(path string, flags []cli.Flag, err error) error {
 	has := func(dashed string) bool {
 		return slices.ContainsFunc(flags, func(f cli.Flag) bool { return Dashed(f.Names()[0]) == dashed })
 	}
-	if concurrencyFlag.MatchString(name) && has("--max-failures") && has("--queue") {
-		hint = `; a job uses all free slots of the workers. To limit it, run "farm queue set --concurrency N NAME", and add --queue NAME`
+	if concurrencyFlag.MatchString(name) && has("--jobs") {
+		hint = "; -j N runs at most N inputs at once"
 	} else if has(meant) {
 		hint = fmt.Sprintf("; did you mean %s?", otherSpellings[name])
 	} else if s := cli.SuggestFlag(flags, name, true); s != "" {

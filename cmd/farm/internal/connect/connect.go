@@ -34,6 +34,8 @@ type Connector struct {
 	ConnectRunning func(ctx context.Context, addr string) (*Connection, error)
 	// OnlyReads is true for commands that must not create a farm.
 	OnlyReads bool
+	// LeastSlots is the number of slots that a local farm gets at least, if this command starts it.
+	LeastSlots int
 }
 
 // New returns a Connector that writes its messages to streams.
@@ -137,7 +139,7 @@ func OfferOnce(o offer.Offer) func(node int) []string {
 // startLocal starts the farm in dir. Closing the connection stops the farm.
 func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, error) {
 	f.io.Message("starting a local farm of three nodes in %s for this command (\"farm dev\" keeps one running)", dir)
-	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, AnyPorts: true, NodeArgs: OfferOnce(offer.Offer{}), NodeSlots: ShareCPUs(offer.Offer{})})
+	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, AnyPorts: true, NodeArgs: OfferOnce(offer.Offer{}), NodeSlots: withSlots(f.LeastSlots, ShareCPUs(offer.Offer{}))})
 	if err != nil {
 		return nil, fmt.Errorf("start a local farm: %w", err)
 	}

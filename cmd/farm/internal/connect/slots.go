@@ -18,3 +18,16 @@ func ShareCPUs(stated offer.Offer) func(node, nodes int) int {
 		return max(o.CPUs-(nodes-1), least)
 	}
 }
+
+// maxLeastSlots is the greatest number of slots to which Connector.LeastSlots enlarges a local farm.
+const maxLeastSlots = 256
+
+// withSlots returns a result of ShareCPUs in which the first node has enough slots for a total of least.
+func withSlots(least int, share func(node, nodes int) int) func(node, nodes int) int {
+	return func(node, nodes int) int {
+		if node > 0 {
+			return share(node, nodes)
+		}
+		return max(share(node, nodes), min(least, maxLeastSlots)-(nodes-1))
+	}
+}

@@ -199,6 +199,9 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	if j.KeepFiles {
 		line("keeps", "created files")
 	}
+	if j.Concurrency > 0 {
+		line("limit", fmt.Sprintf("%d at once (-j)", j.Concurrency))
+	}
 	line("inputs", j.Inputs)
 	line("done", j.Done)
 	line("retries", j.Retries)

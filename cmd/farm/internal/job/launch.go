@@ -58,6 +58,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 		work.FileFlag(&o.shared),
 		work.KeepFilesFlag(&o.KeepFiles, "farm job results --out-dir"),
 		work.UseFlag(&o.Grants),
+		limitFlag(&o.Concurrency),
 		&cli.IntFlag{Name: "max-failures", Usage: "cancel the job when more than `N` inputs have failed; -1 means that any number may fail (default: 0)", Destination: &o.maxFailures},
 		&cli.StringFlag{Name: "id", Usage: "choose `ID` as the ID of the job. The same command with the same ID continues the job. The same ID with other code or inputs is an error.", Destination: &o.ID},
 		&cli.BoolFlag{Name: "detach", Usage: "submit all inputs and print the ID of the job, instead of waiting for the results. \"farm job results ID\" prints them later", Destination: &o.detach},
@@ -156,6 +157,7 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 		}
 	}
 	defer results.discard()
+	a.farm.LeastSlots = o.Concurrency
 	conn, err := a.connectFor(ctx, o.addr, src)
 	if err != nil {
 		return err
@@ -177,6 +179,7 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 		return err
 	}
 	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "job", Kind: o.kind(), Handler: o.Handler, Program: o.Program, Labels: o.Labels, Grants: o.Grants})
+	a.tellFewerSlots(ctx, conn, o, in.Total)
 	if o.detach {
 		return a.submitMap(ctx, conn, src, run, in.Total, o)
 	}

@@ -366,6 +366,8 @@ type JobJSON struct {
 	Cancelled     uint64 `json:"cancelled,omitempty" about:"number of cancelled tasks, which failed includes"`
 	FoldCancelled uint64 `json:"fold_cancelled,omitempty" about:"number of cancelled fold tasks, which fold_failed includes"`
 
+	Concurrency int `json:"concurrency,omitempty" about:"largest number of its inputs that run at the same time (-j); none: no limit"`
+
 	CPUSeconds float64 `json:"cpu_seconds,omitempty" about:"processor time of all attempts of its tasks"`
 	PeakMemory int64   `json:"peak_memory,omitempty" about:"greatest peak memory of these attempts in bytes, without those of the fold"`
 
@@ -400,7 +402,7 @@ func Failure(f *tasks.InputError) FailureJSON {
 // Job returns the object for a job.
 func Job(j *tasks.Job) JobJSON {
 	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
-		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.CPUSeconds, j.PeakMemory,
+		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.Concurrency, j.CPUSeconds, j.PeakMemory,
 		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, nil}
 }
 

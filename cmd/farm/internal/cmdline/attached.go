@@ -1,0 +1,38 @@
+package cmdline
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+)
+
+// attachedNumber matches a flag of one letter that a number follows without a space.
+var attachedNumber = regexp.MustCompile(`^-([a-zA-Z])([0-9].*)$`)
+
+// SeparateNumbers turns a flag such as -j8 into -j=8, which the library can parse. It changes neither the values of
+// flags nor the arguments of a verb. args begin with the name of the program.
+func SeparateNumbers(app *cli.App, args []string) []string {
+	args = slices.Clone(args)
+	verb := &cli.Command{Flags: app.Flags, Subcommands: app.Commands}
+	for i := 1; i < len(args) && args[i] != "--" && verb != nil; i++ {
+		switch m := attachedNumber.FindStringSubmatch(args[i]); {
+		case args[i] == "-" || !strings.HasPrefix(args[i], "-"):
+			verb = verb.Command(args[i])
+		case takesValue(verb, strings.TrimLeft(args[i], "-")):
+			i++
+		case m != nil && takesValue(verb, m[1]):
+			args[i] = "-" + m[1] + "=" + m[2]
+		}
+	}
+	return args
+}
+
+// takesValue reports whether a verb has a flag with this name and a value.
+func takesValue(verb *cli.Command, name string) bool {
+	return slices.ContainsFunc(verb.Flags, func(f cli.Flag) bool {
+		doc, ok := f.(cli.DocGenerationFlag)
+		return ok && doc.TakesValue() && slices.Contains(f.Names(), name)
+	})
+}
