@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"farm/internal/sandbox/confine"
+	"farm/internal/sys/timerslack"
 )
 
 // CheckCommands is like CheckPrograms, for commands.
@@ -118,7 +119,7 @@ func startPair(protected protection) (*pair, error) {
 		attr = confine.CoverAttr()
 	}
 	p := &pair{guard: roleCommand(guardRole, attr, theirs), link: l}
-	err = p.guard.Start()
+	err = timerslack.Without(p.guard.Start) // commands inherit the slack
 	_ = theirs.Close()
 	if err != nil {
 		l.close()

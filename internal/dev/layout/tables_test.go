@@ -37,7 +37,7 @@ var groups = []place{
 	{pkg: "internal/work/validate", uses: shared("scheduler", "replica/leases")},
 	{pkg: "internal/work/kinds/kindtest", tests: shared("embedded", "tasks", "internal/agent/...", "internal/leaderstream")},
 	{pkg: "internal/work/...", uses: []string{"api", "internal/work/...", "internal/text/advice"}},
-	{pkg: "internal/sandbox/...", uses: []string{"internal/sandbox/...", "internal/work/kinds"}},
+	{pkg: "internal/sandbox/...", uses: []string{"internal/sandbox/...", "internal/sys/timerslack", "internal/work/kinds"}},
 	{pkg: "internal/program/...", uses: shared("internal/program/...", "namespace/value"), tests: []string{"engine/cell", "namespace"}},
 	{pkg: "internal/leaderstream/...", uses: shared("internal/leaderstream")},
 	{pkg: "internal/agent/...", uses: shared("internal/agent/...", "internal/leaderstream")},

@@ -10,6 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// usualSlack is the timer slack with which Linux starts its first process.
+const usualSlack = 50 * time.Microsecond
+
 // deathSignal is the signal that this process gets when its parent dies. The kernel stores it for
 // each thread, and the process got it on its main thread, which also initializes packages.
 var deathSignal = func() (signal int32) {
@@ -55,6 +58,17 @@ func Inherit(d time.Duration, start func() error) error {
 	defer runtime.UnlockOSThread()
 	if was, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err == nil && was < int(d) && setThreadSlack(d) == nil {
 		defer func() { _ = setThreadSlack(time.Duration(was)) }()
+	}
+	return start()
+}
+
+// Without calls start, which starts a process, and keeps NodeSlack from that process. It gets the usual timer slack of
+// Linux instead. Any other slack is the choice of the operator, and stays.
+func Without(start func() error) error {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if was, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err == nil && was == int(NodeSlack) && setThreadSlack(usualSlack) == nil {
+		defer func() { _ = setThreadSlack(NodeSlack) }()
 	}
 	return start()
 }

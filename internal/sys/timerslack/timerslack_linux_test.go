@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // init restarts the process on a thread that is not the main one, if a variable is set. The main
@@ -90,19 +91,35 @@ func TestProcess(t *testing.T) {
 	}
 }
 
+// childSlack returns the timer slack that a new process gets, in nanoseconds.
+func childSlack(t *testing.T) string {
+	out, err := exec.Command("cat", "/proc/self/timerslack_ns").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.TrimSpace(string(out))
+}
+
 func TestInherit(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	own := func() string {
-		out, err := exec.Command("cat", "/proc/self/timerslack_ns").Output()
-		if err != nil {
+	before, during := childSlack(t), ""
+	err := Inherit(7*NodeSlack, func() error { during = childSlack(t); return os.ErrClosed })
+	if after := childSlack(t); during != fmt.Sprint(7*NodeSlack.Nanoseconds()) || after != before || !errors.Is(err, os.ErrClosed) {
+		t.Errorf("processes had a slack of %s, then %s, then %s: %v", before, during, after, err)
+	}
+}
+
+func TestWithout(t *testing.T) {
+	runtime.LockOSThread() // the thread ends with the test
+	for slack, want := range map[time.Duration]time.Duration{NodeSlack: usualSlack, 7 * NodeSlack: 7 * NodeSlack, time.Microsecond: time.Microsecond} {
+		if err := setThreadSlack(slack); err != nil {
 			t.Fatal(err)
 		}
-		return strings.TrimSpace(string(out))
-	}
-	before, during := own(), ""
-	err := Inherit(7*NodeSlack, func() error { during = own(); return os.ErrClosed })
-	if after := own(); during != fmt.Sprint(7*NodeSlack.Nanoseconds()) || after != before || !errors.Is(err, os.ErrClosed) {
-		t.Errorf("processes had a slack of %s, then %s, then %s: %v", before, during, after, err)
+		var during string
+		err := Without(func() error { during = childSlack(t); return os.ErrClosed })
+		if after := childSlack(t); during != fmt.Sprint(want.Nanoseconds()) || after != fmt.Sprint(slack.Nanoseconds()) || !errors.Is(err, os.ErrClosed) {
+			t.Errorf("with a slack of %v, processes had %s, then %s: %v", slack, during, after, err)
+		}
 	}
 }

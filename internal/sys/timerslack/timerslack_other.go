@@ -9,3 +9,6 @@ func SetProcess(time.Duration) error { return nil }
 
 // Inherit calls start.
 func Inherit(_ time.Duration, start func() error) error { return start() }
+
+// Without calls start.
+func Without(start func() error) error { return start() }
