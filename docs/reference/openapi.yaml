@@ -221,6 +221,7 @@ components:
         incomplete: {type: string, description: "if it has not received the end of its input: a sentence that says so, and how to continue it"}
         cancelled: {type: integer, format: int64, description: "number of cancelled tasks, which failed includes"}
         fold_cancelled: {type: integer, format: int64, description: "number of cancelled fold tasks, which fold_failed includes"}
+        concurrency: {type: integer, format: int64, description: "largest number of its inputs that run at the same time (-j); none: no limit"}
         cpu_seconds: {type: number, description: "processor time of all attempts of its tasks"}
         peak_memory: {type: integer, format: int64, description: "greatest peak memory of these attempts in bytes, without those of the fold"}
         kind: {type: string, description: "kind of work of its tasks; this field and the next five are not in job list"}
