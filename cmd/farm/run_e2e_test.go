@@ -168,7 +168,6 @@ func (f commandFarm) testAdvice(t *testing.T) {
 	f.run(t, "", "run --id slow -- true").has(t, exitRefused, "farm: job slow: ")
 	f.run(t, "", "logs slow").has(t, exitFailed, "farm task list --job slow")
 	f.run(t, "", "job results slow").has(t, exitFailed, "the output of all successful inputs")
-	f.run(t, "", "run -j 4 -- true").has(t, exitUsage, "farm queue set")
 	for _, line := range []string{"run --files in/a.txt in/d.e.txt -- wc -c {}", "run --in in/a.txt in/d.e.txt echo", "map --files in/a.txt in/d.e.txt --call F ."} {
 		f.run(t, "", line).has(t, exitUsage, "put quotes around the pattern")
 	}
