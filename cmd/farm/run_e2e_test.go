@@ -92,7 +92,7 @@ func TestRun(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"Inputs": f.testInputs, "Files": f.testFiles, "Environment": f.testEnvironment, "Output": f.testOutput, "Failures": f.testFailures,
 		"Folds": f.testFolds, "FollowAndCancel": f.testFollowAndCancel, "OutputLimit": f.testOutputLimit, "LikeParallel": f.testLikeParallel,
-		"Tables": f.testTables, "Advice": f.testAdvice,
+		"Tables": f.testTables, "Advice": f.testAdvice, "Limit": f.testLimit, "Timers": f.testTimers,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 	}
@@ -168,7 +168,6 @@ func (f commandFarm) testAdvice(t *testing.T) {
 	f.run(t, "", "run --id slow -- true").has(t, exitRefused, "farm: job slow: ")
 	f.run(t, "", "logs slow").has(t, exitFailed, "farm task list --job slow")
 	f.run(t, "", "job results slow").has(t, exitFailed, "the output of all successful inputs")
-	f.run(t, "", "run -j 4 -- true").has(t, exitUsage, "farm queue set")
 	for _, line := range []string{"run --files in/a.txt in/d.e.txt -- wc -c {}", "run --in in/a.txt in/d.e.txt echo", "map --files in/a.txt in/d.e.txt --call F ."} {
 		f.run(t, "", line).has(t, exitUsage, "put quotes around the pattern")
 	}

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"farm/internal/sandbox/confine"
+	"farm/internal/sys/timerslack"
 )
 
 // CheckCommands is like CheckPrograms, for commands.
@@ -119,7 +120,7 @@ func startPair(protected protection) (*pair, error) {
 	}
 	protected.MaxLandlock = maxLandlock
 	p := &pair{guard: roleCommand(guardRole, guardAttr(protected), theirs), link: l, protected: protected}
-	err = p.guard.Start()
+	err = timerslack.Without(p.guard.Start) // commands inherit the slack
 	_ = theirs.Close()
 	if err != nil {
 		l.close()
