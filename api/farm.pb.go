@@ -369,6 +369,7 @@ type Call struct {
 	//	*Call_CreateToken
 	//	*Call_ListTokens
 	//	*Call_RemoveToken
+	//	*Call_RenewToken
 	//	*Call_ReadAudit
 	//	*Call_Secure
 	//	*Call_RequireTokens
@@ -857,6 +858,15 @@ func (x *Call) GetRemoveToken() *RemoveToken {
 	return nil
 }
 
+func (x *Call) GetRenewToken() *RenewToken {
+	if x != nil {
+		if x, ok := x.Op.(*Call_RenewToken); ok {
+			return x.RenewToken
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetReadAudit() *ReadAudit {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ReadAudit); ok {
@@ -1095,6 +1105,10 @@ type Call_RemoveToken struct {
 	RemoveToken *RemoveToken `protobuf:"bytes,182,opt,name=remove_token,json=removeToken,proto3,oneof"`
 }
 
+type Call_RenewToken struct {
+	RenewToken *RenewToken `protobuf:"bytes,640,opt,name=renew_token,json=renewToken,proto3,oneof"`
+}
+
 type Call_ReadAudit struct {
 	ReadAudit *ReadAudit `protobuf:"bytes,183,opt,name=read_audit,json=readAudit,proto3,oneof"`
 }
@@ -1208,6 +1222,8 @@ func (*Call_CreateToken) isCall_Op() {}
 func (*Call_ListTokens) isCall_Op() {}
 
 func (*Call_RemoveToken) isCall_Op() {}
+
+func (*Call_RenewToken) isCall_Op() {}
 
 func (*Call_ReadAudit) isCall_Op() {}
 
@@ -13225,6 +13241,51 @@ func (x *RemoveToken) GetId() string {
 	return ""
 }
 
+// RenewToken lets a short-lived token for workers expire five minutes from now. It needs feature level 4, and its reply is empty.
+type RenewToken struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewToken) Reset() {
+	*x = RenewToken{}
+	mi := &file_farm_proto_msgTypes[147]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewToken) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewToken) ProtoMessage() {}
+
+func (x *RenewToken) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[147]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
+func (*RenewToken) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{147}
+}
+
+func (x *RenewToken) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 // ReadAudit returns the next events of the audit log. An empty list is the end.
 type ReadAudit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -13235,7 +13296,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13247,7 +13308,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13260,7 +13321,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -13279,7 +13340,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13291,7 +13352,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13304,7 +13365,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -13328,7 +13389,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13340,7 +13401,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13353,7 +13414,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -13408,7 +13469,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13420,7 +13481,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13433,7 +13494,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -13452,7 +13513,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13464,7 +13525,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13477,7 +13538,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -13490,7 +13551,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13502,7 +13563,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13515,7 +13576,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -13537,7 +13598,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13549,7 +13610,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13562,7 +13623,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Enroll) GetNode() string {
@@ -13595,7 +13656,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13607,7 +13668,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13620,7 +13681,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -13633,7 +13694,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13645,7 +13706,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13658,7 +13719,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -13677,7 +13738,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xcc\x16\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x85\x17\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -13736,7 +13797,9 @@ const file_farm_proto_rawDesc = "" +
 	"\fcreate_token\x18\xb4\x01 \x01(\v2\x14.farm.v1.CreateTokenH\x00R\vcreateToken\x127\n" +
 	"\vlist_tokens\x18\xb5\x01 \x01(\v2\x13.farm.v1.ListTokensH\x00R\n" +
 	"listTokens\x12:\n" +
-	"\fremove_token\x18\xb6\x01 \x01(\v2\x14.farm.v1.RemoveTokenH\x00R\vremoveToken\x124\n" +
+	"\fremove_token\x18\xb6\x01 \x01(\v2\x14.farm.v1.RemoveTokenH\x00R\vremoveToken\x127\n" +
+	"\vrenew_token\x18\x80\x05 \x01(\v2\x13.farm.v1.RenewTokenH\x00R\n" +
+	"renewToken\x124\n" +
 	"\n" +
 	"read_audit\x18\xb7\x01 \x01(\v2\x12.farm.v1.ReadAuditH\x00R\treadAudit\x12.\n" +
 	"\x06secure\x18\xb8\x01 \x01(\v2\x13.farm.v1.SecureFarmH\x00R\x06secure\x12@\n" +
@@ -14798,6 +14861,9 @@ const file_farm_proto_rawDesc = "" +
 	"\tTokenList\x12&\n" +
 	"\x06tokens\x18\x01 \x03(\v2\x0e.farm.v1.TokenR\x06tokens\"\x1d\n" +
 	"\vRemoveToken\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\x1c\n" +
+	"\n" +
+	"RenewToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"!\n" +
 	"\tReadAudit\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\"8\n" +
@@ -14890,7 +14956,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 163)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 164)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -15042,22 +15108,23 @@ var file_farm_proto_goTypes = []any{
 	(*ListTokens)(nil),        // 147: farm.v1.ListTokens
 	(*TokenList)(nil),         // 148: farm.v1.TokenList
 	(*RemoveToken)(nil),       // 149: farm.v1.RemoveToken
-	(*ReadAudit)(nil),         // 150: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 151: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 152: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 153: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 154: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 155: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 156: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 157: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 158: farm.v1.BackupData
-	nil,                       // 159: farm.v1.Work.ArgsEntry
-	nil,                       // 160: farm.v1.Work.FilesEntry
-	nil,                       // 161: farm.v1.Submit.ResourcesEntry
-	nil,                       // 162: farm.v1.JobSpec.FilesEntry
-	nil,                       // 163: farm.v1.Overview.TasksEntry
-	nil,                       // 164: farm.v1.TaskWork.FilesEntry
-	nil,                       // 165: farm.v1.Resources.CountedEntry
+	(*RenewToken)(nil),        // 150: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 151: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 152: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 153: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 154: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 155: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 156: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 157: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 158: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 159: farm.v1.BackupData
+	nil,                       // 160: farm.v1.Work.ArgsEntry
+	nil,                       // 161: farm.v1.Work.FilesEntry
+	nil,                       // 162: farm.v1.Submit.ResourcesEntry
+	nil,                       // 163: farm.v1.JobSpec.FilesEntry
+	nil,                       // 164: farm.v1.Overview.TasksEntry
+	nil,                       // 165: farm.v1.TaskWork.FilesEntry
+	nil,                       // 166: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -15107,219 +15174,220 @@ var file_farm_proto_depIdxs = []int32{
 	146, // 44: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
 	147, // 45: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
 	149, // 46: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	150, // 47: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	153, // 48: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	154, // 49: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	155, // 50: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	156, // 51: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	89,  // 52: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	7,   // 53: farm.v1.Reply.error:type_name -> farm.v1.Error
-	53,  // 54: farm.v1.Reply.task:type_name -> farm.v1.Task
-	60,  // 55: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	63,  // 56: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	68,  // 57: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	71,  // 58: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	73,  // 59: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	77,  // 60: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	134, // 61: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	78,  // 62: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	79,  // 63: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	80,  // 64: farm.v1.Reply.history:type_name -> farm.v1.History
-	84,  // 65: farm.v1.Reply.job:type_name -> farm.v1.Job
-	85,  // 66: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	58,  // 67: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	86,  // 68: farm.v1.Reply.status:type_name -> farm.v1.Status
-	25,  // 69: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	15,  // 70: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	16,  // 71: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	92,  // 72: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	13,  // 73: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	144, // 74: farm.v1.Reply.security:type_name -> farm.v1.Security
-	148, // 75: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	151, // 76: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 77: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 78: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	159, // 79: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	33,  // 80: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	160, // 81: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	8,   // 82: farm.v1.Submit.work:type_name -> farm.v1.Work
-	21,  // 83: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	161, // 84: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	113, // 85: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	14,  // 86: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	7,   // 87: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	9,   // 88: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	15,  // 89: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	15,  // 90: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	24,  // 91: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	24,  // 92: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	26,  // 93: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	24,  // 94: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	24,  // 95: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	27,  // 96: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	112, // 97: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	111, // 98: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	43,  // 99: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	162, // 100: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	113, // 101: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	55,  // 102: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	57,  // 103: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	57,  // 104: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	112, // 105: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	112, // 106: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	97,  // 107: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	54,  // 108: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	9,   // 109: farm.v1.Task.options:type_name -> farm.v1.Submit
-	112, // 110: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	55,  // 111: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	105, // 112: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	55,  // 113: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	57,  // 114: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	57,  // 115: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	112, // 116: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	55,  // 117: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	59,  // 118: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	55,  // 119: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	53,  // 120: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	31,  // 121: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	163, // 122: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	64,  // 123: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	65,  // 124: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	66,  // 125: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	65,  // 126: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	69,  // 127: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	105, // 128: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	8,   // 129: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	164, // 130: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	113, // 131: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	74,  // 132: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	75,  // 133: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	112, // 134: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	79,  // 135: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	82,  // 136: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	83,  // 137: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	111, // 138: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	81,  // 139: farm.v1.History.versions:type_name -> farm.v1.Version
-	43,  // 140: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	84,  // 141: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	90,  // 142: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	92,  // 143: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	26,  // 144: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	144, // 145: farm.v1.Status.security:type_name -> farm.v1.Security
-	87,  // 146: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	91,  // 147: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	136, // 148: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	88,  // 149: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	104, // 150: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	104, // 151: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	93,  // 152: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	96,  // 153: farm.v1.Event.output:type_name -> farm.v1.Output
-	97,  // 154: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	53,  // 155: farm.v1.Event.task:type_name -> farm.v1.Task
-	103, // 156: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	109, // 157: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	108, // 158: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	108, // 159: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	96,  // 160: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	97,  // 161: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	102, // 162: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	99,  // 163: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	101, // 164: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	7,   // 165: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	108, // 166: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	108, // 167: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	104, // 168: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	165, // 169: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 170: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	111, // 171: farm.v1.Complete.put:type_name -> farm.v1.Item
-	56,  // 172: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 173: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	130, // 174: farm.v1.Complete.access:type_name -> farm.v1.Access
-	110, // 175: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	112, // 176: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	105, // 177: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	112, // 178: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	112, // 179: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	114, // 180: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	112, // 181: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	112, // 182: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	112, // 183: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 184: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 185: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 186: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	122, // 187: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	123, // 188: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	124, // 189: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	108, // 190: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	108, // 191: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	108, // 192: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	108, // 193: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	100, // 194: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	123, // 195: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 196: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	126, // 197: farm.v1.Assign.load:type_name -> farm.v1.Load
-	127, // 198: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	112, // 199: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	125, // 200: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	104, // 201: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	113, // 202: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	112, // 203: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	111, // 204: farm.v1.Load.items:type_name -> farm.v1.Item
-	128, // 205: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	108, // 206: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	129, // 207: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	111, // 208: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	129, // 209: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	131, // 210: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 211: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	111, // 212: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	130, // 213: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 214: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	129, // 215: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	129, // 216: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	135, // 217: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	77,  // 218: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 219: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	136, // 220: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	136, // 221: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 222: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	145, // 223: farm.v1.Security.token:type_name -> farm.v1.Token
-	145, // 224: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	145, // 225: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	152, // 226: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 227: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 228: farm.v1.Farm.One:input_type -> farm.v1.Call
-	94,  // 229: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	157, // 230: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	98,  // 231: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	106, // 232: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	115, // 233: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	117, // 234: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	119, // 235: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	137, // 236: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	138, // 237: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	140, // 238: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	139, // 239: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	142, // 240: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 241: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 242: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	95,  // 243: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	158, // 244: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	121, // 245: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	107, // 246: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	116, // 247: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	118, // 248: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	120, // 249: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	90,  // 250: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	141, // 251: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	141, // 252: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	141, // 253: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	143, // 254: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	241, // [241:255] is the sub-list for method output_type
-	227, // [227:241] is the sub-list for method input_type
-	227, // [227:227] is the sub-list for extension type_name
-	227, // [227:227] is the sub-list for extension extendee
-	0,   // [0:227] is the sub-list for field type_name
+	150, // 47: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	151, // 48: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	154, // 49: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	155, // 50: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	156, // 51: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	157, // 52: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	89,  // 53: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	7,   // 54: farm.v1.Reply.error:type_name -> farm.v1.Error
+	53,  // 55: farm.v1.Reply.task:type_name -> farm.v1.Task
+	60,  // 56: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	63,  // 57: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	68,  // 58: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	71,  // 59: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	73,  // 60: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	77,  // 61: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	134, // 62: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	78,  // 63: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	79,  // 64: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	80,  // 65: farm.v1.Reply.history:type_name -> farm.v1.History
+	84,  // 66: farm.v1.Reply.job:type_name -> farm.v1.Job
+	85,  // 67: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	58,  // 68: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	86,  // 69: farm.v1.Reply.status:type_name -> farm.v1.Status
+	25,  // 70: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	15,  // 71: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	16,  // 72: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	92,  // 73: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	13,  // 74: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	144, // 75: farm.v1.Reply.security:type_name -> farm.v1.Security
+	148, // 76: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	152, // 77: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 78: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 79: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	160, // 80: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	33,  // 81: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	161, // 82: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	8,   // 83: farm.v1.Submit.work:type_name -> farm.v1.Work
+	21,  // 84: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	162, // 85: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	113, // 86: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	14,  // 87: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	7,   // 88: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	9,   // 89: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	15,  // 90: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	15,  // 91: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	24,  // 92: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	24,  // 93: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	26,  // 94: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	24,  // 95: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	24,  // 96: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	27,  // 97: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	112, // 98: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	111, // 99: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	43,  // 100: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	163, // 101: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	113, // 102: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	55,  // 103: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	57,  // 104: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	57,  // 105: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	112, // 106: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	112, // 107: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	97,  // 108: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	54,  // 109: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	9,   // 110: farm.v1.Task.options:type_name -> farm.v1.Submit
+	112, // 111: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	55,  // 112: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	105, // 113: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	55,  // 114: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	57,  // 115: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	57,  // 116: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	112, // 117: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	55,  // 118: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	59,  // 119: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	55,  // 120: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	53,  // 121: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	31,  // 122: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	164, // 123: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	64,  // 124: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	65,  // 125: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	66,  // 126: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	65,  // 127: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	69,  // 128: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	105, // 129: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	8,   // 130: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	165, // 131: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	113, // 132: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	74,  // 133: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	75,  // 134: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	112, // 135: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	79,  // 136: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	82,  // 137: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	83,  // 138: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	111, // 139: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	81,  // 140: farm.v1.History.versions:type_name -> farm.v1.Version
+	43,  // 141: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	84,  // 142: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	90,  // 143: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	92,  // 144: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	26,  // 145: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	144, // 146: farm.v1.Status.security:type_name -> farm.v1.Security
+	87,  // 147: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	91,  // 148: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	136, // 149: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	88,  // 150: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	104, // 151: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	104, // 152: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	93,  // 153: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	96,  // 154: farm.v1.Event.output:type_name -> farm.v1.Output
+	97,  // 155: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	53,  // 156: farm.v1.Event.task:type_name -> farm.v1.Task
+	103, // 157: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	109, // 158: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	108, // 159: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	108, // 160: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	96,  // 161: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	97,  // 162: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	102, // 163: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	99,  // 164: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	101, // 165: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	7,   // 166: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	108, // 167: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	108, // 168: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	104, // 169: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	166, // 170: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 171: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	111, // 172: farm.v1.Complete.put:type_name -> farm.v1.Item
+	56,  // 173: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 174: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	130, // 175: farm.v1.Complete.access:type_name -> farm.v1.Access
+	110, // 176: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	112, // 177: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	105, // 178: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	112, // 179: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	112, // 180: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	114, // 181: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	112, // 182: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	112, // 183: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	112, // 184: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 185: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 186: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 187: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	122, // 188: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	123, // 189: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	124, // 190: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	108, // 191: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	108, // 192: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	108, // 193: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	108, // 194: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	100, // 195: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	123, // 196: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 197: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	126, // 198: farm.v1.Assign.load:type_name -> farm.v1.Load
+	127, // 199: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	112, // 200: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	125, // 201: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	104, // 202: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	113, // 203: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	112, // 204: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	111, // 205: farm.v1.Load.items:type_name -> farm.v1.Item
+	128, // 206: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	108, // 207: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	129, // 208: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	111, // 209: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	129, // 210: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	131, // 211: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 212: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	111, // 213: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	130, // 214: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 215: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	129, // 216: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	129, // 217: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	135, // 218: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	77,  // 219: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 220: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	136, // 221: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	136, // 222: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 223: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	145, // 224: farm.v1.Security.token:type_name -> farm.v1.Token
+	145, // 225: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	145, // 226: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	153, // 227: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 228: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 229: farm.v1.Farm.One:input_type -> farm.v1.Call
+	94,  // 230: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	158, // 231: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	98,  // 232: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	106, // 233: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	115, // 234: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	117, // 235: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	119, // 236: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	137, // 237: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	138, // 238: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	140, // 239: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	139, // 240: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	142, // 241: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 242: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 243: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	95,  // 244: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	159, // 245: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	121, // 246: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	107, // 247: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	116, // 248: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	118, // 249: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	120, // 250: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	90,  // 251: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	141, // 252: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	141, // 253: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	141, // 254: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	143, // 255: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	242, // [242:256] is the sub-list for method output_type
+	228, // [228:242] is the sub-list for method input_type
+	228, // [228:228] is the sub-list for extension type_name
+	228, // [228:228] is the sub-list for extension extendee
+	0,   // [0:228] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -15373,6 +15441,7 @@ func file_farm_proto_init() {
 		(*Call_CreateToken)(nil),
 		(*Call_ListTokens)(nil),
 		(*Call_RemoveToken)(nil),
+		(*Call_RenewToken)(nil),
 		(*Call_ReadAudit)(nil),
 		(*Call_Secure)(nil),
 		(*Call_RequireTokens)(nil),
@@ -15432,7 +15501,7 @@ func file_farm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   163,
+			NumMessages:   164,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

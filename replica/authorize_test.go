@@ -108,7 +108,7 @@ var permitted = map[string]string{
 		put_schedule change_schedule change_tasks commit`,
 	"work worker admin": "Workers/Attach Locator/Locate",
 	"admin node":        "enroll",
-	"admin": `Farm/Backup Peers/Info Peers/Remove Peers/HandOver set_queue drain_worker stop_worker create_token list_tokens remove_token read_audit secure
+	"admin": `Farm/Backup Peers/Info Peers/Remove Peers/HandOver set_queue drain_worker stop_worker create_token list_tokens remove_token renew_token read_audit secure
 		require_tokens rotate_authority confirm_backup`,
 	"": "Peers/Join Peers/GetTrust",
 }

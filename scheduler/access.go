@@ -58,6 +58,8 @@ func (s *State) stepAccess(c Command) (r Result) {
 		r = a.createToken(c, s.outdatedTokens(), at)
 	case *RemoveToken:
 		r = a.removeToken(c, at)
+	case *RenewToken:
+		r = a.renewToken(c, at)
 	case *Secure:
 		r = a.secure(c, at)
 	case *Rotate:

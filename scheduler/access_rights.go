@@ -136,7 +136,7 @@ func rightFor(c Command) Right {
 		return MayConfigure
 	case *Enroll:
 		return MayJoin
-	case *DrainWorker, *OrderWorker, *CreateToken, *RemoveToken, *Secure, *Rotate, *ChangeMember, *ConfirmBackup:
+	case *DrainWorker, *OrderWorker, *CreateToken, *RemoveToken, *RenewToken, *Secure, *Rotate, *ChangeMember, *ConfirmBackup:
 		return MayManage
 	}
 	return 0

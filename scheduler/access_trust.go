@@ -265,6 +265,8 @@ func readSecurity(kind byte, r *wire.Reader) Command {
 		return c
 	case cmdRemoveToken:
 		return &RemoveToken{r.String()}
+	case cmdRenewToken:
+		return &RenewToken{r.String()}
 	case cmdSecure:
 		return &Secure{Stage(r.Byte()), readMembers(r), Authority{r.Bytes(), r.Bytes()}, readFingerprint(r)}
 	case cmdRotate:

@@ -71,7 +71,8 @@ const (
 	cmdCreateAllowed   = 82 // CreateToken with Grant.Allow
 	cmdHeld            = 83 // attempts, then the WorkerUp to which they belong
 	cmdOrderWorker     = 84
-	cmdNewest          = cmdOrderWorker
+	cmdRenewToken      = 85
+	cmdNewest          = cmdRenewToken
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result

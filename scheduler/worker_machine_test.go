@@ -188,6 +188,8 @@ func (g *traffic) machineCommand() Command {
 		return &CreateToken{grant, int64(g.rnd.IntN(3)) * 100 * second}
 	case g.one(60):
 		return &RemoveToken{id}
+	case g.s.Level >= RenewedTokens && g.one(60):
+		return &RenewToken{id}
 	}
 	c := g.command()
 	if _, up := c.(*WorkerUp); up && !g.one(6) {

@@ -150,6 +150,31 @@ func (c *Client) RemoveToken(ctx context.Context, idOrName string) (id string, e
 	return id, nil
 }
 
+// RenewedTokenLifetime is the time for which RenewToken keeps a token valid.
+const RenewedTokenLifetime = 5 * time.Minute
+
+// renewLevel is the feature level from which tokens can be renewed.
+const renewLevel = 4
+
+// RenewToken lets the token with an ID expire RenewedTokenLifetime from now, even if it has expired. A program that
+// starts workers can so give them a token that ends soon after the program does. The token must have RoleWorker and at
+// most that time left, and this client's token must have created it. Errors include ErrNotFound after RemoveToken,
+// ErrConflict for other tokens, and ErrInvalid below feature level 4.
+func (c *Client) RenewToken(ctx context.Context, id string) error {
+	ok, err := c.conn.AtLevel(ctx, renewLevel)
+	switch {
+	case err != nil:
+	case !ok:
+		err = fmt.Errorf("%w: this needs feature level %d: upgrade all nodes", ErrInvalid, renewLevel)
+	default:
+		_, err = c.conn.Do(ctx, &api.Call{Op: &api.Call_RenewToken{RenewToken: &api.RenewToken{Id: id}}}, false)
+	}
+	if err != nil {
+		return fmt.Errorf("renew token %s: %w", id, err)
+	}
+	return nil
+}
+
 // findToken returns the ID of the token with that ID, or of the only one with that name.
 func (c *Client) findToken(ctx context.Context, idOrName string) (id string, err error) {
 	if _, err := credential.Parse(idOrName); err == nil {

@@ -71,6 +71,8 @@ func Command(c scheduler.Command, farm Farm) *Refusal {
 		return reference("worker", c.Worker)
 	case *scheduler.RemoveToken:
 		return reference("token", c.ID)
+	case *scheduler.RenewToken:
+		return reference("token", c.ID)
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 		f.IdleJobs = n.Problems.IdleJobs(s, limited, f.Now-s.Shift)
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
 		addToken := func(id string) {
-			if t := s.Token(id); t != nil && t.Expires != 0 {
+			if t := s.Token(id); t != nil && t.Expires != 0 && !t.Renewable(s.Clock) {
 				f.Expiry[id] = t.Expires + s.Shift
 			} else if t, _ := s.ValidToken(id); t != nil {
 				f.Expiry[id] = 0
