@@ -79,6 +79,10 @@ test-tables: ## exchange Parquet files and workbooks with other programs; needs 
 test-slurm: ## run the sbatch script on a private Slurm, for three minutes; needs root and slurm-wlm
 	$(GO) test -count=1 -vet=off -v ./packaging/slurm -slurm
 
+.PHONY: test-ssh
+test-ssh: ## test and measure --ssh with real servers in private networks; needs root, OpenSSH and iproute2
+	$(GO) test -count=1 -vet=off -v -bench . -benchtime 3x ./chaos/sshd -sshd
+
 # The descriptor in api/farm.pb.go contains the module path and its length.
 .PHONY: module-path
 module-path: ## rename the Go module: MODULE=example.com/team/farm

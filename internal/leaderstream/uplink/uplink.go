@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -34,6 +36,8 @@ type Config struct {
 	Log        *slog.Logger
 	// OnWelcome is called each time that a leader has accepted the worker. It can be nil.
 	OnWelcome func(leader string)
+	// Tunnel opens the connections to nodes instead of TCP. It can be nil.
+	Tunnel func(ctx context.Context, addr string) (net.Conn, error)
 }
 
 // Link is the way from one worker to the leader. Create it with New.
@@ -64,6 +68,14 @@ var dialOptions = []grpc.DialOption{
 	grpc.WithInitialWindowSize(4 << 20),
 	grpc.WithInitialConnWindowSize(8 << 20),
 	grpc.WithContextDialer(slowlink.Dial),
+}
+
+// options returns the options of a connection to a node.
+func (l *Link) options() []grpc.DialOption {
+	if l.cfg.Tunnel == nil {
+		return dialOptions
+	}
+	return append(slices.Clone(dialOptions), grpc.WithContextDialer(slowlink.Observed(l.cfg.Tunnel)))
 }
 
 // Dial is a leaderstream.Dialer. It waits until it has found the leader, or until the farm refuses the worker.

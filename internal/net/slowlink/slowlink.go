@@ -34,6 +34,11 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 	return count(hosts.Dial(ctx, address))
 }
 
+// Observed returns a function like Dial that gets its connections from dial.
+func Observed(dial func(context.Context, string) (net.Conn, error)) func(context.Context, string) (net.Conn, error) {
+	return func(ctx context.Context, address string) (net.Conn, error) { return count(dial(ctx, address)) }
+}
+
 // Listener returns a listener whose connections a Probe can observe.
 func Listener(l net.Listener) net.Listener { return listener{l} }
 

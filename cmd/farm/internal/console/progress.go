@@ -34,7 +34,7 @@ func (s *Streams) Progress(line func() string) *Progress {
 	if !s.CanReplaceLine() {
 		return p
 	}
-	s.bar = p
+	s.bar.Store(p)
 	p.done.Go(func() {
 		tick := time.NewTicker(progressEvery)
 		defer tick.Stop()

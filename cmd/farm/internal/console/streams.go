@@ -24,7 +24,9 @@ type Streams struct {
 	ErrTerm  bool // Err is a terminal: progress is visible
 	Width    int  // columns of the terminal of Out, 0 if unknown
 	Color    bool
-	bar      *Progress // the latest progress line; nil if there was none
+
+	// bar is the latest progress line; nil if there was none. Any goroutine can write a message.
+	bar atomic.Pointer[Progress]
 
 	// Template is the parsed template of -o, or nil if objects are printed as JSON.
 	Template *template.Template
@@ -97,13 +99,13 @@ func (s *Streams) WritesTo(file os.FileInfo) bool {
 
 // Message writes a message to standard error.
 func (s *Streams) Message(format string, args ...any) {
-	defer s.bar.hide()()
+	defer s.bar.Load().hide()()
 	fmt.Fprintf(s.Err, "farm: %s\n", Visible(fmt.Sprintf(format, args...)))
 }
 
 // Lines writes the lines of another program to standard error.
 func (s *Streams) Lines(text string) {
-	defer s.bar.hide()()
+	defer s.bar.Load().hide()()
 	fmt.Fprintln(s.Err, Visible(text))
 }
 
@@ -128,7 +130,7 @@ func (s *Streams) JSONOut() io.Writer {
 type terminalJSON struct{ s *Streams }
 
 func (t terminalJSON) Write(b []byte) (int, error) {
-	defer t.s.bar.hide()()
+	defer t.s.bar.Load().hide()()
 	if _, err := io.WriteString(t.s.Out, t.s.JSONText(b)); err != nil {
 		return 0, err
 	}
@@ -148,9 +150,9 @@ func (s *Streams) TextOut() io.Writer {
 type terminalText struct{ s *Streams }
 
 func (t terminalText) Write(b []byte) (int, error) {
-	defer t.s.bar.hide()()
-	if t.s.bar != nil && len(b) > 0 {
-		t.s.bar.lineOpen = b[len(b)-1] != '\n'
+	defer t.s.bar.Load().hide()()
+	if bar := t.s.bar.Load(); bar != nil && len(b) > 0 {
+		bar.lineOpen = b[len(b)-1] != '\n'
 	}
 	return t.s.Out.Write(b)
 }

@@ -11,10 +11,10 @@ import (
 func TestOutputErasesTheProgressLine(t *testing.T) {
 	var screen strings.Builder
 	s := &Streams{Out: &screen, Err: &screen, OutTerm: true, ErrTerm: true}
-	s.bar = &Progress{s: s}
-	s.bar.draw("0/2")
+	s.bar.Store(&Progress{s: s})
+	s.bar.Load().draw("0/2")
 	fmt.Fprintln(s.JSONOut(), "\"\u009b\"")
-	s.bar.draw("1/2")
+	s.bar.Load().draw("1/2")
 	s.Message("a")
 	s.Message("b")
 	const want = `<0/2<"\u009b"` + "\n<1/2<farm: a\nfarm: b\n"

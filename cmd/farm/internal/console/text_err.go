@@ -8,9 +8,9 @@ func (s *Streams) TextErr() io.Writer { return errorText{s} }
 type errorText struct{ s *Streams }
 
 func (t errorText) Write(b []byte) (int, error) {
-	defer t.s.bar.hide()()
-	if t.s.bar != nil && len(b) > 0 {
-		t.s.bar.lineOpen = b[len(b)-1] != '\n'
+	defer t.s.bar.Load().hide()()
+	if bar := t.s.bar.Load(); bar != nil && len(b) > 0 {
+		bar.lineOpen = b[len(b)-1] != '\n'
 	}
 	return t.s.Err.Write(b)
 }

@@ -42,6 +42,7 @@ type jobOptions struct {
 
 	addr   string
 	detach bool
+	hosts  []string // values of --ssh
 }
 
 // newJobOptions returns the options of a command before its flags are parsed.
@@ -58,6 +59,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 		work.FileFlag(&o.shared),
 		work.KeepFilesFlag(&o.KeepFiles, "farm job results --out-dir"),
 		work.UseFlag(&o.Grants),
+		sshFlag(&o.hosts),
 		&cli.IntFlag{Name: "max-failures", Usage: "cancel the job when more than `N` inputs have failed; -1 means that any number may fail (default: 0)", Destination: &o.maxFailures},
 		&cli.StringFlag{Name: "id", Usage: "choose `ID` as the ID of the job. The same command with the same ID continues the job. The same ID with other code or inputs is an error.", Destination: &o.ID},
 		&cli.BoolFlag{Name: "detach", Usage: "submit all inputs and print the ID of the job, instead of waiting for the results. \"farm job results ID\" prints them later", Destination: &o.detach},
@@ -80,6 +82,10 @@ func (o *jobOptions) validate() error {
 		return cmdline.UsageErrorf("%s: --detach prints no results; use \"farm job results --with-inputs\" later", o.verb)
 	case o.detach && o.outDir != "":
 		return cmdline.UsageErrorf("%s: --detach writes no files; use --keep-files now, and \"farm job results --out-dir\" later", o.verb)
+	case o.detach && len(o.hosts) > 0:
+		return cmdline.UsageErrorf("%s: the workers of --ssh end with this command, so it cannot --detach; \"farm worker --ssh\" keeps them running", o.verb)
+	case o.Handler != "" && len(o.hosts) > 0:
+		return cmdline.UsageErrorf("%s: a handler runs in a program of your own, which --ssh cannot start", o.verb)
 	case o.withInputs && o.FoldCall != "" && o.out == "":
 		return cmdline.UsageErrorf("%s: --fold prints only its own value, so --with-inputs needs --out FILE", o.verb)
 	}
@@ -165,6 +171,13 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 		if err := o.check(ctx, conn); err != nil {
 			return err
 		}
+	}
+	if len(o.hosts) > 0 {
+		fleet, err := a.startHosts(ctx, conn, o)
+		if err != nil {
+			return err
+		}
+		defer fleet.Close()
 	}
 	if o.folder != nil {
 		if o.Program, err = o.folder.Build(ctx, a.io, conn); err != nil {

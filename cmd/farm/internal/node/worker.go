@@ -40,6 +40,7 @@ const (
 type workerOptions struct {
 	logOptions
 	lifeOptions
+	sshOptions
 	name         string
 	slots        int
 	labels       map[string]string
@@ -57,15 +58,17 @@ type workerOptions struct {
 
 func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 	var o workerOptions
-	return &cli.Command{
+	cmd := &cli.Command{
 		Name:        "worker",
 		Usage:       "run tasks on this machine, or list, drain and stop workers",
-		UsageText:   "farm worker --join HOST:PORT [--token TOKEN] [flags]\nfarm worker --config FILE [--check]\nfarm worker VERB [flags] [args]",
+		UsageText:   "farm worker --join HOST:PORT [--token TOKEN] [flags]\nfarm worker --ssh HOSTS [flags]\nfarm worker --config FILE [--check]\nfarm worker VERB [flags] [args]",
 		Subcommands: verbs,
 		Description: "A worker runs the cells of a farm, and with --allow also programs and commands. It keeps no state, opens no port and needs no root. It waits until the farm can be " +
 			"reached, and finds the leader through any node. One token from \"farm token create --worker\" serves any number of workers.\n\n" +
 			"After SIGTERM or Ctrl-C the worker takes no new tasks, and ends when its running attempts have finished. It returns those " +
 			"that outlast --drain-timeout, which costs no retry. It does the same before the end of its --lifetime.\n\n" +
+			"With --ssh the command starts a worker with the other flags on each host, and tunnels their connections until it ends. It is then a client " +
+			"of a running farm, which it finds through --join or like any other command, and needs the role admin. docs/ssh.md has the details.\n\n" +
 			"Each flag is also an environment variable, such as FARM_WORKER_TOKEN, and a line in the file of --config, " +
 			"such as slots = 8. Flags override variables, and variables override the file.",
 		Flags: slices.Concat([]cli.Flag{
@@ -88,15 +91,20 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 			if _, err := cmdline.WantArgs(c, 0, 0); err != nil {
 				return err
 			}
-			return a.checkOrRunWorker(c, &o)
+			return a.runWorkerRole(c, &o)
 		},
 	}
+	cmd.Flags = o.withSSHFlags(cmd.Flags)
+	return cmd
 }
 
-func (a *actions) checkOrRunWorker(c *cli.Context, o *workerOptions) error {
+// checkOrRunWorker follows prepareProcess, whose result is unprepared.
+func (a *actions) checkOrRunWorker(c *cli.Context, o *workerOptions, unprepared []error) error {
 	defer o.endLog(a.io)
-	unprepared := prepareProcess(c.Context)
 	ignored, err := loadSettings(c, os.Environ())
+	if err == nil && len(o.hosts) > 0 && o.tunnel == nil {
+		return a.runOnHosts(c, o, ignored)
+	}
 	if err == nil {
 		err = o.validate(c, a.io)
 	}
@@ -165,7 +173,7 @@ func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
 	defer out.flush()
 	ready := sync.OnceFunc(func() { fmt.Fprintf(out, "ready name=%s %s\n", o.name, describeOffer(granted.Slots, o.offer)) })
 	least, newest := replica.WorkerLevels()
-	link := uplink.New(uplink.Config{Worker: o.name, Join: o.join, Token: o.token, Level: newest, LeastLevel: least, Log: o.log,
+	link := uplink.New(uplink.Config{Worker: o.name, Join: o.join, Token: o.token, Level: newest, LeastLevel: least, Log: o.log, Tunnel: o.dialer(),
 		OnWelcome: func(leader string) {
 			o.log.Info("this worker is connected", "worker", o.name, "leader", leader, "version", a.version)
 			service.send("STATUS=worker " + o.name)
@@ -179,6 +187,7 @@ func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
 	if err != nil {
 		return err
 	}
+	o.followTunnel(w)
 	tend, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	go gcpace.Adjust(tend, gcpace.NodeGarbage)

@@ -1,0 +1,265 @@
+//go:build linux
+
+package sshd
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"farm/localfarm"
+)
+
+var (
+	enabled = flag.Bool("sshd", false, "run the test and the benchmark, which need root and OpenSSH")
+	inside  = flag.Bool("inside", false, "the process already runs in its namespaces")
+)
+
+// user is the ID of the account "farmer", which exists only in the namespaces.
+const user = 64123
+
+// enter prepares the namespaces of the client. The folder of the test becomes /mnt, which all hosts share. The shell stays as
+// process 1, whose end is the end of all other processes.
+const enter = `set -e
+mount --bind "$0" /mnt
+cd /mnt
+for folder in /home /run /tmp /var/tmp; do mount -t tmpfs tmpfs $folder; done
+mkdir /run/sshd
+mkdir -m 1777 shared
+{ cat /etc/passwd; echo 'farmer:*:64123:64123::/home/farmer:/bin/sh'; } >passwd
+mount --bind passwd /etc/passwd
+ip link set lo up
+ip link add lab type bridge
+ip address add 10.77.0.100/24 dev lab
+ip link set lab up
+ssh-keygen -q -t ed25519 -N '' -f host_key
+ssh-keygen -q -t ed25519 -N '' -f user_key
+mkdir -p /home/farmer/.ssh
+mv user_key ssh_config /home/farmer/.ssh
+mv /home/farmer/.ssh/ssh_config /home/farmer/.ssh/config
+echo "* $(cat host_key.pub)" >/home/farmer/.ssh/known_hosts
+chown -R farmer: /home/farmer
+"$@"`
+
+// boot is process 1 of the host with a number. The host has an empty home folder, and no farm.
+const boot = `set -e
+hostname lab$0
+for folder in /home /tmp /var/tmp; do mount -t tmpfs tmpfs $folder; done
+install -d -o farmer /home/farmer
+until ip link show eth$0 >/dev/null 2>&1; do sleep 0.05; done
+ip link set lo up
+ip address add 10.77.0.$0/24 dev eth$0
+ip link set eth$0 up
+/usr/sbin/sshd -e -f /mnt/sshd_config
+touch /mnt/up$0
+sleep infinity`
+
+// Each host runs one task at a time. lab1 is the jump host of lab2, which forbids all forwarding.
+const (
+	sshdConfig = `HostKey /mnt/host_key
+AuthorizedKeysFile /mnt/user_key.pub
+PidFile none
+UsePAM no
+StrictModes no
+SetEnv FARM_WORKER_SLOTS=1
+Match LocalAddress 10.77.0.2
+	DisableForwarding yes
+`
+	sshConfig = `IdentityFile ~/.ssh/user_key
+Host lab1
+	HostName 10.77.0.1
+Host lab2
+	HostName 10.77.0.2
+	ProxyJump lab1
+Host lab3
+	HostName 10.77.0.3
+Host closed
+	HostName 10.77.0.100
+`
+)
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if !*enabled || *inside {
+		m.Run()
+		return
+	}
+	if err := runInNamespaces(); err != nil {
+		fmt.Fprintln(os.Stderr, "FAIL:", err)
+		os.Exit(1)
+	}
+}
+
+func runInNamespaces() error {
+	for _, program := range []string{"/usr/sbin/sshd", "ssh", "unshare", "ip"} {
+		if _, err := exec.LookPath(program); err != nil || os.Geteuid() != 0 {
+			return errors.New("install openssh-server and iproute2, and run the test as root")
+		}
+	}
+	dir, err := os.MkdirTemp("", "farm-sshd-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	self, readErr := os.ReadFile(os.Args[0])
+	_, buildErr := localfarm.Build(dir)
+	err = errors.Join(readErr, buildErr, os.Chmod(dir, 0o755), os.WriteFile(dir+"/test", self, 0o700),
+		os.WriteFile(dir+"/sshd_config", []byte(sshdConfig), 0o644), os.WriteFile(dir+"/ssh_config", []byte(sshConfig), 0o644))
+	if err != nil {
+		return err
+	}
+	args := []string{"--net", "--pid", "--mount-proc", "--kill-child", "sh", "-c", enter, dir, "/mnt/test", "-inside"}
+	cmd := exec.Command("unshare", append(args, os.Args[1:]...)...)
+	cmd.Env = append(os.Environ(), "TMPDIR=/tmp")
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	return cmd.Run()
+}
+
+// lab has the helpers of a test or benchmark.
+type lab struct{ testing.TB }
+
+func newLab(t testing.TB) lab {
+	if !*inside {
+		t.Skip("make test-ssh runs this")
+	}
+	return lab{t}
+}
+
+func (l lab) must(err error) {
+	l.Helper()
+	if err != nil {
+		l.Fatal(err)
+	}
+}
+
+func (l lab) await(what string, ok func() bool) {
+	l.Helper()
+	for end := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(end) {
+			l.Fatalf("not in time: %s", what)
+		}
+	}
+	if _, test := l.TB.(*testing.T); test {
+		l.Log(time.Now().Format(time.TimeOnly), what)
+	}
+}
+
+func (l lab) ip(line string) {
+	l.Helper()
+	if out, err := exec.Command("ip", strings.Fields(line)...).CombinedOutput(); err != nil {
+		l.Fatalf("ip %s: %v: %s", line, err, out)
+	}
+}
+
+// host is a machine with an sshd.
+type host struct {
+	*exec.Cmd
+	network string // its namespace
+}
+
+// startHost starts the host labN.
+func (l lab) startHost(n int) host {
+	cmd := exec.Command("unshare", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c", boot, strconv.Itoa(n))
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+	l.must(cmd.Start())
+	up := fmt.Sprint("/mnt/up", n)
+	l.Cleanup(func() {
+		_ = cmd.Process.Kill() // the test may have done that
+		_ = cmd.Wait()
+		l.must(os.Remove(up))
+	})
+	l.ip(fmt.Sprintf("link add cable%d type veth peer name eth%[1]d netns %d", n, cmd.Process.Pid))
+	l.ip(fmt.Sprintf("link set cable%d master lab up", n))
+	l.await(fmt.Sprintf("lab%d is up", n), func() bool { return exists(up) })
+	network, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", cmd.Process.Pid))
+	l.must(err)
+	return host{cmd, network}
+}
+
+// processes returns the command lines of the user's processes in a network namespace, by their IDs.
+func processes(network string) map[int]string {
+	found := map[int]string{}
+	dirs, _ := filepath.Glob("/proc/[0-9]*")
+	for _, dir := range dirs {
+		own, _ := os.Readlink(dir + "/ns/net")
+		line := textOf(dir + "/cmdline")
+		if own == network && line != "" && strings.Contains(textOf(dir+"/status"), fmt.Sprintf("\nUid:\t%d\t", user)) {
+			id, _ := strconv.Atoi(filepath.Base(dir))
+			found[id] = strings.ReplaceAll(line, "\x00", " ")
+		}
+	}
+	return found
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// textOf returns the content of a file, or "" if there is none.
+func textOf(path string) string {
+	b, _ := os.ReadFile(path)
+	return string(b)
+}
+
+// newFolder returns an empty folder of the user on the client.
+func (l lab) newFolder() string {
+	dir, err := os.MkdirTemp("/home/farmer", "work")
+	l.must(err)
+	l.must(os.Chown(dir, user, user))
+	return dir
+}
+
+// command is a farm command of the user.
+type command struct {
+	*exec.Cmd
+	out, errs string // paths
+}
+
+// start starts a command in a folder. Spaces separate the words of line, and each of more is one further word.
+func (l lab) start(dir, line string, more ...string) command {
+	logs := l.TempDir()
+	c := command{exec.CommandContext(l.Context(), "/mnt/farm", append(strings.Fields(line), more...)...), logs + "/out", logs + "/err"}
+	out, outErr := os.Create(c.out)
+	errs, errErr := os.Create(c.errs)
+	l.must(errors.Join(outErr, errErr))
+	c.Dir, c.Stdout, c.Stderr = dir, out, errs
+	c.Env = []string{"HOME=/home/farmer", "PATH=/usr/bin:/bin"}
+	c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user, Gid: user}, Setpgid: true}
+	l.must(errors.Join(c.Start(), out.Close(), errs.Close()))
+	l.Cleanup(func() {
+		if l.Failed() {
+			l.Logf("farm %s:\n%s", line, textOf(c.errs))
+		}
+	})
+	return c
+}
+
+// finish returns the output of a command that must succeed.
+func (l lab) finish(c command) string {
+	l.Helper()
+	l.must(c.Wait())
+	return textOf(c.out)
+}
+
+func (l lab) awaitText(path, text string) {
+	l.Helper()
+	l.await(text, func() bool { return strings.Contains(textOf(path), text) })
+}
+
+// startFarm runs "farm dev" in a new folder, and returns that.
+func (l lab) startFarm() string {
+	dir := l.newFolder()
+	dev := l.start(dir, "dev")
+	l.Cleanup(func() { _ = dev.Wait() }) // the end of the context has killed it
+	l.await("the farm runs", func() bool { return exists(dir + "/.farm/cluster.json") })
+	return dir
+}

@@ -1,0 +1,136 @@
+//go:build linux
+
+package sshd
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// held is a command that notes its start in the folder $0, waits for the file "go" there, and prints its host.
+const held = `hostname >>$0/starts; until [ -e $0/go ]; do sleep 0.1; done; hostname`
+
+// job is a "farm run" of held.
+type job struct {
+	command
+	marks string // the folder of held
+}
+
+// startJob starts a job with a task on each of two hosts, and waits until both run.
+func (l lab) startJob(dir, hosts string) job {
+	marks, err := os.MkdirTemp("/mnt/shared", "")
+	l.must(err)
+	l.must(os.Chown(marks, user, user))
+	j := job{l.start(dir, "run --label via=ssh --grid n=1,2 --ssh "+hosts+" -- sh -c", held, marks), marks}
+	l.await("both tasks run", func() bool { return j.starts() == 2 })
+	return j
+}
+
+func (j job) starts() int { return strings.Count(textOf(j.marks+"/starts"), "\n") }
+
+// release lets the tasks of a job end, and returns its output.
+func (l lab) release(j job) string {
+	l.must(os.WriteFile(j.marks+"/go", nil, 0o644))
+	return l.finish(j.command)
+}
+
+func (l lab) awaitNoProcesses(hosts ...host) {
+	l.Helper()
+	for _, h := range hosts {
+		l.await("a host has no processes of the user", func() bool { return len(processes(h.network)) == 0 })
+	}
+}
+
+// listening returns the number of TCP ports on which a host listens.
+func (h host) listening() int {
+	dir := fmt.Sprintf("/proc/%d/net/", h.Process.Pid)
+	return strings.Count(textOf(dir+"tcp")+textOf(dir+"tcp6"), ":0000 0A ")
+}
+
+func TestHosts(t *testing.T) {
+	l := newLab(t)
+	lab1, lab2, lab3 := l.startHost(1), l.startHost(2), l.startHost(3)
+	client, err := os.Readlink("/proc/self/ns/net")
+	l.must(err)
+	ports, dir := lab2.listening(), l.newFolder()
+
+	// One command leads from an empty folder to a job on two hosts.
+	j := l.startJob(dir, "lab1,farmer@lab2,closed")
+	l.awaitText(j.errs, "closed: not used: ssh: connect to host 10.77.0.100 port 22: Connection refused")
+	for _, network := range []string{client, lab1.network, lab2.network} {
+		if lines := fmt.Sprint(processes(network)); strings.Contains(lines, "farm1-") {
+			t.Errorf("a command line has a token: %s", lines)
+		}
+	}
+	if lab2.listening() != ports {
+		t.Errorf("lab2 listens on %d ports instead of %d", lab2.listening(), ports)
+	}
+
+	// The processes of ssh die, and then the network falls silent.
+	for id, line := range processes(client) {
+		if strings.HasPrefix(line, "ssh -T") {
+			l.must(syscall.Kill(id, syscall.SIGKILL))
+		}
+	}
+	l.awaitText(j.errs, "lab1: connected again; its worker has kept running")
+	l.awaitText(j.errs, "lab2: connected again; its worker has kept running")
+	l.ip("link set cable1 down")
+	l.await("the client notices the silence", func() bool { return strings.Count(textOf(j.errs), "the connection is lost") == 4 })
+	l.ip("link set cable1 up")
+	l.await("both hosts are back", func() bool { return strings.Count(textOf(j.errs), "has kept running") == 4 })
+	if out := l.release(j); j.starts() != 2 || !strings.Contains(out, "lab1\n") || !strings.Contains(out, "lab2\n") {
+		t.Errorf("after %d starts, the output is %q", j.starts(), out)
+	}
+	t.Logf("the first job has printed:\n%s", textOf(j.errs))
+	l.awaitNoProcesses(host{network: client})
+	if tokens := l.finish(l.start(dir, "token list")); strings.Contains(tokens, "ssh.") {
+		t.Errorf("a token is left:\n%s", tokens)
+	}
+
+	// A host dies, and the other one takes its task.
+	j = l.startJob(dir, "lab1,lab3")
+	l.must(lab3.Process.Kill())
+	l.awaitNoProcesses(lab3)
+	if out := l.release(j); out != "lab1\nlab1\n" || strings.Contains(textOf(j.errs), "lab1: copying") {
+		t.Errorf("the output is %q, with %s", out, textOf(j.errs))
+	}
+
+	// The client dies with its process group, and leaves nothing but a token that expires.
+	j = l.startJob(dir, "lab1,lab2")
+	l.must(syscall.Kill(-j.Process.Pid, syscall.SIGKILL))
+	l.awaitNoProcesses(host{network: client}, lab1, lab2)
+	text := l.finish(l.start(dir, "token list -o", `{{if eq .name "ssh"}}{{.expires}}{{end}}`))
+	if expires, err := time.Parse(time.RFC3339, strings.TrimSpace(text)); err != nil || time.Until(expires) > 5*time.Minute {
+		t.Errorf("the token expires at %q", text)
+	}
+}
+
+// BenchmarkFirstTask measures the time from the start of "farm run" to that of its task, on a host that has the binary.
+func BenchmarkFirstTask(b *testing.B) {
+	l := newLab(b)
+	l.startHost(3)
+	firstTask := func(l lab, dir string) time.Duration {
+		began := time.Now()
+		nanoseconds, err := strconv.ParseInt(strings.TrimSpace(l.finish(l.start(dir, "run --ssh lab3 --label via=ssh -- date +%s%N"))), 10, 64)
+		l.must(err)
+		return time.Unix(0, nanoseconds).Sub(began)
+	}
+	running := l.startFarm()
+	firstTask(l, running)
+	measure := func(folder func() string) func(*testing.B) {
+		return func(b *testing.B) {
+			var sum time.Duration
+			for b.Loop() {
+				sum += firstTask(lab{b}, folder())
+			}
+			b.ReportMetric(sum.Seconds()/float64(b.N), "s/first-task")
+		}
+	}
+	b.Run("RunningFarm", measure(func() string { return running }))
+	b.Run("EmptyFolder", measure(l.newFolder))
+}

@@ -1,0 +1,124 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/urfave/cli/v2"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/remote"
+	"farm/cmd/farm/internal/remote/tunnel"
+)
+
+// sshOptions are the settings of "farm worker --ssh", and of the workers that it starts.
+type sshOptions struct {
+	hosts []string
+	texts map[string][]string // values of the flags that keep only their meaning
+	// tunnel is nil unless --ssh has started this process.
+	tunnel *tunnel.Worker
+}
+
+// withSSHFlags adds the flags for ssh to the other flags of a worker, and makes these record their texts.
+func (o *sshOptions) withSSHFlags(flags []cli.Flag) []cli.Flag {
+	o.texts = map[string][]string{}
+	for _, f := range flags {
+		if generic, ok := f.(*cli.GenericFlag); ok {
+			value := generic.Value
+			generic.Value = cmdline.Setter(func(text string) error {
+				o.texts[generic.Name] = append(o.texts[generic.Name], text)
+				return value.Set(text)
+			})
+		}
+	}
+	afterJoin := slices.Index(flags, findFlag(flags, "join")) + 1
+	return slices.Insert(flags, afterJoin, remote.Flag("run a worker on each of `HOSTS` instead of this machine, such as lab1,me@gpu7", &o.hosts),
+		cli.Flag(&cli.BoolFlag{Name: tunnel.AttachFlag, Hidden: true}), cli.Flag(&cli.BoolFlag{Name: tunnel.WorkerFlag, Hidden: true}))
+}
+
+// passedFlags returns the settings that apply to the workers on the hosts, from whichever source they come.
+func (o *sshOptions) passedFlags(c *cli.Context) (args []string) {
+	for _, f := range withoutFlags(c.Command.Flags, "config", "join", "ssh", "log-format", tunnel.AttachFlag, tunnel.WorkerFlag) {
+		name := f.Names()[0]
+		texts := o.texts[name]
+		if texts == nil && c.IsSet(name) {
+			texts = []string{fmt.Sprint(c.Value(name))}
+		}
+		for _, text := range texts {
+			args = append(args, "--"+name+"="+text)
+		}
+	}
+	return args
+}
+
+// checkSSH returns an error for a setting that does not go with --ssh.
+func checkSSH(c *cli.Context) error {
+	switch {
+	case c.IsSet("token") || c.IsSet("token-file"):
+		return cmdline.UsageErrorf("worker: --ssh creates the token of its workers, and takes no --token or --token-file; it uses your login or FARM_TOKEN")
+	case c.IsSet("name"):
+		return cmdline.UsageErrorf("worker: --ssh names each worker after its host, and takes no --name")
+	case c.Bool("check"):
+		return cmdline.UsageErrorf("worker: --check examines only this machine, so it does not go with --ssh")
+	}
+	return nil
+}
+
+// runOnHosts is "farm worker --ssh". ignored has the unknown environment variables.
+func (a *actions) runOnHosts(c *cli.Context, o *workerOptions, ignored []error) (err error) {
+	if err := checkSSH(c); err != nil {
+		return err
+	}
+	if o.log, err = o.logger("worker", a.io); err != nil {
+		return err
+	}
+	logStart(c.Context, "command", o.log, nil, ignored)
+	return o.logFailure(o.log, "this command ends", a.keepHosts(c, o))
+}
+
+// keepHosts runs the workers until all have ended. The first signal lets them drain, and Ctrl-C then ends them.
+func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
+	conn, err := connect.New(a.io).ConnectRunning(c.Context, cmp.Or(c.String("join"), os.Getenv(cmdline.AddrEnv)))
+	if err != nil {
+		return fmt.Errorf("worker: --ssh needs a running farm, such as that of \"farm dev\": %w", err)
+	}
+	defer conn.Close()
+	out := &lineQueue{to: a.io.Out}
+	defer out.flush()
+	fleet, err := remote.Start(c.Context, conn.Client, remote.Config{Hosts: o.hosts, Flags: o.passedFlags(c),
+		Notify: func(n remote.Notice) { o.log.Log(c.Context, n.Level, n.String()) },
+		Ready:  func(host, line string) { fmt.Fprintf(out, "%s host=%s\n", console.Visible(line), host) }})
+	if err != nil {
+		return err
+	}
+	defer fleet.Close()
+	hurry, end := context.WithCancel(context.Background())
+	defer end()
+	stopping, stop := context.WithCancel(c.Context)
+	defer stop()
+	defer a.io.OnSignal(func(s os.Signal) bool {
+		if stopping.Err() != nil && s == os.Interrupt {
+			end()
+		}
+		stop()
+		return true
+	})()
+	select {
+	case <-fleet.Ended():
+		return fleet.Err()
+	case <-stopping.Done():
+	}
+	fleet.Drain()
+	select {
+	case <-fleet.Ended():
+	case <-hurry.Done():
+	case <-time.After(o.drainTimeout + endReserve): // a host may not be connected
+	}
+	return nil
+}

@@ -1,0 +1,190 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/tasks"
+)
+
+const (
+	// maxLogins limits the logins that begin within loginTime. By default, a jump host refuses some of more than ten.
+	maxLogins = 8
+	loginTime = 3 * time.Second
+	// stragglerTime is the time for which Await still waits when the first worker is ready.
+	stragglerTime = 2 * time.Second
+)
+
+// Config describes the workers of a Fleet.
+type Config struct {
+	Hosts []string // from Flag
+	Flags []string // of "farm worker", without those for the farm, the name and the format of the log
+	// Notify gets each notice, and Ready the line with which a new worker says that it is ready. Ready can be nil.
+	// The calls never overlap.
+	Notify func(Notice)
+	Ready  func(host, line string)
+}
+
+// Fleet has one worker on each of some hosts. Create it with Start.
+type Fleet struct {
+	cfg    Config
+	binary *binary
+	token  *token
+	nodes  *nodes
+	logins chan struct{} // has an element for each login that has just begun
+
+	draining, ending context.Context // see tunnel.Worker
+	drain, end       context.CancelFunc
+
+	calls     sync.Mutex    // serializes the functions of cfg
+	working   chan struct{} // closed when the first worker is ready
+	noteReady func()        // closes working
+	settled   chan struct{} // closed when each host has had a ready worker or an error
+	ended     chan struct{} // closed when no host has a worker any more
+	failures  atomic.Int64  // number of hosts that have failed
+}
+
+// Start begins to start the workers. They run until Close, even if ctx ends.
+func Start(ctx context.Context, client *tasks.Client, cfg Config) (*Fleet, error) {
+	f, err := prepare(ctx, client, cfg)
+	if err != nil {
+		return nil, fmt.Errorf("--ssh: %w", err)
+	}
+	f.ending, f.end = context.WithCancel(context.WithoutCancel(ctx))
+	f.draining, f.drain = context.WithCancel(f.ending)
+	go f.token.keep(f.ending, func(err error) {
+		f.notify(Notice{Level: slog.LevelWarn, Text: fmt.Sprintf("the workers of --ssh end within %v, unless this passes: %v", tasks.RenewedTokenLifetime, err)})
+	})
+	var unsettled, running sync.WaitGroup
+	unsettled.Add(len(cfg.Hosts))
+	for _, name := range cfg.Hosts {
+		running.Go(func() {
+			if f.newHost(name, unsettled.Done).run() {
+				f.failures.Add(1)
+			}
+		})
+	}
+	go func() {
+		unsettled.Wait()
+		close(f.settled)
+		running.Wait()
+		close(f.ended)
+	}()
+	return f, nil
+}
+
+// prepare returns a fleet with its binary and its token.
+func prepare(ctx context.Context, client *tasks.Client, cfg Config) (*Fleet, error) {
+	if runtime.GOOS != "linux" {
+		return nil, cmdline.UsageErrorf("the hosts get a copy of this binary, so this machine needs Linux as they do")
+	}
+	if _, err := exec.LookPath("ssh"); err != nil {
+		return nil, fmt.Errorf("install the client of OpenSSH: %w", err)
+	}
+	status, err := client.PeekStatus(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	f := &Fleet{cfg: cfg, nodes: &nodes{client: client, members: status.Nodes}, logins: make(chan struct{}, maxLogins),
+		working: make(chan struct{}), settled: make(chan struct{}), ended: make(chan struct{})}
+	f.noteReady = sync.OnceFunc(func() { close(f.working) })
+	if f.binary, err = openBinary(); err != nil {
+		return nil, err
+	}
+	if f.token, err = createToken(ctx, client, status.Security); err != nil {
+		return nil, errors.Join(err, f.binary.file.Close())
+	}
+	return f, nil
+}
+
+// workerArgs returns all flags of the worker with a name.
+func (f *Fleet) workerArgs(name string) []string {
+	own := []string{"--name=" + name, "--join=" + strings.Join(f.nodes.client.Addrs(), ","), "--log-format=text"}
+	return slices.Concat(own, f.cfg.Flags)
+}
+
+// takeTurn waits until another login may begin. The caller must call release when the host has answered.
+func (f *Fleet) takeTurn(ctx context.Context) (release func(), err error) {
+	select {
+	case f.logins <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	release = sync.OnceFunc(func() { <-f.logins })
+	time.AfterFunc(loginTime, release) // hosts that are down must not hold up the others
+	return release, nil
+}
+
+func (f *Fleet) notify(n Notice) {
+	f.calls.Lock()
+	defer f.calls.Unlock()
+	f.cfg.Notify(n)
+}
+
+func (f *Fleet) ready(host, line string) {
+	f.calls.Lock()
+	defer f.calls.Unlock()
+	if f.cfg.Ready != nil {
+		f.cfg.Ready(host, line)
+	}
+	f.noteReady()
+}
+
+// errNoWorker is the error if no host has had a ready worker. Notices have given the reasons.
+var errNoWorker = fmt.Errorf("--ssh: %w: no host has a worker", tasks.ErrUnavailable)
+
+// Await waits until a worker is ready, and then briefly for the others. It fails if all hosts have ended without one.
+func (f *Fleet) Await(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-f.working:
+	case <-f.ended:
+	}
+	select {
+	case <-f.working:
+	default:
+		return errNoWorker
+	}
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-f.settled:
+	case <-time.After(stragglerTime):
+	}
+	return nil
+}
+
+// Drain makes the workers finish their running attempts and end.
+func (f *Fleet) Drain() { f.drain() }
+
+// Ended returns a channel that is closed when no host has a worker any more.
+func (f *Fleet) Ended() <-chan struct{} { return f.ended }
+
+// Err returns an error if all hosts have failed.
+func (f *Fleet) Err() error {
+	if int(f.failures.Load()) == len(f.cfg.Hosts) {
+		return errNoWorker
+	}
+	return nil
+}
+
+// Close makes the workers return their attempts and end, and revokes their token.
+func (f *Fleet) Close() {
+	f.end()
+	<-f.ended
+	f.binary.file.Close()
+	if err := f.token.remove(f.ending); err != nil {
+		f.notify(Notice{Level: slog.LevelWarn, Text: err.Error()})
+	}
+}

@@ -1,0 +1,38 @@
+package remote
+
+import (
+	"log/slog"
+	"regexp"
+	"strings"
+)
+
+// Notice is something that the user should know.
+type Notice struct {
+	Host  string // empty if it concerns all
+	Level slog.Level
+	Text  string
+}
+
+// String returns the text, after the host if there is one.
+func (n Notice) String() string {
+	if n.Host == "" {
+		return n.Text
+	}
+	return n.Host + ": " + n.Text
+}
+
+// logEntry matches a line of a worker's log. The groups are the level, the message, and the details after the worker's name.
+var logEntry = regexp.MustCompile(`^time=\S+ level=(\w+) msg="(.*?)"(?: worker=\S+)?( .*)?$`)
+
+// noticeOf converts a line from the standard error of a worker: an entry of its log, or a message.
+func noticeOf(host, line string) Notice {
+	var level slog.Level
+	parts := logEntry.FindStringSubmatch(line)
+	switch {
+	case parts == nil || level.UnmarshalText([]byte(parts[1])) != nil:
+		return Notice{host, slog.LevelWarn, strings.TrimPrefix(line, "farm: ")}
+	case parts[3] == "":
+		return Notice{host, level, parts[2]}
+	}
+	return Notice{host, level, parts[2] + ":" + parts[3]}
+}

@@ -1,0 +1,257 @@
+package tunnel
+
+import (
+	"bufio"
+	"context"
+	"crypto/subtle"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/yamux"
+)
+
+const (
+	// maxEvents limits the lines that wait for a session. Later ones are dropped.
+	maxEvents = 256
+	// maxLineBytes limits the text of an event.
+	maxLineBytes = 16 << 10
+	// leaveTimeout is the time in which the client must read the last event.
+	leaveTimeout = 3 * time.Second
+	// inheritedSocket is the file descriptor of the worker's socket.
+	inheritedSocket = 3
+)
+
+// Worker is the end of all sessions on a host.
+type Worker struct {
+	// Token is the token from the client, or empty.
+	Token string
+	// Draining ends when the worker must take no more tasks, and Ending when it must also return its attempts.
+	Draining, Ending context.Context
+
+	key        string
+	drain, end context.CancelFunc
+	events     chan Event
+
+	mu      sync.Mutex
+	session *yamux.Session // nil between sessions
+	changed chan struct{}  // closed when session changes
+	resumes bool           // a session has begun
+}
+
+// Inherit returns the end of the tunnel in a process that Attach has started.
+func Inherit() (*Worker, error) {
+	file := os.NewFile(inheritedSocket, "socket")
+	listener, err := net.FileListener(file)
+	socket, ok := listener.(*net.UnixListener)
+	if !ok {
+		return nil, errors.Join(fmt.Errorf("only --ssh can start a worker with --%s", WorkerFlag), err)
+	}
+	file.Close()
+	var hello Hello
+	if err := receive(os.Stdin, &hello); err != nil {
+		return nil, err
+	}
+	return listen(socket, hello), nil
+}
+
+func listen(socket *net.UnixListener, hello Hello) *Worker {
+	w := &Worker{Token: hello.Token, key: hello.Key, events: make(chan Event, maxEvents), changed: make(chan struct{})}
+	w.Ending, w.end = context.WithCancel(context.Background())
+	w.Draining, w.drain = context.WithCancel(w.Ending)
+	go func() {
+		for {
+			conn, err := socket.AcceptUnix()
+			if errors.Is(err, net.ErrClosed) {
+				return
+			} else if err != nil { // the process may lack file descriptors for a moment
+				time.Sleep(pingEvery)
+				continue
+			}
+			go w.admit(conn)
+		}
+	}()
+	return w
+}
+
+// admit serves one call of Attach.
+func (w *Worker) admit(conn *net.UnixConn) {
+	defer conn.Close()
+	link := watchedLink{conn}
+	var v visit
+	if checkOwner(conn) != nil || receive(link, &v) != nil || subtle.ConstantTimeCompare([]byte(v.Key), []byte(w.key)) != 1 {
+		return
+	}
+	if v.Farewell {
+		w.end()
+		return
+	}
+	session, err := yamux.Server(link, sessionConfig())
+	if err != nil {
+		return
+	}
+	defer session.Close()
+	control, err := session.Accept()
+	if err != nil {
+		return
+	}
+	first := w.begin(session)
+	defer w.forget(session)
+	go w.report(control, first, session.CloseChan())
+	w.obey(control)
+}
+
+// begin makes a session the current one, and returns its first event. The client has given up any earlier session.
+func (w *Worker) begin(session *yamux.Session) Event {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.session != nil {
+		w.session.Close()
+	}
+	w.set(session)
+	if w.resumes {
+		return Event{Kind: Resumed}
+	}
+	w.resumes = true
+	return Event{Kind: Started}
+}
+
+func (w *Worker) forget(session *yamux.Session) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.session == session {
+		w.set(nil)
+	}
+}
+
+// set replaces the session. The caller must hold the lock.
+func (w *Worker) set(session *yamux.Session) {
+	w.session = session
+	close(w.changed)
+	w.changed = make(chan struct{})
+}
+
+// current returns the session, or nil, and a channel that is closed when it changes.
+func (w *Worker) current() (*yamux.Session, <-chan struct{}) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.session, w.changed
+}
+
+// report sends events until the session is over.
+func (w *Worker) report(control io.Writer, e Event, over <-chan struct{}) {
+	for send(control, e) == nil {
+		select {
+		case e = <-w.events:
+		case <-over:
+			return
+		}
+	}
+}
+
+// obey follows orders until the session is over.
+func (w *Worker) obey(control io.Reader) {
+	orders := bufio.NewReader(control)
+	var o Order
+	for receive(orders, &o) == nil {
+		if o == End {
+			w.end()
+		}
+		w.drain()
+	}
+}
+
+// EndAfterAbsence ends Ending when the worker has had no session for the given time.
+func (w *Worker) EndAfterAbsence(limit time.Duration) {
+	go func() {
+		for w.Ending.Err() == nil {
+			session, changed := w.current()
+			var expired <-chan time.Time
+			if session == nil {
+				expired = time.After(limit)
+			}
+			select {
+			case <-expired:
+				w.end()
+			case <-changed:
+			case <-w.Ending.Done():
+			}
+		}
+	}()
+}
+
+// Dial connects to a node through the client. Without a session it waits for the next one.
+func (w *Worker) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	session, changed := w.current()
+	for session == nil {
+		select {
+		case <-ctx.Done():
+			return nil, errors.New("the connection of ssh is broken")
+		case <-changed:
+		}
+		session, changed = w.current()
+	}
+	s, err := session.OpenStream()
+	if err != nil {
+		return nil, err
+	}
+	conn := stream{s}
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	var refusal string
+	if err = send(conn, addr); err == nil {
+		err = receive(conn, &refusal)
+	}
+	if err == nil && refusal != "" {
+		err = errors.New(refusal)
+	}
+	if err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return conn, nil
+}
+
+// Lines returns a writer that turns whole lines into events of a kind. It never waits.
+func (w *Worker) Lines(kind EventKind) io.Writer { return lineWriter{w.events, kind} }
+
+type lineWriter struct {
+	events chan<- Event
+	kind   EventKind
+}
+
+func (l lineWriter) Write(b []byte) (int, error) {
+	for line := range strings.Lines(string(b)) {
+		line = strings.TrimSuffix(line, "\n")
+		select {
+		case l.events <- Event{l.kind, line[:min(len(line), maxLineBytes)]}:
+		default:
+		}
+	}
+	return len(b), nil
+}
+
+// Leave sends the last event, and waits briefly until the client has read it and closed the session.
+func (w *Worker) Leave(last Event) {
+	timeout := time.After(leaveTimeout)
+	select {
+	case w.events <- last:
+	case <-timeout:
+		return
+	}
+	for {
+		session, changed := w.current()
+		if session == nil && (len(w.events) == 0 || w.Ending.Err() != nil) {
+			return
+		}
+		select {
+		case <-changed:
+		case <-timeout:
+			return
+		}
+	}
+}
