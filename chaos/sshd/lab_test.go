@@ -9,11 +9,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
 
 	"farm/localfarm"
 )
@@ -62,14 +66,14 @@ ip link set eth$0 up
 touch /mnt/up$0
 sleep infinity`
 
-// Each host runs one task at a time. lab1 is the jump host of lab2, which forbids all forwarding.
+// Each host offers one CPU. lab1 is the jump host of lab2, which forbids all forwarding.
 const (
 	sshdConfig = `HostKey /mnt/host_key
 AuthorizedKeysFile /mnt/user_key.pub
 PidFile none
 UsePAM no
 StrictModes no
-SetEnv FARM_WORKER_SLOTS=1
+SetEnv FARM_WORKER_CPUS=1
 Match LocalAddress 10.77.0.2
 	DisableForwarding yes
 `
@@ -165,11 +169,18 @@ type host struct {
 	network string // its namespace
 }
 
+// oldHost is the number of the host whose kernel seems to have no Landlock.
+const oldHost = 2
+
 // startHost starts the host labN.
 func (l lab) startHost(n int) host {
 	cmd := exec.Command("unshare", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c", boot, strconv.Itoa(n))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-	l.must(cmd.Start())
+	if n == oldHost {
+		l.must(startWithoutLandlock(cmd))
+	} else {
+		l.must(cmd.Start())
+	}
 	up := fmt.Sprint("/mnt/up", n)
 	l.Cleanup(func() {
 		_ = cmd.Process.Kill() // the test may have done that
@@ -182,6 +193,27 @@ func (l lab) startHost(n int) host {
 	network, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", cmd.Process.Pid))
 	l.must(err)
 	return host{cmd, network}
+}
+
+// startWithoutLandlock starts a command from a thread whose seccomp filter it inherits.
+func startWithoutLandlock(cmd *exec.Cmd) error {
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_LANDLOCK_CREATE_RULESET, Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+	}
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	started := make(chan error)
+	go func() {
+		runtime.LockOSThread() // the thread ends with this goroutine
+		if _, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, uintptr(unsafe.Pointer(&program))); errno != 0 {
+			started <- errno
+			return
+		}
+		started <- cmd.Start()
+	}()
+	return <-started
 }
 
 // processes returns the command lines of the user's processes in a network namespace, by their IDs.

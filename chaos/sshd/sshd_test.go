@@ -21,12 +21,13 @@ type job struct {
 	marks string // the folder of held
 }
 
-// startJob starts a job with a task on each of two hosts, and waits until both run.
+// startJob starts a job with a task on each of two hosts, and waits until both run. Each task fills its host, so a host that
+// returns first cannot take the task of the other one.
 func (l lab) startJob(dir, hosts string) job {
 	marks, err := os.MkdirTemp("/mnt/shared", "")
 	l.must(err)
 	l.must(os.Chown(marks, user, user))
-	j := job{l.start(dir, "run --label via=ssh --grid n=1,2 --ssh "+hosts+" -- sh -c", held, marks), marks}
+	j := job{l.start(dir, "run --label via=ssh --cpus 1 --grid n=1,2 --ssh "+hosts+" -- sh -c", held, marks), marks}
 	l.await("both tasks run", func() bool { return j.starts() == 2 })
 	return j
 }
@@ -62,6 +63,7 @@ func TestHosts(t *testing.T) {
 	// One command leads from an empty folder to a job on two hosts.
 	j := l.startJob(dir, "lab1,farmer@lab2,closed")
 	l.awaitText(j.errs, "closed: not used: ssh: connect to host 10.77.0.100 port 22: Connection refused")
+	l.awaitText(j.errs, "lab2: this system has no sandbox, so only one token")
 	for _, network := range []string{client, lab1.network, lab2.network} {
 		if lines := fmt.Sprint(processes(network)); strings.Contains(lines, "farm1-") {
 			t.Errorf("a command line has a token: %s", lines)

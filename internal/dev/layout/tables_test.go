@@ -85,7 +85,7 @@ var places = []place{
 	{pkg: "cmd/farm/internal/assist", uses: shared("cmd/farm/internal/lineedit", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
 	{pkg: "cmd/farm/internal/jupyter", uses: shared("cmd/...", "engine/cell", "localfarm", "namespace/...", "tasks"), tests: []string{"embedded", "internal/sandbox", "worker"}},
 	{pkg: "cmd/farm/internal/lineedit"},
-	{pkg: "cmd/farm/internal/remote/...", uses: []string{"cmd/farm/internal/remote/...", "cmd/farm/internal/cmdline", "internal/net/hosts", "tasks"}, tests: []string{"internal/work/names", "tasks/taskstest"}},
+	{pkg: "cmd/farm/internal/remote/...", uses: []string{"cmd/farm/internal/remote/...", "cmd/farm/internal/cmdline", "internal/net/hosts", "tasks"}, tests: []string{"internal/net/slowlink", "internal/work/names", "tasks/taskstest"}},
 	{pkg: "cmd/farm/internal/data/...", uses: []string{"cmd/farm/internal/data/...", "cmd/farm/internal/cmdline", "cmd/farm/internal/console", "tasks", "internal/text/...", "internal/sys/atomicfile", "internal/work/jsonfit"}},
 	{pkg: "cmd/...", uses: shared("cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "replica", "replica/monitor", "worker", "namespace", "tasks",
 		"internal/agent", "internal/leaderstream/...", "internal/program/gobuild", "internal/dev/released"), tests: []string{"tasks/taskstest/conform", "internal/sandbox"}},

@@ -91,7 +91,7 @@ func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
 	defer conn.Close()
 	out := &lineQueue{to: a.io.Out}
 	defer out.flush()
-	fleet, err := remote.Start(c.Context, conn.Client, remote.Config{Hosts: o.hosts, Flags: o.passedFlags(c),
+	fleet, err := remote.Start(c.Context, conn.Client, remote.Config{Hosts: o.hosts, Flags: o.passedFlags(c), NeedsSandbox: c.IsSet("hide"),
 		Notify: func(n remote.Notice) { o.log.Log(c.Context, n.Level, n.String()) },
 		Ready:  func(host, line string) { fmt.Fprintf(out, "%s host=%s\n", console.Visible(line), host) }})
 	if err != nil {

@@ -29,6 +29,8 @@ const (
 type Config struct {
 	Hosts []string // from Flag
 	Flags []string // of "farm worker", without those for the farm, the name and the format of the log
+	// NeedsSandbox refuses a host without the sandbox. Otherwise its worker does without, for the client's token only.
+	NeedsSandbox bool
 	// Notify gets each notice, and Ready the line with which a new worker says that it is ready. Ready can be nil.
 	// The calls never overlap.
 	Notify func(Notice)
@@ -40,6 +42,7 @@ type Fleet struct {
 	cfg    Config
 	binary *binary
 	token  *token
+	owner  *tasks.TokenInfo // of the client; nil in an open farm
 	nodes  *nodes
 	logins chan struct{} // has an element for each login that has just begun
 
@@ -95,7 +98,7 @@ func prepare(ctx context.Context, client *tasks.Client, cfg Config) (*Fleet, err
 	if err != nil {
 		return nil, err
 	}
-	f := &Fleet{cfg: cfg, nodes: &nodes{client: client, members: status.Nodes}, logins: make(chan struct{}, maxLogins),
+	f := &Fleet{cfg: cfg, owner: status.Security.Token, nodes: &nodes{client: client, members: status.Nodes}, logins: make(chan struct{}, maxLogins),
 		working: make(chan struct{}), settled: make(chan struct{}), ended: make(chan struct{})}
 	f.noteReady = sync.OnceFunc(func() { close(f.working) })
 	if f.binary, err = openBinary(); err != nil {
@@ -110,6 +113,9 @@ func prepare(ctx context.Context, client *tasks.Client, cfg Config) (*Fleet, err
 // workerArgs returns all flags of the worker with a name.
 func (f *Fleet) workerArgs(name string) []string {
 	own := []string{"--name=" + name, "--join=" + strings.Join(f.nodes.client.Addrs(), ","), "--log-format=text"}
+	if f.owner != nil && !f.cfg.NeedsSandbox {
+		own = append(own, "--sandbox-optional-for="+f.owner.ID)
+	}
 	return slices.Concat(own, f.cfg.Flags)
 }
 

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/net/slowlink"
 )
 
 func startEnd(t *testing.T) (*Worker, Hello) {
@@ -70,6 +71,10 @@ func TestSessions(t *testing.T) {
 	conn, err := w.Dial(t.Context(), "node")
 	if err != nil {
 		t.Fatal(err)
+	}
+	node := slowlink.Ends{Local: "10.0.0.1:7401", Remote: "10.0.0.2:50000"}
+	if !slowlink.Relayed(node, slowlink.Ends{Local: conn.LocalAddr().String(), Remote: conn.RemoteAddr().String()}) {
+		t.Error("a leader would take a broken tunnel for the end of the worker")
 	}
 	sent, got := make([]byte, 3*windowBytes), make([]byte, 3*windowBytes)
 	rand.Read(sent)
