@@ -72,7 +72,7 @@ func writeVerb(b *strings.Builder, path string, c *cli.Command) {
 	}
 	if len(c.Flags) > 0 {
 		b.WriteString("| flag | |\n|---|---|\n")
-		for _, f := range c.Flags {
+		for _, f := range c.VisibleFlags() {
 			name, about, _ := strings.Cut(cmdline.FlagText(f), "\t")
 			fmt.Fprintf(b, "| `%s` | %s |\n", name, strings.ReplaceAll(about, "|", "\\|"))
 		}

@@ -26,6 +26,7 @@ echo "$@" >>"$here/logins"
 export XDG_CACHE_HOME="$here/cache" FARM_TEST_HOST="$here/$2"
 case $2 in
 other) PATH="$here/other:$PATH" ;;
+locked) echo "This account is locked."; exit 1 ;;
 full) XDG_CACHE_HOME=/dev/null ;;
 esac
 printf 'Welcome,\nfrom a file of the shell'
@@ -176,7 +177,7 @@ func (f sshFarm) testBadHosts() {
 	r := f.wait(f.start("run --ssh away,other,full,lab1 --label via=ssh -- echo hi"))
 	r.prints(f.T, "hi\n")
 	r.has(f.T, 0, "away: not used: ssh: connect to host away port 22: No route to host", "other: not used: it is a linux/s390x machine", "cannot keep a program in /dev/null")
-	f.wait(f.start("run --ssh away -- echo hi")).has(f.T, exitUnreachable, "away: not used", "no host has a worker")
+	f.wait(f.start("run --ssh away,locked -- echo hi")).has(f.T, exitUnreachable, "away: not used", "This account is locked.", "no host has a worker")
 	f.wait(f.start("worker --ssh lab1 --slots -1")).has(f.T, exitUnreachable, "lab1: a worker can have 1 to", "lab1: its worker has failed")
 }
 

@@ -241,7 +241,7 @@ func (l *typedWords) add(w string) {
 	if len(l.args) == 0 {
 		for _, c := range l.commands {
 			if c.HasName(w) {
-				l.commands, l.path, l.flags = c.Subcommands, strings.TrimSpace(l.path+" "+c.Name), c.Flags
+				l.commands, l.path, l.flags = c.Subcommands, strings.TrimSpace(l.path+" "+c.Name), c.VisibleFlags()
 				if l.path == "help" { // the library lists "help" as a subcommand, but here it has none
 					l.commands = nil
 				}

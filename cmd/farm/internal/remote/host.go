@@ -26,8 +26,8 @@ type host struct {
 	hello   tunnel.Hello
 	settle  func() // tells Await that this host needs no more waiting
 	pause   time.Duration
-	started bool // a worker has run there
-	lost    bool // the user knows that the connection is lost
+	started time.Time // of the newest worker; zero before the first
+	lost    bool      // the user knows that the connection is lost
 }
 
 func (f *Fleet) newHost(name string, settle func()) *host {
@@ -46,13 +46,16 @@ func (h *host) run() (failed bool) {
 	for {
 		last, err := h.session()
 		switch {
+		case last.Kind == tunnel.Failed && h.draining.Err() == nil && h.token.revivedSince(h.ending, h.started):
+			h.lost = true
+			h.tell(slog.LevelWarn, "its worker has ended, because the farm was away until the token expired")
 		case err == nil:
 			h.tellEnd(last)
 			return last.Kind == tunnel.Failed
-		case !h.started && h.draining.Err() != nil:
+		case h.started.IsZero() && h.draining.Err() != nil:
 			h.tell(slog.LevelWarn, "not used, because it was not ready in time")
 			return false
-		case !h.started:
+		case h.started.IsZero():
 			h.tell(slog.LevelWarn, "not used: %v", err)
 			return true
 		case !h.lost && h.ending.Err() == nil:
@@ -85,7 +88,7 @@ func (h *host) session() (last tunnel.Event, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	needed := h.draining
-	if h.started {
+	if !h.started.IsZero() {
 		needed = h.ending
 	}
 	keep := context.AfterFunc(needed, cancel)
@@ -124,7 +127,7 @@ func (h *host) follow(e tunnel.Event) {
 		if h.lost {
 			h.tell(slog.LevelInfo, "connected again, with a new worker")
 		}
-		h.started, h.lost = true, false
+		h.started, h.lost = time.Now(), false
 	case tunnel.Resumed:
 		h.tell(slog.LevelInfo, "connected again; its worker has kept running")
 		h.lost, h.pause = false, pauseMin

@@ -83,17 +83,21 @@ func (l *login) greet() (greeting, error) {
 	if err := l.output.SetReadDeadline(time.Now().Add(greetingTimeout)); err != nil {
 		return greeting{}, err
 	}
+	var said string // the newest line of the user's shell, which may refuse the login
 	for noise := 0; noise < maxNoiseBytes; {
 		line, err := l.lines.ReadSlice('\n')
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return greeting{}, fmt.Errorf("it has not answered within %v", greetingTimeout)
 		} else if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
-			return greeting{}, l.explain()
+			return greeting{}, fmt.Errorf("%w%s", l.explain(), said)
 		}
 		if g, ok := parseGreeting(string(line)); ok {
 			return g, g.check()
 		}
 		noise += len(line)
+		if text := strings.TrimSpace(string(line)); text != "" {
+			said = fmt.Sprintf("; its last words were %.200q", text)
+		}
 	}
 	return greeting{}, errors.New("its shell prints too much")
 }

@@ -19,13 +19,20 @@ const (
 	callTimeout = 10 * time.Second
 )
 
+// keeper is the part of tasks.Client that an existing token needs.
+type keeper interface {
+	RenewToken(ctx context.Context, id string) error
+	RemoveToken(ctx context.Context, idOrName string) (id string, err error)
+}
+
 // token is the token of the workers of one Fleet. In an open farm it is the zero value.
 type token struct {
-	client   *tasks.Client
+	client   keeper
 	id, text string
 
 	mu      sync.Mutex
 	renewed time.Time // by the wall clock, which also counts the time for which this machine sleeps
+	revived time.Time // the newest renewal before which the token may have expired
 }
 
 // createToken returns a token for the workers.
@@ -59,8 +66,22 @@ func (t *token) renew(ctx context.Context) error {
 	if err := t.client.RenewToken(ctx, t.id); err != nil {
 		return err
 	}
+	if time.Since(t.renewed) > tasks.RenewedTokenLifetime-callTimeout {
+		t.revived = time.Now()
+	}
 	t.renewed = now
 	return nil
+}
+
+// revivedSince reports whether the token is valid again, and may have expired after a time. That happens after a long
+// outage of the farm.
+func (t *token) revivedSince(ctx context.Context, since time.Time) bool {
+	if t.renew(ctx) != nil {
+		return false
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.revived.After(since)
 }
 
 // keep renews the token until ctx ends. It passes the first of each series of errors to warn.
