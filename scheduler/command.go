@@ -71,7 +71,7 @@ const (
 	cmdCreateAllowed   = 82 // CreateToken with Grant.Allow
 	cmdHeld            = 83 // attempts, then the WorkerUp to which they belong
 	cmdOrderWorker     = 84
-	cmdRenewToken      = 85
+	cmdRenewToken      = 86
 	cmdNewest          = cmdRenewToken
 )
 

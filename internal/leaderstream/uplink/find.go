@@ -175,7 +175,7 @@ func (s *search) keepAsking(addr string) {
 	for began, pause := time.Now(), pauseMin; ; pause = min(2*pause, pauseMax) {
 		a := answer{addr: addr}
 		if channel == nil {
-			channel, a.err = credential.Dial(addr, s.cfg.Token.Handshake, s.options()...)
+			channel, a.err = credential.Dial(addr, s.cfg.Token.Handshake, s.withTunnel(dialOptions)...)
 		}
 		if a.err == nil {
 			a.location, a.err = s.locate(channel)

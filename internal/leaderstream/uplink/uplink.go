@@ -7,7 +7,6 @@ import (
 	"errors"
 	"log/slog"
 	"net"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -68,14 +67,6 @@ var dialOptions = []grpc.DialOption{
 	grpc.WithInitialWindowSize(4 << 20),
 	grpc.WithInitialConnWindowSize(8 << 20),
 	grpc.WithContextDialer(slowlink.Dial),
-}
-
-// options returns the options of a connection to a node.
-func (l *Link) options() []grpc.DialOption {
-	if l.cfg.Tunnel == nil {
-		return dialOptions
-	}
-	return append(slices.Clone(dialOptions), grpc.WithContextDialer(slowlink.Observed(l.cfg.Tunnel)))
 }
 
 // Dial is a leaderstream.Dialer. It waits until it has found the leader, or until the farm refuses the worker.
