@@ -28,7 +28,7 @@ func openBinary() (*binary, error) {
 	hash := sha256.New()
 	size, err := io.Copy(hash, file)
 	if err != nil {
-		file.Close()
+		_ = file.Close()
 		return nil, err
 	}
 	return &binary{file, size, fmt.Sprintf("farm-%x", hash.Sum(nil)[:12])}, nil

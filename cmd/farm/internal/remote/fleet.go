@@ -189,7 +189,7 @@ func (f *Fleet) Err() error {
 func (f *Fleet) Close() {
 	f.end()
 	<-f.ended
-	f.binary.file.Close()
+	_ = f.binary.file.Close()
 	if err := f.token.remove(f.ending); err != nil {
 		f.notify(Notice{Level: slog.LevelWarn, Text: err.Error()})
 	}

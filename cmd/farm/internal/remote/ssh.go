@@ -54,13 +54,13 @@ func startLogin(ctx context.Context, host, command string) (*login, error) {
 	defer stdin.Close()
 	output, stdout, err := os.Pipe()
 	if err != nil {
-		input.Close()
+		_ = input.Close()
 		return nil, err
 	}
 	defer stdout.Close()
 	l := &login{exited: make(chan struct{}), input: input, output: output, lines: bufio.NewReader(output)}
 	ctx, l.kill = context.WithCancel(ctx)
-	context.AfterFunc(ctx, func() { output.Close() })
+	context.AfterFunc(ctx, func() { _ = output.Close() })
 	l.cmd = exec.CommandContext(ctx, "ssh", slices.Concat(sshOptions, []string{"--", host, command})...)
 	l.cmd.Stdin, l.cmd.Stdout, l.cmd.Stderr = stdin, stdout, &l.complaints
 	l.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
@@ -68,7 +68,7 @@ func startLogin(ctx context.Context, host, command string) (*login, error) {
 	l.cmd.WaitDelay = exitTimeout / 2
 	if err := l.cmd.Start(); err != nil {
 		l.kill()
-		input.Close()
+		_ = input.Close()
 		return nil, err
 	}
 	go func() {
@@ -106,7 +106,7 @@ func (l *login) greet() (greeting, error) {
 func (l *login) install(b *binary) error {
 	go func() {
 		_, _ = io.Copy(l.input, io.MultiReader(strings.NewReader(stepInstall+"\n"), b.content())) // the host checks the size
-		l.input.Close()
+		_ = l.input.Close()
 	}()
 	<-l.exited
 	if !l.cmd.ProcessState.Success() {
@@ -147,7 +147,7 @@ func (l *login) stop() {
 		_ = l.guard.Process.Kill()
 		_ = l.guard.Wait() // it was killed
 	}
-	l.input.Close()
+	_ = l.input.Close()
 }
 
 // sshFailed is the exit code with which ssh reports its own errors.

@@ -60,7 +60,7 @@ func call(hello Hello, farewell bool) (net.Conn, error) {
 		err = send(conn, visit{hello.Key, farewell})
 	}
 	if err != nil {
-		conn.Close()
+		_ = conn.Close()
 		return nil, err
 	}
 	return conn, nil

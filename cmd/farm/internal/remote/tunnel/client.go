@@ -64,7 +64,7 @@ func (c *Client) serve(dial Dialer) {
 			return
 		}
 		if !open.TryGo(func() error { return forward(ctx, stream{s}, dial) }) {
-			s.Close()
+			_ = s.Close()
 		}
 	}
 }

@@ -52,7 +52,7 @@ func Inherit() (*Worker, error) {
 	if !ok {
 		return nil, errors.Join(fmt.Errorf("only --ssh can start a worker with --%s", WorkerFlag), err)
 	}
-	file.Close()
+	_ = file.Close()
 	var hello Hello
 	if err := receive(os.Stdin, &hello); err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func (w *Worker) begin(session *yamux.Session) Event {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.session != nil {
-		w.session.Close()
+		_ = w.session.Close()
 	}
 	w.set(session)
 	if w.resumes {
@@ -201,7 +201,7 @@ func (w *Worker) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return nil, err
 	}
 	conn := stream{s}
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	var refusal string
 	if err = send(conn, addr); err == nil {
 		err = receive(conn, &refusal)
@@ -210,7 +210,7 @@ func (w *Worker) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		err = errors.New(refusal)
 	}
 	if err != nil {
-		conn.Close()
+		_ = conn.Close()
 		return nil, err
 	}
 	return conn, nil
