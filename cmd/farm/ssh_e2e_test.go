@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"farm/localfarm"
 	"farm/tasks"
 )
 
@@ -38,6 +39,7 @@ type sshFarm struct {
 	*testing.T
 	dir, bin string
 	client   *tasks.Client
+	farm     *localfarm.Cluster
 }
 
 // sshCommand is a farm command that is running.
@@ -151,7 +153,7 @@ func TestSSH(t *testing.T) {
 		{"Worker", sshFarm.testWorker}, {"Absence", sshFarm.testAbsence}, {"KilledClient", sshFarm.testKilledClient},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := sshFarm{t, f.dir, f.bin, f.client}
+			f := sshFarm{t, f.dir, f.bin, f.client, farm}
 			c.run(f)
 			await(t, "the end of all processes", func() bool { return f.processes("lab1", "") == nil && f.processes("lab2", "") == nil })
 			if left := f.tokens(); len(left) > 0 {
@@ -243,6 +245,11 @@ func (f sshFarm) testKilledClient() {
 	job, dir := f.startHeld("--ssh lab1 --label via=ssh")
 	f.must(job.Process.Kill())
 	f.wait(job)
+	workers := f.start("worker --ssh lab2")
+	f.awaitText(workers.out, " host=lab2\n")
+	f.must(f.farm.WaitUnused(f.Context())) // a command that has started the farm could end now; no later case can use it
+	f.must(workers.Process.Signal(os.Interrupt))
+	f.wait(workers).has(f.T, 0)
 	command := strings.TrimSpace(readFile(f.T, dir+"/starts"))
 	await(f.T, "the end of the command", func() bool { return textOfProcess(command) == "" })
 	token := f.tokens()[0]

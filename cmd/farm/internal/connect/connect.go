@@ -60,6 +60,15 @@ func (c *Connection) Close() {
 	}
 }
 
+// LetFarmStop ends the claim of a connection from ConnectRunning on a local farm. A command that runs until it is
+// stopped calls it, because a command that starts this farm waits for all claims before it ends.
+func (c *Connection) LetFarmStop() {
+	if c.release != nil {
+		c.release()
+		c.release = nil
+	}
+}
+
 // With connects to a farm, calls fn, and closes the connection.
 func (f *Connector) With(c *cli.Context, fn func(ctx context.Context, conn *Connection) error) error {
 	conn, err := f.Connect(c.Context, c.String("addr"))

@@ -89,6 +89,7 @@ func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
 		return fmt.Errorf("worker: --ssh needs a running farm, such as that of \"farm dev\": %w", err)
 	}
 	defer conn.Close()
+	conn.LetFarmStop()
 	out := &lineQueue{to: a.io.Out}
 	defer out.flush()
 	fleet, err := remote.Start(c.Context, conn.Client, remote.Config{Hosts: o.hosts, Flags: o.passedFlags(c), NeedsSandbox: c.IsSet("hide"),
