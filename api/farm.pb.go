@@ -370,6 +370,7 @@ type Call struct {
 	//	*Call_CreateToken
 	//	*Call_ListTokens
 	//	*Call_RemoveToken
+	//	*Call_RenewToken
 	//	*Call_ReadAudit
 	//	*Call_Secure
 	//	*Call_RequireTokens
@@ -867,6 +868,15 @@ func (x *Call) GetRemoveToken() *RemoveToken {
 	return nil
 }
 
+func (x *Call) GetRenewToken() *RenewToken {
+	if x != nil {
+		if x, ok := x.Op.(*Call_RenewToken); ok {
+			return x.RenewToken
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetReadAudit() *ReadAudit {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ReadAudit); ok {
@@ -1109,6 +1119,10 @@ type Call_RemoveToken struct {
 	RemoveToken *RemoveToken `protobuf:"bytes,182,opt,name=remove_token,json=removeToken,proto3,oneof"`
 }
 
+type Call_RenewToken struct {
+	RenewToken *RenewToken `protobuf:"bytes,640,opt,name=renew_token,json=renewToken,proto3,oneof"`
+}
+
 type Call_ReadAudit struct {
 	ReadAudit *ReadAudit `protobuf:"bytes,183,opt,name=read_audit,json=readAudit,proto3,oneof"`
 }
@@ -1224,6 +1238,8 @@ func (*Call_CreateToken) isCall_Op() {}
 func (*Call_ListTokens) isCall_Op() {}
 
 func (*Call_RemoveToken) isCall_Op() {}
+
+func (*Call_RenewToken) isCall_Op() {}
 
 func (*Call_ReadAudit) isCall_Op() {}
 
@@ -13347,6 +13363,51 @@ func (x *RemoveToken) GetId() string {
 	return ""
 }
 
+// RenewToken lets a short-lived token for workers expire five minutes from now. It needs feature level 4, and its reply is empty.
+type RenewToken struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewToken) Reset() {
+	*x = RenewToken{}
+	mi := &file_farm_proto_msgTypes[149]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewToken) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewToken) ProtoMessage() {}
+
+func (x *RenewToken) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[149]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
+func (*RenewToken) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{149}
+}
+
+func (x *RenewToken) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 // ReadAudit returns the next events of the audit log. An empty list is the end.
 type ReadAudit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -13357,7 +13418,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13369,7 +13430,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13382,7 +13443,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -13401,7 +13462,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13413,7 +13474,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13426,7 +13487,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -13450,7 +13511,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13462,7 +13523,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13475,7 +13536,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -13530,7 +13591,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13542,7 +13603,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13555,7 +13616,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -13574,7 +13635,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13586,7 +13647,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13599,7 +13660,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -13612,7 +13673,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13624,7 +13685,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13637,7 +13698,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -13659,7 +13720,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13671,7 +13732,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13684,7 +13745,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Enroll) GetNode() string {
@@ -13717,7 +13778,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13729,7 +13790,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13742,7 +13803,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -13755,7 +13816,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13767,7 +13828,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13780,7 +13841,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -13799,7 +13860,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xff\x16\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xb8\x17\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -13859,7 +13920,9 @@ const file_farm_proto_rawDesc = "" +
 	"\fcreate_token\x18\xb4\x01 \x01(\v2\x14.farm.v1.CreateTokenH\x00R\vcreateToken\x127\n" +
 	"\vlist_tokens\x18\xb5\x01 \x01(\v2\x13.farm.v1.ListTokensH\x00R\n" +
 	"listTokens\x12:\n" +
-	"\fremove_token\x18\xb6\x01 \x01(\v2\x14.farm.v1.RemoveTokenH\x00R\vremoveToken\x124\n" +
+	"\fremove_token\x18\xb6\x01 \x01(\v2\x14.farm.v1.RemoveTokenH\x00R\vremoveToken\x127\n" +
+	"\vrenew_token\x18\x80\x05 \x01(\v2\x13.farm.v1.RenewTokenH\x00R\n" +
+	"renewToken\x124\n" +
 	"\n" +
 	"read_audit\x18\xb7\x01 \x01(\v2\x12.farm.v1.ReadAuditH\x00R\treadAudit\x12.\n" +
 	"\x06secure\x18\xb8\x01 \x01(\v2\x13.farm.v1.SecureFarmH\x00R\x06secure\x12@\n" +
@@ -14927,6 +14990,9 @@ const file_farm_proto_rawDesc = "" +
 	"\tTokenList\x12&\n" +
 	"\x06tokens\x18\x01 \x03(\v2\x0e.farm.v1.TokenR\x06tokens\"\x1d\n" +
 	"\vRemoveToken\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\x1c\n" +
+	"\n" +
+	"RenewToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"!\n" +
 	"\tReadAudit\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\"8\n" +
@@ -15021,7 +15087,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 165)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 166)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -15175,22 +15241,23 @@ var file_farm_proto_goTypes = []any{
 	(*ListTokens)(nil),        // 149: farm.v1.ListTokens
 	(*TokenList)(nil),         // 150: farm.v1.TokenList
 	(*RemoveToken)(nil),       // 151: farm.v1.RemoveToken
-	(*ReadAudit)(nil),         // 152: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 153: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 154: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 155: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 156: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 157: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 158: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 159: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 160: farm.v1.BackupData
-	nil,                       // 161: farm.v1.Work.ArgsEntry
-	nil,                       // 162: farm.v1.Work.FilesEntry
-	nil,                       // 163: farm.v1.Submit.ResourcesEntry
-	nil,                       // 164: farm.v1.JobSpec.FilesEntry
-	nil,                       // 165: farm.v1.Overview.TasksEntry
-	nil,                       // 166: farm.v1.TaskWork.FilesEntry
-	nil,                       // 167: farm.v1.Resources.CountedEntry
+	(*RenewToken)(nil),        // 152: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 153: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 154: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 155: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 156: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 157: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 158: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 159: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 160: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 161: farm.v1.BackupData
+	nil,                       // 162: farm.v1.Work.ArgsEntry
+	nil,                       // 163: farm.v1.Work.FilesEntry
+	nil,                       // 164: farm.v1.Submit.ResourcesEntry
+	nil,                       // 165: farm.v1.JobSpec.FilesEntry
+	nil,                       // 166: farm.v1.Overview.TasksEntry
+	nil,                       // 167: farm.v1.TaskWork.FilesEntry
+	nil,                       // 168: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -15241,221 +15308,222 @@ var file_farm_proto_depIdxs = []int32{
 	148, // 45: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
 	149, // 46: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
 	151, // 47: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	152, // 48: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	155, // 49: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	156, // 50: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	157, // 51: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	158, // 52: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	90,  // 53: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	7,   // 54: farm.v1.Reply.error:type_name -> farm.v1.Error
-	54,  // 55: farm.v1.Reply.task:type_name -> farm.v1.Task
-	61,  // 56: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	64,  // 57: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	69,  // 58: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	72,  // 59: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	74,  // 60: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	78,  // 61: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	136, // 62: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	79,  // 63: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	80,  // 64: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	81,  // 65: farm.v1.Reply.history:type_name -> farm.v1.History
-	85,  // 66: farm.v1.Reply.job:type_name -> farm.v1.Job
-	86,  // 67: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	59,  // 68: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	87,  // 69: farm.v1.Reply.status:type_name -> farm.v1.Status
-	25,  // 70: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	15,  // 71: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	16,  // 72: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	93,  // 73: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	13,  // 74: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	146, // 75: farm.v1.Reply.security:type_name -> farm.v1.Security
-	150, // 76: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	153, // 77: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 78: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 79: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	161, // 80: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	33,  // 81: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	162, // 82: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	8,   // 83: farm.v1.Submit.work:type_name -> farm.v1.Work
-	21,  // 84: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	163, // 85: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	115, // 86: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	14,  // 87: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	7,   // 88: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	9,   // 89: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	15,  // 90: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	15,  // 91: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	24,  // 92: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	24,  // 93: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	26,  // 94: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	24,  // 95: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	24,  // 96: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	27,  // 97: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	114, // 98: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	113, // 99: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	43,  // 100: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	164, // 101: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	115, // 102: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	56,  // 103: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	58,  // 104: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	58,  // 105: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	114, // 106: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	114, // 107: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	98,  // 108: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	55,  // 109: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	9,   // 110: farm.v1.Task.options:type_name -> farm.v1.Submit
-	114, // 111: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	56,  // 112: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	106, // 113: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	56,  // 114: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	58,  // 115: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	58,  // 116: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	114, // 117: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	56,  // 118: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	60,  // 119: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	56,  // 120: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	54,  // 121: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	31,  // 122: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	165, // 123: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	65,  // 124: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	66,  // 125: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	67,  // 126: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	66,  // 127: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	70,  // 128: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	106, // 129: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	8,   // 130: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	166, // 131: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	115, // 132: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	75,  // 133: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	76,  // 134: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	114, // 135: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	80,  // 136: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	83,  // 137: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	84,  // 138: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	113, // 139: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	82,  // 140: farm.v1.History.versions:type_name -> farm.v1.Version
-	43,  // 141: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	85,  // 142: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	91,  // 143: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	93,  // 144: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	26,  // 145: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	146, // 146: farm.v1.Status.security:type_name -> farm.v1.Security
-	88,  // 147: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	92,  // 148: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	138, // 149: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	89,  // 150: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	105, // 151: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	105, // 152: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	94,  // 153: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	97,  // 154: farm.v1.Event.output:type_name -> farm.v1.Output
-	98,  // 155: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	54,  // 156: farm.v1.Event.task:type_name -> farm.v1.Task
-	104, // 157: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	111, // 158: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	110, // 159: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	110, // 160: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	97,  // 161: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	98,  // 162: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	103, // 163: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	100, // 164: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	102, // 165: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	7,   // 166: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	110, // 167: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	110, // 168: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	105, // 169: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	167, // 170: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 171: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	113, // 172: farm.v1.Complete.put:type_name -> farm.v1.Item
-	57,  // 173: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 174: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	132, // 175: farm.v1.Complete.access:type_name -> farm.v1.Access
-	112, // 176: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	114, // 177: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	106, // 178: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	114, // 179: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	114, // 180: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	116, // 181: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	114, // 182: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	114, // 183: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	114, // 184: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 185: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 186: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 187: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	124, // 188: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	125, // 189: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	126, // 190: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	110, // 191: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	110, // 192: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	110, // 193: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	110, // 194: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	101, // 195: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	125, // 196: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 197: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	128, // 198: farm.v1.Assign.load:type_name -> farm.v1.Load
-	129, // 199: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	114, // 200: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	127, // 201: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	105, // 202: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	115, // 203: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	114, // 204: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	113, // 205: farm.v1.Load.items:type_name -> farm.v1.Item
-	130, // 206: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	110, // 207: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	131, // 208: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	113, // 209: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	131, // 210: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	133, // 211: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 212: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	113, // 213: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	132, // 214: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 215: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	131, // 216: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	131, // 217: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	137, // 218: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	78,  // 219: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 220: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	138, // 221: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	138, // 222: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 223: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	147, // 224: farm.v1.Security.token:type_name -> farm.v1.Token
-	147, // 225: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	147, // 226: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	154, // 227: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 228: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 229: farm.v1.Farm.One:input_type -> farm.v1.Call
-	95,  // 230: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	159, // 231: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	99,  // 232: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	107, // 233: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	109, // 234: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	117, // 235: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	119, // 236: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	121, // 237: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	139, // 238: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	140, // 239: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	142, // 240: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	141, // 241: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	144, // 242: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 243: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 244: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	96,  // 245: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	160, // 246: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	123, // 247: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	108, // 248: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	109, // 249: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	118, // 250: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	120, // 251: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	122, // 252: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	91,  // 253: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	143, // 254: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	143, // 255: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	143, // 256: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	145, // 257: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	243, // [243:258] is the sub-list for method output_type
-	228, // [228:243] is the sub-list for method input_type
-	228, // [228:228] is the sub-list for extension type_name
-	228, // [228:228] is the sub-list for extension extendee
-	0,   // [0:228] is the sub-list for field type_name
+	152, // 48: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	153, // 49: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	156, // 50: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	157, // 51: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	158, // 52: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	159, // 53: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	90,  // 54: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	7,   // 55: farm.v1.Reply.error:type_name -> farm.v1.Error
+	54,  // 56: farm.v1.Reply.task:type_name -> farm.v1.Task
+	61,  // 57: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	64,  // 58: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	69,  // 59: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	72,  // 60: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	74,  // 61: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	78,  // 62: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	136, // 63: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	79,  // 64: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	80,  // 65: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	81,  // 66: farm.v1.Reply.history:type_name -> farm.v1.History
+	85,  // 67: farm.v1.Reply.job:type_name -> farm.v1.Job
+	86,  // 68: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	59,  // 69: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	87,  // 70: farm.v1.Reply.status:type_name -> farm.v1.Status
+	25,  // 71: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	15,  // 72: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	16,  // 73: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	93,  // 74: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	13,  // 75: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	146, // 76: farm.v1.Reply.security:type_name -> farm.v1.Security
+	150, // 77: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	154, // 78: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 79: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 80: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	162, // 81: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	33,  // 82: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	163, // 83: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	8,   // 84: farm.v1.Submit.work:type_name -> farm.v1.Work
+	21,  // 85: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	164, // 86: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	115, // 87: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	14,  // 88: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	7,   // 89: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	9,   // 90: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	15,  // 91: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	15,  // 92: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	24,  // 93: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	24,  // 94: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	26,  // 95: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	24,  // 96: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	24,  // 97: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	27,  // 98: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	114, // 99: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	113, // 100: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	43,  // 101: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	165, // 102: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	115, // 103: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	56,  // 104: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	58,  // 105: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	58,  // 106: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	114, // 107: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	114, // 108: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	98,  // 109: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	55,  // 110: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	9,   // 111: farm.v1.Task.options:type_name -> farm.v1.Submit
+	114, // 112: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	56,  // 113: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	106, // 114: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	56,  // 115: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	58,  // 116: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	58,  // 117: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	114, // 118: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	56,  // 119: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	60,  // 120: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	56,  // 121: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	54,  // 122: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	31,  // 123: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	166, // 124: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	65,  // 125: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	66,  // 126: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	67,  // 127: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	66,  // 128: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	70,  // 129: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	106, // 130: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	8,   // 131: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	167, // 132: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	115, // 133: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	75,  // 134: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	76,  // 135: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	114, // 136: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	80,  // 137: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	83,  // 138: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	84,  // 139: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	113, // 140: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	82,  // 141: farm.v1.History.versions:type_name -> farm.v1.Version
+	43,  // 142: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	85,  // 143: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	91,  // 144: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	93,  // 145: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	26,  // 146: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	146, // 147: farm.v1.Status.security:type_name -> farm.v1.Security
+	88,  // 148: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	92,  // 149: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	138, // 150: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	89,  // 151: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	105, // 152: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	105, // 153: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	94,  // 154: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	97,  // 155: farm.v1.Event.output:type_name -> farm.v1.Output
+	98,  // 156: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	54,  // 157: farm.v1.Event.task:type_name -> farm.v1.Task
+	104, // 158: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	111, // 159: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	110, // 160: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	110, // 161: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	97,  // 162: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	98,  // 163: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	103, // 164: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	100, // 165: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	102, // 166: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	7,   // 167: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	110, // 168: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	110, // 169: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	105, // 170: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	168, // 171: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 172: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	113, // 173: farm.v1.Complete.put:type_name -> farm.v1.Item
+	57,  // 174: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 175: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	132, // 176: farm.v1.Complete.access:type_name -> farm.v1.Access
+	112, // 177: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	114, // 178: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	106, // 179: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	114, // 180: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	114, // 181: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	116, // 182: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	114, // 183: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	114, // 184: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	114, // 185: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 186: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 187: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 188: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	124, // 189: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	125, // 190: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	126, // 191: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	110, // 192: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	110, // 193: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	110, // 194: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	110, // 195: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	101, // 196: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	125, // 197: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 198: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	128, // 199: farm.v1.Assign.load:type_name -> farm.v1.Load
+	129, // 200: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	114, // 201: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	127, // 202: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	105, // 203: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	115, // 204: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	114, // 205: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	113, // 206: farm.v1.Load.items:type_name -> farm.v1.Item
+	130, // 207: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	110, // 208: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	131, // 209: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	113, // 210: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	131, // 211: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	133, // 212: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 213: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	113, // 214: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	132, // 215: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 216: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	131, // 217: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	131, // 218: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	137, // 219: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	78,  // 220: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 221: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	138, // 222: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	138, // 223: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 224: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	147, // 225: farm.v1.Security.token:type_name -> farm.v1.Token
+	147, // 226: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	147, // 227: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	155, // 228: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 229: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 230: farm.v1.Farm.One:input_type -> farm.v1.Call
+	95,  // 231: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	160, // 232: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	99,  // 233: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	107, // 234: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	109, // 235: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	117, // 236: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	119, // 237: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	121, // 238: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	139, // 239: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	140, // 240: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	142, // 241: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	141, // 242: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	144, // 243: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 244: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 245: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	96,  // 246: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	161, // 247: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	123, // 248: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	108, // 249: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	109, // 250: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	118, // 251: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	120, // 252: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	122, // 253: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	91,  // 254: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	143, // 255: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	143, // 256: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	143, // 257: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	145, // 258: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	244, // [244:259] is the sub-list for method output_type
+	229, // [229:244] is the sub-list for method input_type
+	229, // [229:229] is the sub-list for extension type_name
+	229, // [229:229] is the sub-list for extension extendee
+	0,   // [0:229] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -15510,6 +15578,7 @@ func file_farm_proto_init() {
 		(*Call_CreateToken)(nil),
 		(*Call_ListTokens)(nil),
 		(*Call_RemoveToken)(nil),
+		(*Call_RenewToken)(nil),
 		(*Call_ReadAudit)(nil),
 		(*Call_Secure)(nil),
 		(*Call_RequireTokens)(nil),
@@ -15569,7 +15638,7 @@ func file_farm_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   165,
+			NumMessages:   166,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

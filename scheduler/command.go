@@ -72,7 +72,8 @@ const (
 	cmdHeld            = 83 // attempts, then the WorkerUp to which they belong
 	cmdOrderWorker     = 84
 	cmdLimitJob        = 85
-	cmdNewest          = cmdLimitJob
+	cmdRenewToken      = 86
+	cmdNewest          = cmdRenewToken
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result

@@ -201,7 +201,7 @@ func (s *search) keepAsking(addr, cluster string) {
 	for began, pause := time.Now(), pauseMin; ; pause = min(2*pause, pauseMax) {
 		a := answer{addr: addr}
 		if channel == nil {
-			channel, a.err = s.connect(addr, grpc.WithContextDialer(s.dialer.Dial))
+			channel, a.err = s.connect(addr, grpc.WithContextDialer(s.dialNode()))
 		}
 		if a.err == nil {
 			a.location, a.err = s.locate(channel, cluster)

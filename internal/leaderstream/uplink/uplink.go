@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -37,6 +38,8 @@ type Config struct {
 	Log        *slog.Logger
 	// OnWelcome is called each time that a leader has accepted the worker. It can be nil.
 	OnWelcome func(leader string)
+	// Tunnel opens the connections to nodes instead of TCP. It can be nil.
+	Tunnel func(ctx context.Context, addr string) (net.Conn, error)
 }
 
 // Link is the way from one worker to the leader. Create it with New.
