@@ -27,8 +27,8 @@ type Allowance struct {
 	// always hidden. Where the system permits it, commands cannot list these folders or use their sockets either. Unless
 	// the user is root, they then see all other users and groups as nobody.
 	Hidden []string
-	// Secrets lists the files and folders with farm's own data and tokens. They are like Hidden, but commands may see the
-	// names in them, which has no such side effect.
+	// Secrets lists the files and folders with farm's own data and tokens. They are like Hidden, but if the user belongs to
+	// the group of a project, commands keep that group and may see the names in them.
 	Secrets []string
 	// PassEnv names the variables of this process that commands inherit besides the usual search paths.
 	PassEnv []string

@@ -10,8 +10,8 @@ type CommandRules struct {
 	Hidden []string // files and folders that commands can neither read nor change; they need not exist
 	// Work contains the folders of tasks. It is like Hidden, except for Command.Folders.
 	Work []string
-	// Conceal also hides the names and sockets in Hidden, where the system permits mounts. That is always so for root.
-	// For another user it needs a user namespace, in which commands know only that user and the first group.
+	// Conceal also hides the names and sockets in Hidden, where the system permits mounts. It matters only for a member
+	// of a project's group, who otherwise gets no mounts, because commands in a user namespace know only the first group.
 	Conceal bool
 	Grants  Grants // all that the worker offers; no command can change the folders for reading
 	// Plain runs the commands without the sandbox. The other fields then have no effect.

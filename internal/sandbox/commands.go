@@ -43,11 +43,20 @@ type Commands struct {
 // NewCommands returns a runner that starts its processes when it needs them. Its commands cannot change this binary.
 func NewCommands(rules CommandRules) *Commands {
 	c := &Commands{hidden: rules.Hidden, work: rules.Work, plain: rules.Plain, grants: rules.Grants}
-	c.noMounts.Store(os.Geteuid() != 0 && !rules.Conceal)
+	c.noMounts.Store(os.Geteuid() != 0 && !rules.Conceal && hasProjectGroup())
 	if binary, err := os.Executable(); err == nil {
 		c.readOnly = []string{binary}
 	}
 	return c
+}
+
+// firstProjectGroup is the lowest ID that Linux distributions give to a group of people. Those below, such as sudo, grant rights.
+const firstProjectGroup = 1000
+
+// hasProjectGroup reports whether the user shares files through a further group, which a user namespace would take from them.
+func hasProjectGroup() bool {
+	groups, err := os.Getgroups()
+	return err != nil || slices.ContainsFunc(groups, func(id int) bool { return id >= firstProjectGroup && id != os.Getegid() })
 }
 
 // protection resolves the paths, and decides which of them mounts can cover.

@@ -36,6 +36,9 @@ var denials = []string{
 	"no new privileges", // sudo
 }
 
+// ownerWords occur in the messages of tools that distrust a file of the user nobody.
+var ownerWords = []string{"owner", "owned", "nobody", "nogroup", "65534"}
+
 const (
 	mayBeCause = "the sandbox may be the cause: "
 	// maxSuspects is the greatest number of words of a message that are examined as paths.
@@ -63,8 +66,9 @@ func (t *Tree) Explain(messages string) (notes []string) {
 	if t.exit.Signal == syscall.SIGSYS || t.exit.Code == killedChild+int(syscall.SIGSYS) {
 		notes = append(notes, mayBeCause+"it runs no 32-bit executables; a worker with --no-sandbox does")
 	}
-	if t.sandbox.hasUserNamespace() && (t.exit.Code != 0 || t.last.Effects&confine.OtherOwner != 0) {
-		notes = append(notes, mayBeCause+"on a worker with --hide, other users and groups appear as nobody, and files cannot get them")
+	blamesOwner := t.exit.Code != 0 && containsAny(messages, ownerWords)
+	if t.sandbox.hasUserNamespace() && (blamesOwner || t.last.Effects&confine.OtherOwner != 0) {
+		notes = append(notes, mayBeCause+"other users and groups appear as nobody in it, and files cannot get them; a worker with --no-sandbox keeps them")
 	}
 	line := lastDenial(messages)
 	if line == "" {
@@ -91,12 +95,17 @@ func (t *Tree) Outdated(messages string) error {
 // lastDenial returns the last line that reports a denial, or "".
 func lastDenial(messages string) string {
 	for _, line := range slices.Backward(strings.Split(messages, "\n")) {
-		lower := strings.ToLower(line)
-		if slices.ContainsFunc(denials, func(text string) bool { return strings.Contains(lower, text) }) {
+		if containsAny(line, denials) {
 			return line
 		}
 	}
 	return ""
+}
+
+// containsAny reports whether a message contains one of the texts, which are in lower case.
+func containsAny(message string, texts []string) bool {
+	lower := strings.ToLower(message)
+	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(lower, text) })
 }
 
 // ruleFor describes the rule for a path that the line mentions, or returns "".

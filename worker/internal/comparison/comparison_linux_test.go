@@ -116,6 +116,19 @@ func TestLocalFarmKeepsTheGroups(t *testing.T) {
 	}
 }
 
+// The user of a laptop has only groups of the system. Commands can then create files beside the folder of a local farm.
+func TestLocalFarmWithoutProjectGroups(t *testing.T) {
+	needRoot(t)
+	m := newMachine(t, setting{user: users[1]})
+	m.asRoot(t, m.dir, "echo data >project/old && chown 1:100 project/old")
+	cmd := m.command(binary, "run", "--timeout", "1m", "--", "sh", "-c", "cd "+m.dir+"/project && echo data >new && cat new && gzip old")
+	cmd.SysProcAttr.Credential.Groups = []uint32{1, 27, 100}
+	got, messages := run(cmd)
+	if got != "data\n" || !strings.Contains(messages, "groups appear as nobody") {
+		t.Errorf("the output is %q\n%s", got, messages)
+	}
+}
+
 // An automounter mounts a folder when a command first uses it. Landlock then has a rule only for the folder underneath.
 func TestFolderThatIsMountedWhileACommandRuns(t *testing.T) {
 	needRoot(t)
