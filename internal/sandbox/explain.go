@@ -102,9 +102,9 @@ func lastDenial(messages string) string {
 	return ""
 }
 
-// containsAny reports whether a message contains one of the texts, which are in lower case.
-func containsAny(message string, texts []string) bool {
-	lower := strings.ToLower(message)
+// containsAny reports whether the output of a tool contains one of the texts, which are in lower case.
+func containsAny(output string, texts []string) bool {
+	lower := strings.ToLower(output)
 	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(lower, text) })
 }
 
