@@ -279,7 +279,13 @@ func (f *flow) check(s *State) error {
 			byKeys += limited(q.KeyLimits, k.Next, q.Name, k.Name, k.Waiting)
 			delete(is, id)
 		}
-		if want := max(byKeys, limited(q.Limits, q.Next, q.Name, "", q.Waiting)); q.Limited != want {
+		byKeysOrJobs := 0
+		for _, c := range waiting(s) {
+			if name, _ := namesOf(c); name == q.Name && !s.canStart(c) {
+				byKeysOrJobs++
+			}
+		}
+		if want := max(byKeys, byKeysOrJobs, limited(q.Limits, q.Next, q.Name, "", q.Waiting)); q.Limited != want {
 			return fmt.Errorf("limits hold %d candidates of queue %s, counted %d", want, q.Name, q.Limited)
 		}
 		if err := checkKeySummary(s, q.Name); err != nil {

@@ -111,7 +111,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "pause", what: "a paused queue continues while one of its tasks runs", promise: "limits of queues", scenario: "queues",
-		edits: []edit{{"scheduler/internal/placement/limiter.go", "case l.key == nil && l.queue.settings.Paused:", "case l.key == nil && l.queue.settings.Paused && l.running == 0:"}},
+		edits: []edit{{"scheduler/internal/placement/limiter.go", "case l.paused():", "case l.paused() && l.running == 0:"}},
 	},
 	{
 		name: "rank", what: "the task with the lowest priority starts first", promise: "limits of queues", scenario: "queues",

@@ -103,7 +103,7 @@ func TestPatternsSkipFoldersAndHiddenFiles(t *testing.T) {
 			t.Errorf("%s: %+v", pattern, r)
 		}
 	}
-	if r := farmCommand(t.Context(), t, nil, "", "map", "--preview", "--in", "[x]"); !strings.Contains(r.err, `'\[x]/*' selects`) {
+	if r := farmCommand(t.Context(), t, nil, "", "map", "--preview", "--in", "[x]"); !strings.Contains(r.err, `'\[x]/**' selects`) {
 		t.Errorf("%+v", r)
 	}
 }

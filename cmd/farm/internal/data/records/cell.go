@@ -54,11 +54,8 @@ func (c *converter) lacks(cell Cell, t *Type) bool {
 // appendCell adds the JSON of a cell to b. A function that takes any value gets the type that
 // the file gives to the cell. Other functions get their own type.
 func (c *converter) appendCell(b []byte, cell Cell, t *Type) ([]byte, error) {
-	lacks := c.lacks(cell, t)
-	if !lacks {
-		c.noteUnit(cell, t)
-	}
-	switch {
+	c.noteUnit(cell, t)
+	switch lacks := c.lacks(cell, t); {
 	case lacks && (t.Kind == Any || t.Kind == Bytes && !t.array) && (cell.Kind == NullCell || cell.Text != ""):
 		return append(b, "null"...), nil
 	case lacks:

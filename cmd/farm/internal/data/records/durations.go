@@ -41,7 +41,7 @@ func (c *converter) appendDuration(b []byte, s string, t *Type) ([]byte, error) 
 
 // noteUnit reports a number that becomes a duration although the file gives it no unit.
 func (c *converter) noteUnit(cell Cell, t *Type) {
-	if !t.isDuration() || cell.Nanoseconds || cell.Text == "0" {
+	if !t.isDuration() || cell.Nanoseconds || cell.Text == "0" || c.lacks(cell, t) {
 		return
 	}
 	if _, ok := parseNumber(strings.TrimSpace(cell.Text)); ok {
