@@ -71,9 +71,21 @@ test-packages: ## test the packages of this platform, the unit, the manifests an
 test-jupyter: ## test the kernel with Jupyter's own clients; needs jupyter with nbconvert and jupyter_kernel_test on PATH
 	$(GO) test -count=1 -vet=off -v -run '^TestWithJupyter$$' ./cmd/farm/internal/jupyter -jupyter
 
+.PHONY: test-tables
+test-tables: ## exchange Parquet files and workbooks with other programs; needs python3 with pyarrow, pandas, duckdb and openpyxl
+	$(GO) test -count=1 -vet=off -v -run '^TestTablesWithPython$$' ./cmd/farm -tables
+
+.PHONY: test-comparison
+test-comparison: ## compare commands in a shell and in farm, as root and as another user; needs root, acl, python3, rsync, ssh, xz and zip
+	$(GO) test -count=1 -vet=off ./worker/internal/comparison -compare
+
 .PHONY: test-slurm
 test-slurm: ## run the sbatch script on a private Slurm, for three minutes; needs root and slurm-wlm
 	$(GO) test -count=1 -vet=off -v ./packaging/slurm -slurm
+
+.PHONY: test-ssh
+test-ssh: ## test and measure --ssh with real servers in private networks; needs root, OpenSSH and iproute2
+	$(GO) test -count=1 -vet=off -v -bench . -benchtime 3x ./chaos/sshd -sshd
 
 # The descriptor in api/farm.pb.go contains the module path and its length.
 .PHONY: module-path
@@ -106,9 +118,9 @@ test-search: command ## run the generated cases with a new seed; SEED=N repeats 
 
 # TestAllNodesMove runs only without the race detector. When the address of a member changes, hashicorp/raft
 # writes the member's unchanged ID again, which its function updateLastAppended reads without the lock.
-# TestConformanceOfLimits exhausts the memory, where the race detector ends a process by itself.
+# TestConformanceOfLimits and TestOldKernelWithoutTheSandbox exhaust the memory, where the race detector ends a process by itself.
 # The others in this list mostly wait, or repeat one path with many values. "make test" and "make test-long" run them.
-NO_RACE := TestAllNodesMove|TestConformanceOfLimits|TestOldestKernel|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestFullFarmRecoversAfterARemoval|TestLargeValue|TestMachineRunsEveryCell
+NO_RACE := TestAllNodesMove|TestConformanceOfLimits|TestOldestKernel|TestOldKernelWithoutTheSandbox|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestFullFarmRecoversAfterARemoval|TestLargeValue|TestMachineRunsEveryCell
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector
 	$(GO) test -race $(QUICK) -short -vet=off -timeout 30m -skip '^($(NO_RACE))$$' $(RACE)
@@ -120,6 +132,12 @@ test-next-go: ## test what depends on the Go version with NEXT_GO, and a farm wi
 	GOTOOLCHAIN=$(NEXT_GO) $(GO) test $(QUICK) -vet=off -run GoVersion ./scheduler
 	GOTOOLCHAIN=$(NEXT_GO) $(GO) build $(QUICK) -o bin/farm-$(NEXT_GO) ./cmd/farm
 	FARM_TEST_NEXT_GO="$(CURDIR)/bin/farm-$(NEXT_GO)" $(GO) test -count=1 -vet=off -run '^TestMixedGoVersions$$' ./compat
+
+.PHONY: test-portable
+test-portable: ## check the types of the code for macOS and Windows, and run commands without the calls of Linux
+	GOOS=darwin GOARCH=arm64 $(GO) list -deps -json ./cmd/farm ./tasks/... | $(GO) run ./internal/dev/typecheck
+	GOOS=windows GOARCH=amd64 $(GO) list -deps -json ./tasks/... | $(GO) run ./internal/dev/typecheck
+	$(GO) test -count=1 -vet=off -tags portable -run '^TestPlain' ./internal/sandbox
 
 .PHONY: gotest
 gotest: ## run Go's own test programs: SAMPLE=10 for every tenth, ENGINE=yaegi; the list is in bin/gotest.json

@@ -12,9 +12,8 @@ import (
 	"regexp"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"farm/internal/net/ports"
+	"farm/internal/sys/filelock"
 	"farm/internal/sys/owner"
 )
 
@@ -42,6 +41,8 @@ type clusterFile struct {
 	Addrs []string `json:"addrs"`
 	PIDs  []int    `json:"pids"`
 	HTTP  []string `json:"http"`
+
+	Lacks map[string]string `json:"lacks,omitempty"`
 }
 
 // The first farm on a machine gets two ports for each node, from firstPort on. Other farms
@@ -77,19 +78,19 @@ func keepOwner(dir string) error { return owner.Of(dir).Give(dir, ownNames.Match
 
 // lockFile opens and locks a file without waiting. It returns ErrInUse if the file is
 // already locked.
-func lockFile(path string, how int) (*os.File, error) {
+func lockFile(path string, how filelock.Mode) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	// If root cannot give the file away, it can still use the lock.
 	_ = owner.Of(filepath.Dir(path)).Give(filepath.Dir(path), func(name string) bool { return name == filepath.Base(path) })
-	if err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB); err != nil {
+	if err := filelock.Try(f, how); err != nil {
 		unlock(f)
-		if errors.Is(err, unix.EWOULDBLOCK) {
+		if errors.Is(err, filelock.ErrHeld) {
 			return nil, ErrInUse
 		}
-		return nil, fmt.Errorf("lock %s: %w", path, err)
+		return nil, err
 	}
 	return f, nil
 }
@@ -98,7 +99,7 @@ func lockFile(path string, how int) (*os.File, error) {
 func unlock(f *os.File) { _ = f.Close() }
 
 // waitLock is like lockFile, but waits for the lock until ctx ends.
-func waitLock(ctx context.Context, path string, how int) (*os.File, error) {
+func waitLock(ctx context.Context, path string, how filelock.Mode) (*os.File, error) {
 	for {
 		f, err := lockFile(path, how)
 		if !errors.Is(err, ErrInUse) {
@@ -125,7 +126,9 @@ func sleep(ctx context.Context, d time.Duration) error {
 type Attachment struct {
 	Addrs []string
 	HTTP  []string // see Cluster.HTTPAddrs; empty if an older release runs the farm
-	users *os.File
+	// LacksByKind is the result of the method of Cluster.
+	LacksByKind map[string]string
+	users       *os.File
 }
 
 // Release ends the use of the farm.
@@ -139,11 +142,11 @@ func Attach(ctx context.Context, dir string) (*Attachment, error) {
 			return nil, ErrNotRunning
 		}
 		// A process that stops its farm holds this lock exclusively.
-		users, err := waitLock(ctx, filepath.Join(dir, "users"), unix.LOCK_SH)
+		users, err := waitLock(ctx, filepath.Join(dir, "users"), filelock.Shared)
 		if err != nil {
 			return nil, err
 		}
-		lock, err := lockFile(filepath.Join(dir, "lock"), unix.LOCK_SH)
+		lock, err := lockFile(filepath.Join(dir, "lock"), filelock.Shared)
 		if err == nil {
 			unlock(lock)
 			unlock(users)
@@ -155,7 +158,7 @@ func Attach(ctx context.Context, dir string) (*Attachment, error) {
 		}
 		var r clusterFile
 		if err := readJSON(filepath.Join(dir, "cluster.json"), &r); err == nil && len(r.Addrs) > 0 {
-			return &Attachment{Addrs: r.Addrs, HTTP: r.HTTP, users: users}, nil
+			return &Attachment{Addrs: r.Addrs, HTTP: r.HTTP, LacksByKind: r.Lacks, users: users}, nil
 		}
 		unlock(users)
 		if err := sleep(ctx, pollInterval); err != nil {

@@ -14,15 +14,16 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	"farm/internal/credential"
 	"farm/internal/net/ports"
+	"farm/internal/sys/filelock"
 	"farm/internal/sys/platform"
 	"farm/internal/sys/timerslack"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 
@@ -52,6 +53,8 @@ type ClusterOptions struct {
 	Env      []string // additional environment variables of the nodes
 	// NodeArgs, if set, returns further arguments for node i.
 	NodeArgs func(i int) []string
+	// NodeSlots, if set, returns the slots of node i in a farm of n nodes. Otherwise each node has one for each CPU.
+	NodeSlots func(i, n int) int
 	// Open makes the farm accept clients without a token. Otherwise Start secures it, also if it
 	// was open before, and only programs of this user find the token.
 	Open bool
@@ -59,6 +62,8 @@ type ClusterOptions struct {
 	// flags --grant and --work-dir of its nodes.
 	Grants  []string
 	WorkDir string
+	// NoSandbox runs the programs and commands of all tokens without the sandbox. See also Cluster.MissingSandbox.
+	NoSandbox bool
 	// AnyPorts lets the nodes use other ports for this run if one of their own is taken. Otherwise that is ErrPort.
 	AnyPorts bool
 	// OnExit, if set, is called in a new goroutine when a node ends unexpectedly. The error
@@ -78,7 +83,8 @@ type Cluster struct {
 
 	token    *credential.Token // nil in an open farm
 	allowed  []string          // environment variables of the nodes for programs and commands
-	lacks    []error
+	lacks    map[kinds.Name]error
+	missing  error  // see MissingSandbox
 	withdraw func() // ends the announcement of the token; can be nil
 
 	writing sync.Mutex // guards cluster.json
@@ -134,7 +140,7 @@ func (c *Cluster) openFolder() error {
 	if err := prepareFolder(c.opt.Dir); err != nil {
 		return err
 	}
-	if c.lock, err = lockFile(c.path("lock"), unix.LOCK_EX); err != nil {
+	if c.lock, err = lockFile(c.path("lock"), filelock.Exclusive); err != nil {
 		return fmt.Errorf("%s: %w", c.opt.Dir, err)
 	}
 	os.Remove(c.path("cluster.json")) // left by a farm that was killed
@@ -185,7 +191,7 @@ func (c *Cluster) startAll(ctx context.Context) (err error) {
 func (c *Cluster) writeReady() error {
 	c.writing.Lock() // several nodes can restart at the same time
 	defer c.writing.Unlock()
-	r := clusterFile{Addrs: c.Addrs(), HTTP: c.http}
+	r := clusterFile{Addrs: c.Addrs(), HTTP: c.http, Lacks: c.LacksByKind()}
 	for i := range c.nodes {
 		r.PIDs = append(r.PIDs, c.PID(i))
 	}
@@ -209,6 +215,9 @@ func (c *Cluster) startProcess(i int) error {
 	}
 	for _, grant := range c.opt.Grants {
 		args = append(args, "--grant", grant)
+	}
+	if c.opt.NodeSlots != nil {
+		args = append(args, "--slots", strconv.Itoa(c.opt.NodeSlots(i, len(c.nodes))))
 	}
 	if c.opt.NodeArgs != nil {
 		args = append(args, c.opt.NodeArgs(i)...)
@@ -452,7 +461,7 @@ func (c *Cluster) Resume(i int) error { return c.process(i).signal(syscall.SIGCO
 
 // WaitUnused waits until no other process uses the farm. New users must wait until Stop.
 func (c *Cluster) WaitUnused(ctx context.Context) error {
-	f, err := waitLock(ctx, c.path("users"), unix.LOCK_EX)
+	f, err := waitLock(ctx, c.path("users"), filelock.Exclusive)
 	if err != nil {
 		return err
 	}

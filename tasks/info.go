@@ -488,6 +488,8 @@ type Job struct {
 	Parameters                string // for a program: the names of Call's parameters with commas, if it has several
 	KeepFiles                 bool
 	ProgramBytes, SharedBytes int64
+	// Concurrency is the number of its tasks that can run at the same time, or 0 for any number. See Client.LimitJob.
+	Concurrency int
 
 	cancelling bool // the job is cancelled, but some of its tasks have not ended
 }
@@ -498,6 +500,7 @@ func newJob(j *api.Job) *Job {
 		Inputs: j.GetInputs(), Done: j.GetDone(), Retries: j.GetRetries(), Incomplete: incompleteText(j), cancelling: j.GetCancelling(),
 		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
 	job.Cancelled, job.FoldCancelled = j.GetCancelled(), j.GetFoldCancelled()
+	job.Concurrency = int(j.GetConcurrency())
 	if s := j.GetSpec(); s != nil {
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
 		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles
@@ -588,6 +591,9 @@ type WorkerStatus struct {
 	Arch   string   // architecture of the programs that it runs, as in GOARCH; empty if it allows none
 	Grants []string // as in Task
 
+	NoSandbox bool   // its programs and commands run without the sandbox
+	OnlyFor   string // name or ID of the only token whose programs and commands it runs; empty if it serves all
+
 	SetAside []SetAside // work that it does not get at present
 }
 
@@ -651,10 +657,11 @@ func heldBackBy(s *Status) (ids []string) {
 
 func newWorker(w *api.WorkerInfo) WorkerStatus {
 	labels, handlers := label.SplitCapabilities(w.Has)
+	owner, noSandbox := kinds.NoSandboxIn(w.Has)
 	return WorkerStatus{ID: w.Id, Node: w.Node, Slots: int(w.Slots), Busy: int(w.Busy), State: w.State, Assigned: int(w.Assigned), Isolation: w.Isolation, By: w.By,
 		Labels: labels, Handlers: handlers, Offers: newWorkerResources(w.Offers), Booked: newWorkerResources(w.Booked),
 		UsedCPUs: float64(w.UsedMillicpus) / 1000, UsedMemory: w.UsedMemory, Ends: unixTime(w.Ends), Awaited: int(w.Awaited), LoneTask: w.LoneTask,
-		Allows: allowedIn(w.Has), Arch: archIn(w.Has), Grants: grantsIn(w.Has), SetAside: newSetAside(w.SetAside)}
+		Allows: allowedIn(w.Has), Arch: archIn(w.Has), Grants: grantsIn(w.Has), NoSandbox: noSandbox, OnlyFor: owner, SetAside: newSetAside(w.SetAside)}
 }
 
 func newSetAside(list []*api.SetAside) (out []SetAside) {

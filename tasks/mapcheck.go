@@ -90,6 +90,11 @@ func (m *mapper) check(ctx context.Context) error {
 			return err
 		}
 	}
+	if n := m.spec.Concurrency; n != 0 && n != NoLimit {
+		if err := m.c.checkConcurrency(ctx, n); err != nil {
+			return err
+		}
+	}
 	if k := m.spec.kind(); k.Name != kinds.Cell {
 		return m.c.conn.CheckKind(ctx, k)
 	}
@@ -113,7 +118,7 @@ func (m *mapper) load(ctx context.Context) error {
 		return err
 	}
 	if s.Program != nil && s.FoldCall != "" && s.Source == "" {
-		if m.source, err = s.Program.foldSource(ctx, s.FoldCall); err != nil {
+		if m.source, err = s.Program.foldSource(ctx, s.Call, s.FoldCall); err != nil {
 			return err
 		}
 	}

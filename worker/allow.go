@@ -15,6 +15,7 @@ import (
 	"farm/internal/work/kinds"
 	"farm/worker/internal/command"
 	"farm/worker/internal/program"
+	"farm/worker/internal/runner"
 	"farm/worker/internal/workdir"
 )
 
@@ -23,13 +24,26 @@ type Allowance struct {
 	Kinds  []string // "programs" and "commands"
 	Grants []string // "network", "read:NAME=FOLDER" and "write:NAME=FOLDER"
 	// Hidden lists files and folders that no task may reach. The places where this user keeps farm's tokens are
-	// always hidden.
+	// always hidden. Where the system permits it, commands cannot list these folders or use their sockets either. Unless
+	// the user is root, they then see all other users and groups as nobody.
 	Hidden []string
+	// Secrets lists the files and folders with farm's own data and tokens. They are like Hidden, but if the user belongs to
+	// the group of a project, commands keep that group and may see the names in them.
+	Secrets []string
+	// PassEnv names the variables of this process that commands inherit besides the usual search paths.
+	PassEnv []string
 	// WorkDir is the folder in which the worker creates one for its cache and for the private folders of tasks. Several
 	// workers can have the same. Default: /var/tmp.
 	WorkDir     string
 	CacheBytes  int64 // for executables and shared files; default: 4 GiB
 	FolderBytes int64 // that one input can write into its private folder; default: 16 GiB
+
+	// NoSandbox runs programs and commands as plain children, which reach all that this process can. Hidden then has no
+	// effect, and Grants cannot be read-only.
+	NoSandbox bool
+	// SandboxOptionalFor is the name or the ID of a token. If this system has no sandbox, the worker runs the programs and
+	// commands of that token as with NoSandbox, and refuses all others.
+	SandboxOptionalFor string
 }
 
 // allowance is a valid Allowance.
@@ -38,16 +52,19 @@ type allowance struct {
 	grants sandbox.Grants
 	hidden []string
 	root   string // see sandbox.WorkRoot
+
+	plain   *runner.Plain // nil if the work runs in the sandbox
+	missing error         // the reason for plain, unless the operator has asked for it
 }
 
 // Check returns an error if the allowance is invalid, or if this system lacks a mechanism for one of its kinds.
 // secured reports whether the farm demands tokens.
 func (a Allowance) Check(secured bool) error {
 	c, err := a.parse()
-	if err == nil && !secured && slices.Contains(c.kinds, kinds.Command) {
-		return errors.New("an open farm never runs commands, because everybody could use this machine: give a secret or token, or remove --allow commands")
+	if err != nil || secured {
+		return err
 	}
-	return err
+	return c.checkOpen()
 }
 
 func (a Allowance) parse() (c allowance, err error) {
@@ -57,21 +74,27 @@ func (a Allowance) parse() (c allowance, err error) {
 	if c.grants, err = sandbox.ParseGrants(a.Grants); err != nil {
 		return c, err
 	}
+	if err := command.CheckPassed(a.PassEnv); err != nil {
+		return c, err
+	}
 	switch {
 	case a.CacheBytes < 0 || a.FolderBytes < 0:
 		return c, fmt.Errorf("the sizes of the cache and of folders must not be negative: %d, %d", a.CacheBytes, a.FolderBytes)
 	case len(c.kinds) == 0 && len(c.grants) > 0:
 		return c, errors.New("only programs and commands can use grants: add --allow programs")
+	case len(c.kinds) == 0 && a.NoSandbox:
+		return c, errors.New("--no-sandbox applies only to programs and commands: add --allow programs or --allow commands")
 	case len(c.kinds) == 0:
 		return c, nil
 	}
-	for _, kind := range c.kinds {
-		if err := sandbox.Check(kind); err != nil {
-			return c, fmt.Errorf("cannot allow %s: %w", kind.Plural(), err)
-		}
+	if err := c.chooseSandbox(a); err != nil {
+		return c, err
+	}
+	if err := c.grants.CheckNesting(); err != nil && slices.Contains(c.kinds, kinds.Command) {
+		return c, err
 	}
 	c.root, c.hidden = sandbox.WorkRoot(a.WorkDir), credential.Places()
-	for _, path := range a.Hidden {
+	for _, path := range slices.Concat(a.Secrets, a.Hidden) {
 		if abs, err := filepath.Abs(path); path != "" && err == nil {
 			c.hidden = append(c.hidden, abs)
 		}
@@ -86,6 +109,11 @@ func (a Allowance) parse() (c allowance, err error) {
 		return err == nil && !st.IsDir() && !st.Mode().IsRegular()
 	})
 	return c, c.grants.CheckApart(append([]string{c.root}, c.hidden...))
+}
+
+// conceals reports whether the operator hides more than farm's own files.
+func (a Allowance) conceals() bool {
+	return slices.ContainsFunc(a.Hidden, func(path string) bool { return !slices.Contains(a.Secrets, path) })
 }
 
 // addAllowed gives the agent the executors of the allowed kinds.
@@ -106,16 +134,18 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 		}
 	}
 	log.Info("this worker runs more than cells", "allow", cfg.Allow.Kinds, "grants", cfg.Allow.Grants, "folder", dirConfig.Path)
+	allowed.warnOfPlain(log)
 	l := cfg.Limits
 	if slices.Contains(allowed.kinds, kinds.Program) {
-		w.agent.Add(program.New(w.cells.Shared, program.Config{Slots: cfg.Slots, Dir: w.dir, Grants: allowed.grants, CheckSource: w.cells.checkSource,
+		w.agent.Add(program.New(w.cells.Shared, program.Config{Slots: cfg.Slots, Dir: w.dir, Grants: allowed.grants, CheckSource: w.cells.checkSource, Plain: allowed.plain,
 			FileBytes: cmp.Or(cfg.Allow.FolderBytes, workdir.DefaultFolderBytes),
 			Limits:    program.Limits{MemoryBytes: l.MemoryBytes, StackBytes: l.StackBytes, RecycleBytes: l.RecycleBytes, Timeout: l.Timeout, StartTimeout: l.StartTimeout}}))
 	}
 	if slices.Contains(allowed.kinds, kinds.Command) {
-		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}})
+		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}, Plain: allowed.plain != nil,
+			Conceal: cfg.Allow.conceals(), Grants: allowed.grants})
 		w.agent.Add(command.New(w.cells.Shared, command.Config{Worker: cfg.ID, HasGPUs: len(cfg.offer().Units["gpu"]) > 0, Dir: w.dir,
-			Grants: allowed.grants, Commands: w.commands}))
+			Passed: cfg.Allow.PassEnv, Grants: allowed.grants, Commands: w.commands, Plain: allowed.plain}))
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func TestRun(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"Inputs": f.testInputs, "Files": f.testFiles, "Environment": f.testEnvironment, "Output": f.testOutput, "Failures": f.testFailures,
 		"Folds": f.testFolds, "FollowAndCancel": f.testFollowAndCancel, "OutputLimit": f.testOutputLimit, "LikeParallel": f.testLikeParallel,
-		"Tables": f.testTables, "Advice": f.testAdvice,
+		"Tables": f.testTables, "Advice": f.testAdvice, "Limit": f.testLimit, "Timers": f.testTimers,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 	}
@@ -135,8 +135,8 @@ func (f commandFarm) testFiles(t *testing.T) {
 }
 
 func (f commandFarm) testEnvironment(t *testing.T) {
-	f.run(t, "", "run --id env --resource gpu=2 --env TZ=CET --env A=b --shell --", `echo $FARM_TASK $FARM_JOB $CUDA_VISIBLE_DEVICES $TZ $A $MKL_NUM_THREADS "[$`+farmEnv+`]"; ls -A; cat`).
-		prints(t, "env.0 env 4,7 CET b 1 []\n")
+	f.run(t, "", "run --id env --resource gpu=2 --env TZ=CET --env A=b --shell --", `echo $FARM_TASK $FARM_JOB $CUDA_VISIBLE_DEVICES $HIP_VISIBLE_DEVICES $TZ $A $MKL_NUM_THREADS "[$`+farmEnv+`]"; ls -A; cat`).
+		prints(t, "env.0 env 4,7 0,1 CET b 1 []\n")
 	r := f.run(t, "", "run --shell --", `test "${CUDA_VISIBLE_DEVICES-all}" = "" && touch left && pwd`)
 	if r.code != 0 || fileExists(strings.TrimSpace(r.out)) {
 		t.Errorf("the folder still exists, or the command sees GPUs: %+v", r)
@@ -155,7 +155,7 @@ func (f commandFarm) testTables(t *testing.T) {
 	f.run(t, "", "run --id table --grid n=-1,0.50,007,12e3,a --out table.csv -- echo {n}").check(t, 0, "", "")
 	wantFile(t, filepath.Join(f.dir, "table.csv"), "value\n-1\n0.50\n007\n12e3\na\n")
 	f.run(t, "", "job results --with-inputs --out table.xlsx table").has(t, 0)
-	f.run(t, "", "map --preview --in table.xlsx").printsPart(t, `"result":-1,`, `"result":"007"`, `"result":"12e3"`)
+	f.run(t, "", "map --preview --in table.xlsx").printsPart(t, `"result":"-1",`, `"result":"0.50"`, `"result":"007"`, `"result":"12e3"`)
 	f.run(t, "", "job results --with-inputs table").printsPart(t, `"result":"-1\n"`)
 	f.run(t, "", "run --out lines.parquet -- printf", `a\n\n`).has(t, 0)
 	f.run(t, "", "map --preview --in lines.parquet").prints(t, `"a\n"`+"\n")
@@ -168,7 +168,6 @@ func (f commandFarm) testAdvice(t *testing.T) {
 	f.run(t, "", "run --id slow -- true").has(t, exitRefused, "farm: job slow: ")
 	f.run(t, "", "logs slow").has(t, exitFailed, "farm task list --job slow")
 	f.run(t, "", "job results slow").has(t, exitFailed, "the output of all successful inputs")
-	f.run(t, "", "run -j 4 -- true").has(t, exitUsage, "farm queue set")
 	for _, line := range []string{"run --files in/a.txt in/d.e.txt -- wc -c {}", "run --in in/a.txt in/d.e.txt echo", "map --files in/a.txt in/d.e.txt --call F ."} {
 		f.run(t, "", line).has(t, exitUsage, "put quotes around the pattern")
 	}

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // probe is the executable of testdata/probe.
@@ -23,12 +25,22 @@ var probe string
 const workerVariable = "SANDBOX_TEST_WORKER"
 
 func TestMain(m *testing.M) {
+	imitatePlain()
 	if words := strings.Split(os.Getenv(workerVariable), "\n"); len(words) > 1 {
 		serveAsWorker(words[0], words[1], words[2:])
 	}
 	if call, err := strconv.Atoi(os.Getenv(lackVariable)); err == nil {
 		checkWithout(uint32(call))
 		return
+	}
+	if os.Getenv(rhel9Variable) != "" {
+		imitateRHEL9()
+	}
+	if os.Getenv(yamaVariable) != "" {
+		imitateLack(unix.SYS_PROCESS_VM_READV, unix.EPERM)
+	}
+	if os.Getenv(serviceVariable) != "" {
+		imitateLack(unix.SYS_OPENAT2, unix.ENOSYS)
 	}
 	dir, err := os.MkdirTemp("", "probe")
 	if err != nil {
@@ -47,9 +59,9 @@ func TestMain(m *testing.M) {
 func serveAsWorker(kind, folder string, argv []string) {
 	var err error
 	if kind == "program" {
-		_, err = StartProgram(Program{Path: argv[0], Args: argv, Folders: []string{folder}, Stdout: os.Stdout})
+		_, err = StartProgram(Program{Path: argv[0], Args: argv, Folders: []string{folder}, Stdout: os.Stdout, Plain: plain})
 	} else {
-		_, err = NewCommands(CommandRules{}).Start(Command{Argv: argv, Folders: []string{folder}, Stdout: os.Stdout, Grace: time.Hour})
+		_, err = NewCommands(CommandRules{Plain: plain}).Start(Command{Argv: argv, Folders: []string{folder}, Stdout: os.Stdout, Grace: time.Hour})
 	}
 	if err != nil {
 		panic(err)
@@ -200,6 +212,7 @@ func startWorker(t *testing.T, kind string, m machine, attempt string) (*exec.Cm
 	out := newOutput(t)
 	w := exec.Command(self)
 	w.Env, w.Stdout, w.Stderr = []string{workerVariable + "=" + strings.Join(append([]string{kind, m.folders()[0]}, m.argv(attempt)...), "\n")}, out.w, os.Stderr
+	w.Env = append(w.Env, plainVariable+"="+os.Getenv(plainVariable))
 	check(w.Start())
 	t.Cleanup(func() { w.Process.Kill(); w.Wait() })
 	return w, out

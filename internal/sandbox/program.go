@@ -1,6 +1,14 @@
 package sandbox
 
-import "os"
+import (
+	"os"
+	"sync"
+)
+
+// CheckPrograms returns an error that names the mechanism which this system lacks for programs, or nil.
+func CheckPrograms() error { return checkPrograms() }
+
+var checkPrograms = sync.OnceValue(func() error { return tryLauncher(false) })
 
 // Program describes a process that runs a user's executable.
 type Program struct {
@@ -15,6 +23,9 @@ type Program struct {
 	Files          []*os.File // its descriptors from 3 upwards
 	FileBytes      int64      // greatest size of a file that it writes; 0: no limit
 	Limits         Limits
+	// Plain runs the program without the sandbox, so it reaches all that this process can. Its children end with it
+	// unless they leave its process group.
+	Plain bool
 }
 
 // Limits limits the memory of a program, in bytes. Zero means no limit.

@@ -14,7 +14,7 @@ import (
 // ProgramRules lists what a program can reach.
 type ProgramRules struct {
 	Executable  string
-	Read, Write []string // files and folders
+	Read, Write []string // real paths of files and folders
 	Network     bool
 	MaxLandlock int // for tests: use no later version of Landlock; 0: any
 }
@@ -77,7 +77,7 @@ func programFilter(pid uint32, network bool, landlock int) filter {
 	const thread = unix.CLONE_THREAD | unix.CLONE_FILES
 	f.answerIf(ask, unix.SYS_CLONE, arg(0).masked(thread|cloneNamespaces).is(thread))
 	f.answer(ask, unix.SYS_EXECVE)
-	f.askForChanges()
+	f.askFor(changes)
 	f.answer(fail(unix.EOPNOTSUPP), unix.SYS_FALLOCATE) // it fills a disk faster than anybody can measure
 	f.answer(fail(unix.ENOTTY), unix.SYS_IOCTL)
 	if network {
@@ -105,6 +105,7 @@ func EnterProgram(r ProgramRules) (listener int, err error) {
 		return 0, err
 	}
 	defer rules.close()
+	_, _ = unix.Open(r.Executable, unix.O_PATH|unix.O_CLOEXEC, 0) // keeps its inode until it runs, as in CommandRules.hold
 	optional := libraryFiles
 	if r.Network {
 		optional = slices.Concat(optional, networkFiles)
@@ -112,8 +113,8 @@ func EnterProgram(r ProgramRules) (listener int, err error) {
 	for _, path := range optional {
 		_ = rules.allow(path, readRights) // systems have different ones
 	}
-	err = errors.Join(rules.allowAll(readRights|unix.LANDLOCK_ACCESS_FS_EXECUTE, r.Executable), rules.allowAll(readRights, r.Read...),
-		rules.allowAll(writeRights, r.Write...), rules.allowAll(writeRights, os.DevNull))
+	err = errors.Join(rules.allowAll(readRights|unix.LANDLOCK_ACCESS_FS_EXECUTE, r.Executable), rules.allowLasting(readRights, r.Read),
+		rules.allowLasting(writeRights, r.Write), rules.allowAll(writeRights, os.DevNull))
 	if err != nil {
 		return 0, err
 	}
@@ -121,6 +122,30 @@ func EnterProgram(r ProgramRules) (listener int, err error) {
 		return 0, err
 	}
 	return programFilter(uint32(os.Getpid()), r.Network, version).listen()
+}
+
+// allowLasting is like allowAll for real paths. The program inherits a descriptor that names each of them, for the
+// reasons of CommandRules.hold.
+func (r *ruleset) allowLasting(access uint64, paths []string) error {
+	for _, path := range paths {
+		fd, err := openReal(path, unix.O_DIRECTORY)
+		if errors.Is(err, unix.ENOTDIR) {
+			fd, err = openReal(path, 0)
+		}
+		if errors.Is(err, unix.ELOOP) {
+			return fmt.Errorf("a link has replaced %s or a folder above it: restore the folder, or start the worker again", path)
+		}
+		if err == nil {
+			_, err = unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0)
+		}
+		if err == nil {
+			err = r.allowOpen(fd, access)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	return nil
 }
 
 func (r *ruleset) allowAll(access uint64, paths ...string) error {
@@ -153,9 +178,9 @@ func enter(rules *ruleset) error {
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("the kernel refuses no_new_privs: %w", err)
 	}
-	header, held := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, [2]unix.CapUserData{}
 	// The systemd units forbid capset, and give no capabilities.
-	if err := unix.Capget(&header, &held[0]); err != nil || held != [2]unix.CapUserData{} {
+	if hasCapabilities() {
+		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 		if err := unix.Capset(&header, &new([2]unix.CapUserData)[0]); err != nil {
 			return fmt.Errorf("the kernel refuses to drop the capabilities: %w", err)
 		}
@@ -163,9 +188,22 @@ func enter(rules *ruleset) error {
 	return rules.enter()
 }
 
+// hasCapabilities reports whether the calling thread may have a capability.
+func hasCapabilities() bool {
+	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+	var held [2]unix.CapUserData
+	err := unix.Capget(&header, &held[0])
+	return err != nil || held != [2]unix.CapUserData{}
+}
+
 // listen applies the filter to the calling thread, and returns the listener for a Broker.
 func (f filter) listen() (int, error) {
 	listener, err := f.install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
+	if errors.Is(err, unix.EINVAL) {
+		// RHEL 9 lacks the second flag. A signal can then also interrupt a call that the Broker has begun to answer,
+		// and the thread repeats it. That is harmless, because each answer can be given twice.
+		listener, err = f.install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER)
+	}
 	if err != nil {
 		return 0, fmt.Errorf("the kernel refuses a seccomp filter with user notification: %w", errors.Unwrap(err))
 	}

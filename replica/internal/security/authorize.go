@@ -43,6 +43,7 @@ var methodRules = map[string]rule{
 	api.Farm_Backup_FullMethodName:    {right: scheduler.MayManage},
 	api.Workers_Attach_FullMethodName: {right: scheduler.MayWork | scheduler.MayCompute},
 	api.Locator_Locate_FullMethodName: {right: scheduler.MayWork | scheduler.MayCompute},
+	api.Relay_Carry_FullMethodName:    {right: scheduler.MayWork | scheduler.MayCompute},
 	api.Parts_Offer_FullMethodName:    {right: scheduler.MayRun | scheduler.MayWork | scheduler.MayCompute},
 	api.Parts_Put_FullMethodName:      {right: scheduler.MayRun | scheduler.MayWork | scheduler.MayCompute},
 	api.Parts_Get_FullMethodName:      {right: scheduler.MayRead | scheduler.MayCompute}, // only readers of a value know the hashes of its chunks; see also ChunkWorker
@@ -94,7 +95,7 @@ func ruleOf(c *api.Call) rule {
 	case *api.Call_PutSchedule, *api.Call_ChangeSchedule:
 		return rule{right: run, schedule: cmp.Or(c.GetPutSchedule().GetSchedule().GetName(), c.GetChangeSchedule().GetName())}
 	case *api.Call_Submit, *api.Call_Cancel, *api.Call_RetryTask, *api.Call_DropTask, *api.Call_ChangeTasks,
-		*api.Call_Drop, *api.Call_Restore, *api.Call_Fork, *api.Call_OpenJob, *api.Call_SealJob, *api.Call_Commit:
+		*api.Call_Drop, *api.Call_Restore, *api.Call_Fork, *api.Call_OpenJob, *api.Call_SealJob, *api.Call_LimitJob, *api.Call_Commit:
 		return rule{right: run}
 
 	case *api.Call_SetQueue:
@@ -103,7 +104,7 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: scheduler.MayJoin, needsKey: true}
 	case *api.Call_DrainWorker, *api.Call_StopWorker, *api.Call_Secure, *api.Call_ConfirmBackup:
 		return rule{right: scheduler.MayManage}
-	case *api.Call_CreateToken, *api.Call_ListTokens, *api.Call_RemoveToken, *api.Call_ReadAudit, *api.Call_RequireTokens, *api.Call_RotateAuthority:
+	case *api.Call_CreateToken, *api.Call_ListTokens, *api.Call_RemoveToken, *api.Call_RenewToken, *api.Call_ReadAudit, *api.Call_RequireTokens, *api.Call_RotateAuthority:
 		return rule{right: scheduler.MayManage, needsKey: true}
 	}
 	return rule{}

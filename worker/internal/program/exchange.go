@@ -25,10 +25,12 @@ const (
 	maxFrame = protocol.MaxResults + 2*protocol.MaxResult + 4<<20
 	// maxTypeBytes is the greatest size of the name of the results' type.
 	maxTypeBytes = 1 << 10
+	// contextGrace is the time that a call has to return after the end of its attempt has ended its context.
+	contextGrace = 2 * time.Second
 )
 
-// errStale reports that a process from the pool had died, or has broken the protocol. An earlier task can be the cause,
-// so the attempt begins again in a new process.
+// errStale reports that a process from the pool had died, has broken the protocol, or has failed under the remains of its
+// calls. An earlier task can be the cause, so the attempt begins again in a new process.
 var errStale = errors.New("the process from the pool is unusable")
 
 // exchange is one request to a process, with all frames up to its response.
@@ -158,6 +160,10 @@ func (c *exchange) handle(t byte, body []byte) error {
 	case protocol.FrameNextInput:
 		c.link.NextInput()
 		return nil
+	case protocol.FrameContext:
+		r := wire.NewReader(body)
+		c.hasContext = r.Bool()
+		return r.Done()
 	case protocol.FrameCheckpoint:
 		return c.checkpoints.Add(c.link, protocol.FrameReply, body)
 	case protocol.FrameSubmit:
@@ -211,6 +217,10 @@ func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
 		return true, &refusal{failure: outcome.TooManyResults(c.resultBytes, outcome.MaxLargeResults)}
 	}
 	c.results.Type, c.tidy = resp.Type, resp.Tidy && c.request.Folder != protocol.FolderForOneCall
+	c.lingering = resp.Lingering
+	if len(resp.Results) < waiting {
+		c.subtasks.dropFrom(len(c.results.JSON))
+	}
 	c.request.Inputs, c.request.Skipped = c.request.Inputs[min(len(resp.Results), waiting):], len(c.results.JSON)
 	return resp.Spent, nil
 }
@@ -239,6 +249,9 @@ func (c *exchange) ending(err error) (*outcome.Failure, error) {
 				err = os.ErrDeadlineExceeded
 			}
 		}
+	}
+	if c.hasContext && errors.Is(err, os.ErrDeadlineExceeded) {
+		c.link.HangUp(contextGrace)
 	}
 	c.kill()
 	c.death.BrokeProtocol = broken

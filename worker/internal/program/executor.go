@@ -14,13 +14,14 @@ import (
 	"farm/worker/internal/workdir"
 )
 
-// Config configures an Executor. All fields but Grants and FileBytes are required.
+// Config configures an Executor. All fields but Grants, FileBytes and Plain are required.
 type Config struct {
 	Slots     int // of the worker
 	Dir       *workdir.Dir
 	Grants    sandbox.Grants // all that the worker offers
 	FileBytes int64          // greatest size of a file that a program writes; 0: no limit
 	Limits    Limits
+	Plain     *runner.Plain // nil if programs run in the sandbox
 	// CheckSource checks the source of a subtask in another process, until ctx ends. It returns a runner.TaskError
 	// if the source is to blame.
 	CheckSource func(ctx context.Context, subtask *namespace.Submission) error
@@ -29,7 +30,7 @@ type Config struct {
 // Limits has the limits of worker.Limits that apply to programs.
 type Limits struct {
 	MemoryBytes  int64         // for a task that does not ask for memory
-	StackBytes   int           // of one goroutine
+	StackBytes   int           // of one goroutine, unless the memory of the task permits more
 	RecycleBytes int64         // a process that has grown by more is not used again
 	Timeout      time.Duration // for a task without its own
 	StartTimeout time.Duration // for the init functions, and again for checks of source, unless the task's timeout is longer

@@ -1,9 +1,12 @@
 package program
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
+	"farm/api"
+	"farm/internal/program/protocol"
 	"farm/internal/sys/openfiles"
 )
 
@@ -13,7 +16,7 @@ const (
 	IdleTime = time.Minute
 	// IdlePerSlot is the number of waiting processes for each slot of the worker.
 	IdlePerSlot = openfiles.IdlePrograms
-	// idleCPU is the processor time after which a waiting process ends. It has concealed a goroutine, or init has started one.
+	// idleCPU is the processor time after which a waiting process ends. A goroutine keeps computing in it.
 	idleCPU = 200 * time.Millisecond
 	// idleBytes is the resident memory that a waiting process can hold while an attempt has booked memory.
 	idleBytes = 48 << 20
@@ -27,6 +30,28 @@ type identity struct {
 	grants             string
 	cpus               int
 	memory             int64 // for which the tasks ask, or 0
+	facts              facts
+	// spec tells apart the jobs that have had one ID, because the leader sends it again after a job has ended.
+	spec *api.JobSpec
+}
+
+// facts has what package farm tells a program about more than one task. The program may keep it in a cache.
+type facts struct {
+	job          string
+	args, units  string // quoted, in the order of their names
+	scheduledFor int64
+}
+
+func factsOf(r *protocol.Request) facts {
+	return facts{job: r.Job, args: quoted(r.Args), units: quoted(r.Units), scheduledFor: r.ScheduledFor}
+}
+
+// quoted returns a text that only equal maps share.
+func quoted[V string | []string](m map[string]V) string {
+	if len(m) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%q", m)
 }
 
 // takeIdle removes the process with this identity from the pool that ran last, or returns nil.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math/bits"
 	"os"
 	"runtime"
 	"sync/atomic"
@@ -42,6 +43,9 @@ type process struct {
 	killsBefore uint64            // result of confine.MemoryKills at its start
 	cpu         time.Duration     // its processor time up to which attempts have reported it
 	tidy        bool              // it claims that its folder needs no preparation for a task without input files
+	lingering   bool              // as in its last response
+	grown       bool              // its calls have left it with much memory
+	hasContext  bool              // it claims that its present call has a context
 	requests    uint64            // number of the last one
 	buf         []byte            // for requests
 
@@ -64,7 +68,7 @@ func (x *execution) start(p *process) (err error) {
 		return err
 	}
 	processors := cmp.Or(min(p.identity.cpus, runtime.NumCPU()), runtime.GOMAXPROCS(0))
-	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.cfg.Limits.StackBytes, ReadsOptions: true}
+	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true, EndsContexts: true}
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,
@@ -76,6 +80,7 @@ func (x *execution) start(p *process) (err error) {
 		Stdout:  pipes.Stdout, Stderr: pipes.Stderr,
 		Files:     []*os.File{pipes.Requests, pipes.Responses},
 		FileBytes: x.cfg.FileBytes,
+		Plain:     x.cfg.Plain != nil,
 		Limits:    sandbox.Limits{Memory: x.sizeLimit().Resident, Mapped: int64(confine.DataLimit(x.sizeLimit().Mapped, processors))},
 	})
 	if err := pipes.Started(err); err != nil {
@@ -117,6 +122,16 @@ func (x *execution) sizeLimit() subprocess.Size {
 	return subprocess.Size{Resident: x.memory + subprocess.Slack(x.memory), Mapped: runtimeBytes + subprocess.Mappable(x.memory)}
 }
 
+// maxStackBytes is the greatest stack that the Go runtime permits.
+const maxStackBytes = 1 << 30
+
+// stackBytes returns the limit of each goroutine's stack. Go doubles a full stack by copying it, so a stack with
+// all its predecessors needs twice its size.
+func (x *execution) stackBytes() int {
+	half := uint64(min(max(x.memory/2, 1), maxStackBytes))
+	return max(1<<(bits.Len64(half)-1), x.cfg.Limits.StackBytes)
+}
+
 // watch begins to limit the size of the program's folder. Further calls have no effect until ownFolder.
 func (p *process) watch() {
 	if p.stopWatch != nil {
@@ -125,6 +140,9 @@ func (p *process) watch() {
 	exceeded := func(err error) {
 		p.exceeded.Store(&err)
 		p.child.Kill()
+	}
+	if err := p.folder.CheckUse(p.child.HiddenBytes); err != nil {
+		exceeded(err)
 	}
 	p.stopWatch = p.folder.Watch(p.child.HiddenBytes, exceeded)
 	if time.Since(p.hiddenAt) > time.Second { // short watches end before their first measurement, and cleaning frees no open file
@@ -212,7 +230,7 @@ func (x *execution) cause(p *process) *outcome.Failure {
 		return &outcome.Failure{Kind: outcome.Limit, Message: exceeded.Error()}
 	}
 	d := p.death
-	f := d.Describe("the "+subject, x.memory, x.cfg.Limits.StackBytes)
+	f := d.Describe("the "+subject, x.memory, x.stackBytes())
 	if f.Kind == outcome.Crash {
 		f.Stack = d.Stack()
 	}

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -62,6 +64,18 @@ func TestProcessesAreSharedOnlyAmongEqualTasks(t *testing.T) {
 	}
 }
 
+func TestReplacedGrantGetsANewProcess(t *testing.T) {
+	u := use(t, sample)
+	task := tasks.Task{Grants: []string{"read:data"}}
+	first := u.process(task)
+	granted := filepath.Join(shared.dir, "granted")
+	u.must(os.Rename(granted, granted+tasks.NewID()))
+	u.must(os.Mkdir(granted, 0o700))
+	if a, b := u.process(task), u.process(task); a == first || a != b {
+		t.Errorf("processes %s and %s after %s", a, b, first)
+	}
+}
+
 func TestProcessThatDiesInThePoolFailsNoTask(t *testing.T) {
 	u := use(t, sample)
 	first := u.process(tasks.Task{})
@@ -88,14 +102,14 @@ func TestProcessThatComputesInThePoolEnds(t *testing.T) {
 	}
 }
 
-func TestRemainsEndAProcess(t *testing.T) {
+func TestRemainsDoNotOutlastATaskWithoutAJob(t *testing.T) {
 	u := use(t, sample)
 	for _, what := range []string{"goroutine", "file", "memory"} {
 		if before := u.texts(tasks.Task{Call: "Leave", Inputs: encode(what)})[0]; u.process(tasks.Task{}) == before {
 			t.Errorf("the process was used again with its %s", what)
 		}
 	}
-	if p := u.texts(tasks.Task{Call: "Leave", Inputs: encode("", "goroutine", "", "")}); p[0] != p[1] || p[1] == p[2] || p[2] != p[3] {
+	if p := u.texts(tasks.Task{Call: "Leave", Inputs: encode("", "goroutine", "", "")}); p[0] != p[3] {
 		t.Errorf("the processes of a batch: %v", p)
 	}
 	u.texts(tasks.Task{Call: "Leave", Inputs: encode(slices.Repeat([]any{"file"}, 1100)...)}) // more than a process can open

@@ -34,6 +34,8 @@ type Connector struct {
 	ConnectRunning func(ctx context.Context, addr string) (*Connection, error)
 	// OnlyReads is true for commands that must not create a farm.
 	OnlyReads bool
+	// LeastSlots is the number of slots that a local farm gets at least, if this command starts it.
+	LeastSlots int
 }
 
 // New returns a Connector that writes its messages to streams.
@@ -48,6 +50,8 @@ type Connection struct {
 	*tasks.Client
 	release func()
 	local   bool // whether this command started the farm and will stop it
+
+	lacks map[string]string // see localfarm.Attachment
 }
 
 // Close closes the client and releases the resources.
@@ -55,6 +59,15 @@ func (c *Connection) Close() {
 	_ = c.Client.Close() // the command has already received all answers that it needs
 	if c.release != nil {
 		c.release()
+	}
+}
+
+// LetFarmStop ends the claim of a connection from ConnectRunning on a local farm. A command that runs until it is
+// stopped calls it, because a command that starts this farm waits for all claims before it ends.
+func (c *Connection) LetFarmStop() {
+	if c.release != nil {
+		c.release()
+		c.release = nil
 	}
 }
 
@@ -106,7 +119,7 @@ func connectRunning(ctx context.Context, addr string) (*Connection, error) {
 		if err != nil {
 			return nil, err
 		}
-		return dialOr(ctx, attached.Addrs, attached.Release)
+		return dialAttached(ctx, attached)
 	}
 	addrs, err := SplitAddrs(addr)
 	if err != nil {
@@ -137,13 +150,11 @@ func OfferOnce(o offer.Offer) func(node int) []string {
 // startLocal starts the farm in dir. Closing the connection stops the farm.
 func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, error) {
 	f.io.Message("starting a local farm of three nodes in %s for this command (\"farm dev\" keeps one running)", dir)
-	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, AnyPorts: true, NodeArgs: OfferOnce(offer.Offer{})})
+	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, AnyPorts: true, NodeArgs: OfferOnce(offer.Offer{}), NodeSlots: withSlots(f.LeastSlots, ShareCPUs(offer.Offer{}))})
 	if err != nil {
 		return nil, fmt.Errorf("start a local farm: %w", err)
 	}
-	for _, lack := range c.Lacks() {
-		f.io.Message("%v", lack)
-	}
+	tellOfSandbox(f.io, c) // a command that needs a lacking kind reports that itself
 	conn, err := dialOr(ctx, c.Addrs(), func() {
 		// Other commands in this folder can be using the farm now.
 		if err := c.WaitUnused(ctx); err != nil && ctx.Err() == nil {
@@ -154,7 +165,7 @@ func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, er
 		}
 	})
 	if err == nil {
-		conn.local = true
+		conn.local, conn.lacks = true, c.LacksByKind()
 	}
 	return conn, err
 }

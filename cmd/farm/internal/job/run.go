@@ -137,6 +137,7 @@ func templateError(err error) error {
 // never the state of standard input, so a script does the same on a terminal, in cron and over ssh.
 func (a *actions) chooseInputs(o *runOptions) error {
 	in := &o.inputs
+	in.Command = o.template
 	detect := in.Format == records.Auto && !in.DescribesTable() && in.Sheet == ""
 	switch {
 	case !in.named && detect && !o.template.NeedsInput():
@@ -149,6 +150,10 @@ func (a *actions) chooseInputs(o *runOptions) error {
 		in.Type = &records.Type{Kind: records.Map, Name: "a row", Elem: &records.Type{}}
 	case detect && !slices.ContainsFunc(in.Paths, func(path string) bool { return records.FormatOf(path) != records.Auto }):
 		in.Format, in.Encoding = records.Text, cmp.Or(in.Encoding, "utf-8") // a NUL byte must not pass for UTF-16
+	}
+	in.Arguments = o.template.Columns
+	if o.tag { // it shows the whole row
+		in.Arguments = slices.Clone[[]string]
 	}
 	noColumns := in.Format == records.Text || in.sweep.given() && len(in.sweep.axes) == 0
 	if names := o.template.Names(); len(names) > 0 && noColumns && !o.template.NeedsColumns() {

@@ -78,7 +78,9 @@ func attempt(name, path string, n int) error {
 	case "chtimes":
 		return os.Chtimes(path, time.Unix(1, 0), time.Unix(1, 0))
 	case "xattr":
-		return unix.Setxattr(path, "user.probe", []byte("x"), 0)
+		return attributes(path)
+	case "setuid":
+		return os.Chmod(path, os.ModeSetuid|0o700)
 	case "symlink-read":
 		return errors.Join(os.Symlink(path, "link"), attempt("read", "link", 0))
 	case "symlink-chmod":
@@ -183,6 +185,22 @@ func attempt(name, path string, n int) error {
 	return misbehave(name, path, n)
 }
 
+// attributes sets, reads and removes an extended attribute.
+func attributes(path string) error {
+	const name = "user.probe"
+	if err := unix.Setxattr(path, name, []byte("xy"), 0); err != nil {
+		return err
+	}
+	value := make([]byte, 8)
+	if n, err := unix.Getxattr(path, name, value); err != nil || string(value[:n]) != "xy" {
+		return fmt.Errorf("the value is %q: %v", value, err)
+	}
+	if err := unix.Lsetxattr(path, name, nil, unix.XATTR_CREATE); err != unix.EEXIST {
+		return fmt.Errorf("a second creation: %v", err)
+	}
+	return unix.Removexattr(path, name)
+}
+
 // everyday does what ordinary programs do with files.
 func everyday() error {
 	moment := time.Unix(1e9, 5000)
@@ -241,6 +259,8 @@ func misbehave(name, text string, n int) error {
 		return second(unix.Mmap(-1, 0, n<<20, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_POPULATE))
 	case "hoarders":
 		return errors.Join(spawn("hoard", text), spawn("hoard", text), spawn("hoard", text), ready())
+	case "hold-threads":
+		return errors.Join(misbehave("threads", text, n), ready())
 	case "threads":
 		for range n {
 			started := make(chan bool)

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -26,6 +27,10 @@ func init() {
 		panic("in init")
 	case "print":
 		fmt.Println("in init")
+	case "file":
+		os.WriteFile("of-init", nil, 0o600)
+	case "temp":
+		os.WriteFile(filepath.Join(os.TempDir(), "of-init"), nil, 0o600)
 	case "arg":
 		fmt.Println(farm.Arg("a"))
 	}
@@ -75,17 +80,15 @@ func Leave(what string) string {
 	return process()
 }
 
-// Soil describes its folders, and then changes them.
+// Soil describes its folder, and then changes it.
 func Soil(how string) (string, error) {
 	var names []string
-	for _, root := range []string{".", os.TempDir()} {
-		filepath.WalkDir(root, func(path string, d os.DirEntry, _ error) error {
-			if content, _ := os.ReadFile(path); path != root {
-				names = append(names, path+"="+string(content))
-			}
-			return nil
-		})
-	}
+	filepath.WalkDir(".", func(path string, d os.DirEntry, _ error) error {
+		if content, _ := os.ReadFile(path); path != "." {
+			names = append(names, path+"="+string(content))
+		}
+		return nil
+	})
 	var err error
 	switch how {
 	case "create":
@@ -198,6 +201,21 @@ func Scribble(b []byte) {
 
 // Touch uses this many MiB.
 func Touch(n int) int { return len(strings.Repeat("x", n<<20)) >> 20 }
+
+var rate = sync.OnceValue(func() string { return farm.Job() + " " + farm.Arg("rate") })
+
+// Cached returns the job and the argument of the first call in its process.
+func Cached(int) string { return rate() }
+
+// Descend uses about n KiB of stack.
+func Descend(n int) int {
+	if n == 0 {
+		return 0
+	}
+	var frame [1024]byte
+	frame[n%len(frame)] = 1
+	return Descend(n-1) + int(frame[n%len(frame)])
+}
 
 func Square(n int) int { return n * n }
 
