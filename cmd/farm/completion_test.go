@@ -98,7 +98,7 @@ func TestCompletionScripts(t *testing.T) {
 			"COMP_WORDS=(farm map '') COMP_CWORD=2\n_farm\necho ${#COMPREPLY[@]}\n",
 		"zsh": "_describe() { print -l ${found%%:*} }\n_files() { print 0 }\ncompdef() { :; }\nsource <(farm completion zsh)\nwords=(farm job w) CURRENT=3\n_farm\n" +
 			"words=(farm map '') CURRENT=3\n_farm\n",
-		"fish": "farm completion fish | source\ncomplete -C 'farm job w' | string replace -r '\\t.*' ''\ncd (mktemp -d)\ncount (complete -C 'farm map ')\n",
+		"fish": "farm completion fish | source\ncomplete -C 'farm job w' | string replace -r '\\t.*' ''\ncd " + t.TempDir() + "\ncount (complete -C 'farm map ')\n",
 	} {
 		t.Run(shell, func(t *testing.T) {
 			if _, err := exec.LookPath(shell); err != nil {
