@@ -10,7 +10,7 @@ type Access struct {
 	Writable []string // also inside ReadOnly
 }
 
-func (a Access) equal(b Access) bool {
-	return slices.Equal(a.Own, b.Own) && slices.Equal(a.Granted, b.Granted) &&
-		slices.Equal(a.ReadOnly, b.ReadOnly) && slices.Equal(a.Writable, b.Writable)
+// sameGrants ignores Own. The worker renames these folders for each command, and their rules follow them.
+func (a Access) sameGrants(b Access) bool {
+	return slices.Equal(a.Granted, b.Granted) && slices.Equal(a.ReadOnly, b.ReadOnly) && slices.Equal(a.Writable, b.Writable)
 }

@@ -134,7 +134,7 @@ func (c *CommandRules) Release() {
 
 // Current reports whether the thread that has last called Enter would get the same rules now. That thread must still exist.
 func (c *CommandRules) Current(access Access) bool {
-	if !c.access.equal(access) || c.watch.changed() {
+	if !c.access.sameGrants(access) || c.watch.changed() {
 		return false
 	}
 	for path, then := range c.stamps {
