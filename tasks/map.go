@@ -86,6 +86,10 @@ type Map struct {
 	// it with the job, see Client.LimitJob. With 0, a new job has no limit and a continued one keeps its limit;
 	// NoLimit removes that. A limit needs feature level 4.
 	Concurrency int
+	// StopAfter stops the job when this many inputs have failed after their retries. The farm then cancels all inputs
+	// behind the last of them, lets the earlier ones finish, and ends the job as cancelled. With 0, a new job never
+	// stops and a continued one keeps its limit; NoLimit removes that. A limit needs feature level 4.
+	StopAfter int
 	// Timeout and Retries apply to each input.
 	Timeout  time.Duration
 	Retries  int
