@@ -37,6 +37,10 @@ func TestExpand(t *testing.T) {
 	const row = `{"rate":0.10,"path":"d/x.y","first name":"a b"}`
 	for _, c := range []struct{ line, input, want string }{ // | separates arguments; ! begins a part of an error
 		{"p|{}|x{#}{}", `"a b"`, "p|a b|x7a b"},
+		{"p|{..}|{/..}.x|{1..}|Out{..}.x|-O{..}|{{..}}", `"d.e/a.tar.gz"`, "p|d.e/a|a.x|d.e/a|Outd.e/a.x|-Od.e/a|{..}"},
+		{"p|{..}", `["d.e/a",".rc","d/.rc.a.b","..","a..b",""]`, "p|d.e/a|.rc|d/.rc|..|a|"},
+		{"p|{path/..}|{No..}|{a..}", `{"path":"d/x.y.z","No.":"1.2.3","a..":"b.c"}`, "p|x|1.2|b.c"},
+		{"grep|Point {..} =>|(Point{..})|${path/..}|${..}|{1..3}", `"f"`, "grep|Point {..} =>|(Point{..})|${path/..}|${..}|{1..3}|f"},
 		{"p|-v", `"a b"`, "p|-v|a b"},
 		{"p|{#}", `"a"`, "p|7"},
 		{"p", row, "p|0.10|d/x.y|a b"},

@@ -13,12 +13,8 @@ func (t *Template) Columns(all []string) []string {
 		if p.form == literal {
 			continue
 		}
-		name, _ := splitCut(p.inner())
-		i := row.column(p.inner())
-		if i < 0 {
-			i = row.column(name)
-		}
-		switch {
+		name, _ := row.resolve(p.inner())
+		switch i := row.column(name); {
 		case i >= 0:
 			used[all[i]] = true
 		case p.form != sequence && p.form != doubtful:

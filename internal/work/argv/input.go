@@ -61,6 +61,19 @@ func (in input) column(name string) int {
 	return i
 }
 
+// resolve is like splitCut, but it prefers a column whose own name ends like an element of cuts.
+func (in input) resolve(inner string) (name, how string) {
+	name, how = splitCut(inner)
+	switch {
+	case name == "":
+	case in.column(inner) >= 0:
+		return inner, ""
+	case strings.HasSuffix(how, "..") && in.column(inner[:len(inner)-1]) >= 0:
+		return inner[:len(inner)-1], "."
+	}
+	return name, how
+}
+
 // text returns a value as a command gets it. A number keeps its spelling, and null is empty.
 func text(value json.RawMessage) (string, error) {
 	switch value[0] {
@@ -116,7 +129,7 @@ func Tag(raw json.RawMessage) (string, error) {
 }
 
 // cuts are the endings of placeholders that select a part of a path. Longer ones come first.
-var cuts = []string{"//", "/.", "/", "."}
+var cuts = []string{"/..", "//", "/.", "..", "/", "."}
 
 // cutAll returns the texts of values, each reduced to the part that an element of cuts selects.
 func cutAll(values []json.RawMessage, how string) ([]string, error) {
@@ -133,6 +146,10 @@ func cutAll(values []json.RawMessage, how string) ([]string, error) {
 			s = lastName(s)
 		case "/.":
 			s = withoutExtension(lastName(s))
+		case "..":
+			s = withoutExtensions(s)
+		case "/..":
+			s = withoutExtensions(lastName(s))
 		case "//":
 			s = folder(s)
 		}
@@ -146,6 +163,15 @@ func lastName(path string) string { return path[strings.LastIndexByte(path, '/')
 func withoutExtension(path string) string {
 	if i := strings.LastIndexAny(path, "./"); i >= 0 && path[i] == '.' {
 		return path[:i]
+	}
+	return path
+}
+
+// withoutExtensions removes all extensions. The points at the start of a hidden name begin none.
+func withoutExtensions(path string) string {
+	name := strings.TrimLeft(lastName(path), ".")
+	if i := strings.IndexByte(name, '.'); i >= 0 {
+		return path[:len(path)-len(name)+i]
 	}
 	return path
 }

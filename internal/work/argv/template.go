@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 //
 //	{}                     the input; for an input with columns, each of its values
 //	{.} {/} {//} {/.}      the same without extension; its last name; its folder; its last name without extension
+//	{..} {/..}             the input, and its last name, without any extension
 //	{#}                    the number of the input
 //	{NAME} {NAME.} …       a column; those of an array are called 1, 2 and so on, and a single value is 1
 //	{{}} {{NAME}} …        the text {} or {NAME}
@@ -100,6 +102,8 @@ func split(arg string) (pieces []piece) {
 		switch {
 		case pairs%2 == 0:
 			add(arg[open+1:i], literal)
+		case isOtherSyntax(arg[:open], arg[open:i+1], arg[i+1:]):
+			add(arg[open:i+1], literal)
 		case (f == named || f == numbered) && (slices.Contains(awkWords, arg[open+1:i]) || open > 0 && strings.IndexByte("$%@^", arg[open-1]) >= 0):
 			add(arg[open:i+1], doubtful) // the syntax of awk, sh, curl or git
 		case f == numbered && isNumber(arg[open+1:i]):
@@ -113,6 +117,19 @@ func split(arg string) (pieces []piece) {
 	}
 	add(arg[done:], literal)
 	return pieces
+}
+
+// typeName matches a text that ends with the name of a type of Rust or Haskell.
+var typeName = regexp.MustCompile(`(^|[^-/\w])[A-Z]\w*[a-z]\w* ?$`)
+
+// isOtherSyntax reports whether braces that end with two points are code, and no path: ${name/..} of bash, or a
+// pattern such as Point {..}.
+func isOtherSyntax(before, braces, after string) bool {
+	if strings.HasSuffix(braces, "..}") && strings.HasSuffix(before, "$") {
+		return true
+	}
+	inPath := after != "" && strings.IndexByte(alphanumeric+"./_-", after[0]) >= 0
+	return braces == "{..}" && !inPath && typeName.MatchString(before)
 }
 
 // formOfNumberAfter returns the form of a number in braces, which can also count repetitions in a regular expression.
@@ -319,10 +336,7 @@ func (f *filler) word(p piece) (w word, err error) {
 	if f.absent || p.form == literal {
 		return w, nil
 	}
-	name, how := splitCut(p.inner())
-	if f.column(p.inner()) >= 0 && p.form != whole {
-		name, how = p.inner(), ""
-	}
+	name, how := f.resolve(p.inner())
 	switch i := f.column(name); {
 	case p.form == whole:
 		w.values, err = cutAll(f.values, how)

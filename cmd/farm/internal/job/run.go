@@ -39,7 +39,7 @@ func (a *actions) runCommand() *cli.Command {
 		Usage:     "run a command for each input, and print the outputs in order",
 		UsageText: "farm run [--in FILE | --files PATTERN | --grid NAME=VALUES] [flags] -- COMMAND [ARG...]",
 		Description: "In the command, {} stands for the input, {.} for the input without its extension, {/} for its last name, {//} for its folder, " +
-			"{/.} for its last name without the extension, {#} for its number, and {NAME} or {2} for a column. {1} is also an input without columns. {{NAME}} is the text {NAME}. " +
+			"{/.} for its last name without the extension, {..} and {/..} for these two without any extension, {#} for its number, and {NAME} or {2} for a column. {1} is also an input without columns. {{NAME}} is the text {NAME}. " +
 			"A command without a placeholder gets the input as its last argument. Values always stay text, also with --shell.\n\n" +
 			"Without --in, --files and --grid, a command with a placeholder runs for each line of standard input, and any other command runs once.\n\n" +
 			"Each run has an empty folder of its own, with the files of --files and --file. A program with a relative path, such as ./simulate, " +
