@@ -89,6 +89,9 @@ func TestProgramsOnARealFarm(t *testing.T) {
 	expect("map --call Size --files "+dir+"/in/**/*.txt --with-inputs model", 0,
 		`{"input":"./-c.txt","result":0,"error":null}`+"\n"+`{"input":"a.txt","result":1,"error":null}`+"\n"+`{"input":"sub/b.txt","result":2,"error":null}`)
 	run("map --call Size --files in/**/*.txt --fold sizes:Add model").check(t, 0, "3\n", "")
+	writeTree(t, dir, map[string]string{"attach.csv": "path,times\nin/a.txt,2\n"})
+	expect("map --call Repeat --in attach.csv --attach {path} --attach shared --out-dir attached model", 0, "wrote 1 file ")
+	wantFile(t, filepath.Join(dir, "attached/in/a.txt.2"), "aa!")
 	expect("map --id lost --call Clash --grid n=1 model", 0, `farm has discarded the created files, such as "same" of task lost.0`, "--out-dir")
 	expect("job results lost", 0, `discarded the created files, such as "same"`)
 	expect("map --detach --call Clash --grid n=1 model", 0, "Clash seems to create files", "--keep-files")

@@ -25,15 +25,17 @@ const maxLine = 1<<20 - 64<<10
 // MaxRecord between read and open.
 type inputs struct {
 	datafile.Reader
-	sweep sweep
-	named bool // a flag names the inputs, so they do not come from standard input by default
-	once  bool // instead of any others, the job has the one input null
+	sweep    sweep
+	attached attachments
+	named    bool // a flag names the inputs, so they do not come from standard input by default
+	once     bool // instead of any others, the job has the one input null
 }
 
 // flags returns the flags that name the inputs.
 func (in *inputs) flags() []cli.Flag {
 	return append([]cli.Flag{
 		&cli.StringSliceFlag{Name: "in", Usage: "read inputs from `FILE`, or from all files that match a pattern such as 'data/*.csv'; may be repeated (default: standard input)", KeepSpace: true},
+		in.attached.flag(),
 	}, in.sweep.flags()...)
 }
 

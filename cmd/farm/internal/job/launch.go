@@ -70,7 +70,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 // read reads the flags that have no destination.
 func (o *jobOptions) read(c *cli.Context) error {
 	o.addr, o.json = c.String("addr"), c.Bool("json")
-	o.inputs.KeepAll = o.withInputs
+	o.inputs.KeepAll = o.withInputs || len(o.inputs.attached) > 0
 	return o.inputs.read(o.verb, c)
 }
 
@@ -133,6 +133,9 @@ func (o *jobOptions) openInputs(ctx context.Context) (in datafile.Inputs, err er
 		return in, nil
 	}
 	o.InputFiles, o.InputDir = o.inputs.sweep.filesOf, o.inputs.sweep.dir
+	if len(o.inputs.attached) > 0 {
+		o.InputFiles = o.filesOfInput
+	}
 	o.KeepFiles = o.KeepFiles || o.outDir != ""
 	if o.Shared, err = work.SharedFiles(o.shared); err != nil {
 		return in, err

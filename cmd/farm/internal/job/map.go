@@ -30,7 +30,7 @@ func (a *actions) mapCommand() *cli.Command {
 			"--grid makes the inputs instead: all combinations of the values of its names, which are parameters of FUNC or fields of its " +
 			"struct. The values of the last --grid change fastest.\n\n" +
 			"A FOLDER in place of FILE.go is a program (docs/programs.md): farm compiles its Go package, which can use any module, and read and " +
-			"write files. Each input runs in a private folder. --files makes each matching file an input, --file gives files to all inputs, " +
+			"write files. Each input runs in a private folder. --files makes each matching file an input, --attach adds files to each input, --file gives files to all inputs, " +
 			"and --out-dir brings back the files that they create.\n\n" +
 			"With --handler each record is the input of a task for that handler, and FILE.go is needed only for a fold. farm does not " +
 			"know the type of this input, so a row of a CSV file is an object of strings.\n\n" +
@@ -121,9 +121,9 @@ func (o *mapOptions) validate() error {
 
 // checkKind refuses the options that the kind of the map lacks.
 func (o *mapOptions) checkKind() error {
-	files := len(o.inputs.sweep.patterns) > 0 || o.outDir != "" || o.KeepFiles
+	files := len(o.inputs.sweep.patterns)+len(o.inputs.attached) > 0 || o.outDir != "" || o.KeepFiles
 	forPrograms := files || len(o.Grants)+len(o.build.Tags)+len(o.build.Archs) > 0
-	const flags = "--files, --out-dir, --keep-files, --use, --tags and --arch"
+	const flags = "--files, --attach, --out-dir, --keep-files, --use, --tags and --arch"
 	switch folder := work.IsFolder(o.file); {
 	case o.Handler != "" && folder:
 		return cmdline.UsageErrorf("map: %s is a folder, but the fold of a handler is in a file", o.file)
@@ -137,7 +137,7 @@ func (o *mapOptions) checkKind() error {
 	case folder && o.Engine != "" && o.FoldCall == "":
 		return cmdline.UsageErrorf("map: a program is compiled, so --engine is only for its --fold")
 	case files && o.Chunk > 1:
-		return cmdline.UsageErrorf("map: with --files, --out-dir or --keep-files each input has a task of its own; remove --chunk")
+		return cmdline.UsageErrorf("map: with --files, --attach, --out-dir or --keep-files each input has a task of its own; remove --chunk")
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (a *actions) runCommand() *cli.Command {
 			"{/.} for its last name without the extension, {..} and {/..} for these two without any extension, {#} for its number, and {NAME} or {2} for a column. {1} is also an input without columns. {{NAME}} is the text {NAME}. " +
 			"A command without a placeholder gets the input as its last argument. Values always stay text, also with --shell.\n\n" +
 			"Without --in, --files and --grid, a command with a placeholder runs for each line of standard input, and any other command runs once.\n\n" +
-			"Each run has an empty folder of its own, with the files of --files and --file. A program with a relative path, such as ./simulate, " +
+			"Each run has an empty folder of its own, with the files of --files, --attach and --file. A program with a relative path, such as ./simulate, " +
 			"travels there too. Other programs must be installed on the workers. --out-dir brings back the files that the runs create.\n\n" +
 			"An exit code other than 0 is a failure, and the first failure ends the job unless --max-failures allows more. A command has no " +
 			"time limit unless --timeout sets one. Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
@@ -137,21 +137,22 @@ func templateError(err error) error {
 // never the state of standard input, so a script does the same on a terminal, in cron and over ssh.
 func (a *actions) chooseInputs(o *runOptions) error {
 	in := &o.inputs
-	in.Command = o.template
+	command := commandWith{o.template, in.attached}
+	in.Command = command
 	detect := in.Format == records.Auto && !in.DescribesTable() && in.Sheet == ""
 	switch {
-	case !in.named && detect && !o.template.NeedsInput():
+	case !in.named && detect && !command.needsInput():
 		in.once = true
 		if mayHaveData(a.io) {
 			a.io.Message("the command has no placeholder, so it runs once; add {} or --in - to run it for each line of standard input")
 		}
 	case in.sweep.given():
-	case o.template.NeedsColumns():
+	case command.needsColumns():
 		in.Type = &records.Type{Kind: records.Map, Name: "a row", Elem: &records.Type{}}
 	case detect && !slices.ContainsFunc(in.Paths, func(path string) bool { return records.FormatOf(path) != records.Auto }):
 		in.Format, in.Encoding = records.Text, cmp.Or(in.Encoding, "utf-8") // a NUL byte must not pass for UTF-16
 	}
-	in.Arguments = o.template.Columns
+	in.Arguments = command.columns
 	if o.tag { // it shows the whole row
 		in.Arguments = slices.Clone[[]string]
 	}

@@ -21,7 +21,7 @@ type ProcessJSON struct {
 	Archs        []string          `json:"archs,omitempty" about:"architectures of its program"`
 	ProgramBytes int64             `json:"program_bytes,omitempty" about:"size of its program for all architectures"`
 	SharedBytes  int64             `json:"shared_bytes,omitempty" about:"size of the files of --file of its program or command"`
-	InputBytes   int64             `json:"input_bytes,omitempty" about:"size of the file of --files"`
+	InputBytes   int64             `json:"input_bytes,omitempty" about:"size of the files of --files and --attach"`
 	KeepFiles    bool              `json:"keep_files,omitempty" about:"whether farm keeps the files that it creates"`
 }
 
