@@ -564,7 +564,7 @@ func TestMapReadsFewInputsAhead(t *testing.T) {
 				break
 			}
 		}
-		if limit := next + maxAheadBytes/size + 2*MaxChunk; taken > limit {
+		if limit := next + maxUnreadBytes/size + 2*MaxChunk; taken > limit {
 			t.Errorf("%d inputs taken for %d results", taken, next)
 		}
 	})

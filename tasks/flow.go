@@ -7,23 +7,25 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// flow limits how far a map runs ahead of its consumer. It counts the tasks that were submitted and
-// whose results were not consumed, and the bytes of their inputs. One goroutine calls wait and
-// add, another one calls remove.
+// flow decides when a map may submit its next task. It has two limits. The one for unfinished tasks is low while
+// the map learns the right size of its batches. The one for unread tasks bounds the memory of the client and the
+// results that wait in the farm. One goroutine calls wait and add; any can call the other methods.
 type flow struct {
 	maxAwaited int // number of tasks whose results the client may await at once
 
-	mu    sync.Mutex
-	limit int  // greatest number of tasks
-	known bool // setLimit was called, so the limit considers the size of results
-	tasks int
-	bytes int
-	wake  chan struct{} // holds a token after remove or setLimit
+	mu            sync.Mutex
+	maxUnfinished int
+	maxUnread     int
+	submitted     int // number of tasks
+	ended         int // number of tasks that are known to have ended
+	read          int // number of tasks whose results the consumer has taken
+	unreadBytes   int // size of the inputs of the others
+	wake          chan struct{}
 }
 
-// newFlow returns a flow that allows room tasks.
-func newFlow(room int) *flow {
-	return &flow{maxAwaited: room, limit: room, wake: make(chan struct{}, 1)}
+// newFlow returns a flow that allows window tasks.
+func newFlow(window int) *flow {
+	return &flow{maxAwaited: window, maxUnfinished: window, maxUnread: maxUnread, wake: make(chan struct{}, 1)}
 }
 
 // wait waits until another task may be submitted.
@@ -42,43 +44,57 @@ func (f *flow) wait(ctx context.Context) error {
 func (f *flow) open() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.tasks < f.limit && f.bytes < maxAheadBytes
+	return f.submitted-f.ended < f.maxUnfinished && f.submitted-f.read < f.maxUnread && f.unreadBytes < maxUnreadBytes
 }
 
 // add counts a submitted task. It reports whether the client may await the result at once.
 func (f *flow) add(bytes int) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.tasks++
-	f.bytes += bytes
-	return f.tasks <= f.maxAwaited
+	f.submitted++
+	f.unreadBytes += bytes
+	return f.submitted-f.read <= f.maxAwaited
 }
 
-// remove stops counting a task whose results were consumed.
+// remove counts a task whose results the consumer has taken.
 func (f *flow) remove(bytes int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.tasks--
-	f.bytes -= bytes
+	f.read++
+	f.ended = max(f.ended, f.read)
+	f.unreadBytes -= bytes
 	f.signal()
 }
 
-// setLimit sets the greatest number of tasks. It is never more than maxAhead.
-func (f *flow) setLimit(tasks int) {
+// noteEnded tells the flow that at least this number of tasks has ended.
+func (f *flow) noteEnded(tasks int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.limit, f.known = min(tasks, maxAhead), true
+	f.ended = max(f.ended, tasks)
 	f.signal()
 }
 
-// widen raises the limit to a number of tasks, unless setLimit has chosen one.
+// widen raises the limit for unfinished tasks.
 func (f *flow) widen(tasks int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.known {
-		f.limit = max(f.limit, min(tasks, maxAhead))
-		f.signal()
-	}
+	f.maxUnfinished = max(f.maxUnfinished, tasks)
+	f.signal()
+}
+
+// width returns the limit for unfinished tasks.
+func (f *flow) width() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.maxUnfinished
+}
+
+// limitUnread sets the limit for unread tasks, between the window and maxUnread.
+func (f *flow) limitUnread(tasks int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.maxUnread = min(max(tasks, f.maxAwaited), maxUnread)
+	f.signal()
 }
 
 func (f *flow) signal() {

@@ -127,7 +127,9 @@ type MapRun struct {
 	spec      Map
 	inputs    iter.Seq2[json.RawMessage, error]
 	submitted atomic.Int64
-	completed atomic.Int64
+	completed atomic.Int64 // inputs whose results have arrived
+
+	doneInFarm atomic.Int64 // inputs with a result, by the job's record
 }
 
 // Map prepares a map over inputs. Range over Results to execute it:
@@ -149,7 +151,13 @@ func (c *Client) Map(spec Map, inputs iter.Seq2[json.RawMessage, error]) *MapRun
 
 // Progress returns the number of submitted inputs, and how many of them are done. After Submit,
 // done counts the inputs that the farm has accepted. Progress is safe for concurrent use.
-func (r *MapRun) Progress() (submitted, done int64) { return r.submitted.Load(), r.completed.Load() }
+func (r *MapRun) Progress() (submitted, done int64) {
+	done = r.done()
+	submitted = r.submitted.Load()
+	return submitted, min(done, submitted)
+}
+
+func (r *MapRun) done() int64 { return max(r.completed.Load(), r.doneInFarm.Load()) }
 
 // Fold waits until farm has folded every result, and returns the last task of the fold. Its value
 // is the result of the fold, which skips failed inputs. Call Fold after Results has ended without an

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"farm/api"
 	"farm/internal/taskopts/batches"
 )
 
@@ -15,13 +16,13 @@ func batchSizes(t *testing.T, tasks int, each, between time.Duration, trials boo
 		const slots = 4
 		m := newMapper(&MapRun{spec: Map{Source: "func F(int) {}", Call: "F"}})
 		m.slots.Store(slots)
-		m.flow, m.adaptedAt, m.trials = newFlow(minWindow), time.Now(), trials
+		m.flow, m.growth.round.begun, m.growth.trials = newFlow(minWindow), time.Now(), trials
 		for range tasks {
 			n := m.batchSize.Load()
 			sizes = append(sizes, int(n))
 			time.Sleep((time.Duration(n)*each + between) / slots) // on the clock of synctest
 			m.completed.Add(n)
-			m.adaptBatchSize(int(n), time.Duration(n)*each)
+			m.noteArrival(&api.Task{State: string(Succeeded), Took: n * int64(each)}, int(n))
 		}
 	})
 	return sizes

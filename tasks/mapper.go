@@ -32,9 +32,10 @@ import (
 //	    cuts the other inputs into batches of batchSize, and submits them while flow has room. After the last
 //	    one it seals the job, which then needs no client.
 //	  - The receiver (mapresults.go) is the caller's goroutine. It awaits the oldest maxAwaited tasks, and
-//	    yields the results of the oldest one. It then makes room in flow, and adjusts batchSize (mapgrowth.go).
+//	    yields the results of the oldest one. It then makes room in flow.
 //
-// A fourth goroutine widens flow when workers join (mapslots.go). These rules always hold:
+// Each result that arrives adjusts batchSize and flow (mapgrowth.go). Two further goroutines do that when workers join
+// (mapslots.go), and when tasks end that the receiver does not await yet (mapfollow.go). These rules always hold:
 //
 //   - The tasks in awaited and sent are in the order of their inputs, and have no gaps. If farm divides a
 //     task, its rest becomes the first element of awaited.
@@ -77,18 +78,8 @@ type mapper struct {
 	found       bool      // the job already has the task of the current batch
 	pages       *mapPages // finds these tasks if there are many; can be nil
 
-	// Only the goroutine that yields results uses these fields.
-	awaited        []*mapTask
-	trials         bool // the map can choose large batches, see package batches
-	adaptedAt      time.Time
-	adaptedCount   int64         // completed inputs at the time adaptedAt
-	consumerTime   time.Duration // time that the consumer has used since adaptedAt
-	roundTasks     int           // tasks whose results were yielded since adaptedAt
-	roundInputs    int           // number of inputs that roundTook covers
-	roundTook      time.Duration // time that workers have reported for the tasks since adaptedAt
-	rightRounds    int           // how often in a row the batch size was right
-	yieldedResults int64         // number of yielded results, and in yieldedBytes their size
-	yieldedBytes   int64
+	awaited []*mapTask // only the goroutine that yields results uses it
+	growth  growth
 
 	flow     *flow
 	sent     chan *mapTask // submitted tasks in the order of their inputs
@@ -96,7 +87,7 @@ type mapper struct {
 }
 
 func newMapper(r *MapRun) *mapper {
-	m := &mapper{MapRun: r, source: r.spec.Source, sent: make(chan *mapTask, maxAhead), allTaken: make(chan struct{})}
+	m := &mapper{MapRun: r, source: r.spec.Source, allTaken: make(chan struct{})}
 	m.chunk = r.spec.Chunk
 	if r.spec.singleInputs() {
 		m.chunk = 1
@@ -148,12 +139,14 @@ func (m *mapper) run(ctx context.Context, yield func(inputEnd) bool) (finished b
 	if err := m.openOrResume(ctx); err != nil {
 		return false, err
 	}
-	m.flow, m.trials = newFlow(m.maxAwaited), m.suitsTrials(ctx)
+	m.flow, m.sent = newFlow(m.maxAwaited), make(chan *mapTask, maxUnread)
+	m.growth.trials, m.growth.round.begun = m.suitsTrials(ctx), time.Now()
 	ctx, cancel := context.WithCancel(ctx)
 	var sender sync.WaitGroup
 	var sendErr error
 	var counter sync.WaitGroup
 	counter.Go(func() { m.followSlots(ctx) })
+	counter.Go(func() { m.followJob(ctx) })
 	sender.Go(func() {
 		sendErr = m.submitAll(ctx)
 		close(m.sent)
@@ -240,7 +233,6 @@ func (m *mapper) openJob(ctx context.Context) error {
 		return err
 	}
 	m.maxAwaited = min(max(windowPerSlot*int(m.slots.Load()), minWindow), maxWindow)
-	m.adaptedAt = time.Now()
 	return nil
 }
 

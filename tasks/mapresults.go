@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"farm/api"
 	"farm/tasks/internal/conn"
@@ -84,6 +83,7 @@ func (m *mapper) onResult(task *mapTask) func(*api.Reply, error) {
 		}
 		if !task.counted {
 			m.completed.Add(int64(task.n))
+			m.noteArrival(r.GetTask(), task.n)
 		}
 		task.done <- mapTaskEnd{r.GetTask(), nil}
 	}
@@ -107,30 +107,23 @@ func (m *mapper) yieldOldest(ctx context.Context, end mapTaskEnd, yield func(inp
 	if err := m.c.readResult(ctx, end.task); err != nil {
 		return false, err
 	}
-	begun := time.Now()
 	n, more, err := m.c.taskResults(ctx, newInfo(end.task), task.inputs, func(x inputEnd) bool {
-		m.yieldedResults++
-		m.trials = m.trials && x.Error == nil
-		m.yieldedBytes += int64(len(x.Value))
 		if m.keepInputs && m.template != nil && x.Task == task.id {
 			x.Stderr, x.StderrCut = string(end.task.Stderr), end.task.StderrCut
 		}
 		return yield(x)
 	})
-	m.consumerTime += time.Since(begun)
 	switch {
 	case err != nil || !more:
 		return false, err
 	case n > task.n:
 		return false, fmt.Errorf("%w: task %s has %d inputs, not %d; give each map its own ID", ErrConflict, task.id, n, task.n)
 	case n < task.n: // farm has divided the task, and the next part has the following input
-		m.trials = false
 		first := task.first + uint64(n)
 		rest := &mapTask{id: mapTaskID(m.ID, first), first: first, n: task.n - n, size: task.size, inputs: task.inputs[min(n, len(task.inputs)):], counted: true, done: task.done}
 		m.awaited = slices.Insert(m.awaited, 0, rest)
 		return true, m.requestResult(ctx, rest)
 	}
 	m.flow.remove(task.size)
-	m.adaptBatchSize(n, time.Duration(end.task.GetTook()))
 	return true, nil
 }

@@ -59,7 +59,7 @@ func (m *mapper) largestBatch() int {
 	if d := m.spec.Duration; d > 0 {
 		return int(min(max(taskTimeAim/d, 1), MaxChunk))
 	}
-	if m.trials {
+	if m.growth.trials {
 		return batches.Large
 	}
 	return MaxChunk
