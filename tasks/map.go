@@ -202,7 +202,7 @@ func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[Inp
 	return func(yield func(InputResult, error) bool) {
 		m := newMapper(r)
 		m.keepInputs = true
-		if err := r.c.deliver(ctx, o, r.spec.KeepFiles, yield, m.execute); err != nil {
+		if err := r.c.deliver(ctx, r.ID, o, r.spec.KeepFiles, yield, m.execute); err != nil {
 			yield(InputResult{}, &MapError{Job: r.ID, Err: err})
 		}
 	}

@@ -1,9 +1,13 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
+	"strings"
 
 	"golang.org/x/sync/semaphore"
 
@@ -23,13 +27,37 @@ const (
 	waitingValues = 32 << 20
 )
 
+// ErrFileConflict is the last error of results in which several inputs have created different files with the same
+// name. All files have been delivered by then, see ResultOptions.OutDir. It also matches ErrConflict.
+var ErrFileConflict = fmt.Errorf("%w: different files have the same name", ErrConflict)
+
+// The folders of ResultOptions.OutDir that farm fills itself.
+const (
+	ConflictFolder = bundle.ConflictFolder
+	FailedFolder   = bundle.FailedFolder
+)
+
+// FileConflict describes a created file or empty folder whose name belongs to something else.
+type FileConflict struct {
+	Name   string // with which it was created
+	Path   string // that it has instead
+	Holder string // describes the input or task that has the name; empty if farm has it
+}
+
+// CreatedFile describes a file or an empty folder for ResultOptions.EachFile.
+type CreatedFile struct {
+	Path string // relative, with slashes
+	Size int64
+	Mode fs.FileMode
+}
+
 // SaveFiles waits until a task with KeepFiles has ended, and writes the files that it has created into a folder.
 // Each file appears as a whole, and replaces an existing one. If the task failed or was cancelled, the error
-// is a *TaskError.
+// is a *TaskError, and the files of Task.KeepFailedFiles are below FailedFolder.
 func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
-	i, err := c.Wait(ctx, id)
-	if err != nil {
-		return err
+	i, failure := c.Wait(ctx, id)
+	if i == nil || failure != nil && i.created == nil {
+		return failure
 	}
 	keeps := i.created != nil
 	if !keeps {
@@ -42,29 +70,64 @@ func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
 	if dir == "" {
 		return fmt.Errorf("files of task %s: %w: the name of the folder is empty", id, ErrInvalid)
 	}
-	err = c.deliver(ctx, ResultOptions{OutDir: dir}, keeps, func(InputResult, error) bool { return true }, func(_ context.Context, yield func(inputEnd) bool) error {
-		yield(inputEnd{InputResult{Task: id}, i.created})
+	err := c.deliverFiles(ctx, ResultOptions{OutDir: dir}, keeps, func(InputResult, error) bool { return true }, func(_ context.Context, yield func(inputEnd) bool) error {
+		var x inputEnd
+		x.setTask(i)
+		yield(x)
 		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("files of task %s: %w", id, err)
 	}
-	return nil
+	return failure
 }
 
 // A resultSource yields the ends of inputs, until yield returns false.
 type resultSource func(ctx context.Context, yield func(inputEnd) bool) error
 
-// deliver passes the results of source to yield, each after its files if o names a folder. keeps is true if the
-// tasks keep files. deliver returns no error after yield has returned false.
-func (c *Client) deliver(ctx context.Context, o ResultOptions, keeps bool, yield func(InputResult, error) bool, source resultSource) error {
-	switch {
-	case o.OutDir == "":
-		return source(ctx, func(x inputEnd) bool { return yield(x.InputResult, nil) })
-	case !keeps:
-		return fmt.Errorf("%w: there are no files for %s, because the work does not keep them: start it with --out-dir or KeepFiles", ErrInvalid, o.OutDir)
+// deliver passes the results of a job's inputs to yield, with all that o asks for. Maps and readers of jobs share it, so
+// both deliver the same. keeps is true if the tasks keep files. deliver returns no error after yield has returned false.
+func (c *Client) deliver(ctx context.Context, job string, o ResultOptions, keeps bool, yield func(InputResult, error) bool, source resultSource) error {
+	files := o.OutDir != "" || o.EachFile != nil
+	if files || o.Joined {
+		source = c.withJoined(source, job, files)
 	}
-	dir, err := bundle.OpenOutDir(o.OutDir)
+	if o.Stderr {
+		source = c.withStderr(source)
+	}
+	wanted := func(r InputResult, err error) bool { return r.Joined && !o.Joined || yield(r, err) }
+	if files {
+		return c.deliverFiles(ctx, o, keeps, wanted, source)
+	}
+	return source(ctx, func(x inputEnd) bool { return wanted(x.InputResult, nil) })
+}
+
+// destination receives the bundles of inputs. Both bundle.OutDir and bundle.Stream are one.
+type destination interface {
+	Write(bundle.Origin, *bundle.Reader) error
+	Flush() (bundle.Delivery, error)
+	Close() error
+}
+
+func (o ResultOptions) openDestination() (destination, error) {
+	switch {
+	case o.EachFile == nil:
+		return bundle.OpenOutDir(o.OutDir)
+	case o.OutDir != "":
+		return nil, fmt.Errorf("%w: use either OutDir or EachFile", ErrInvalid)
+	}
+	modes := [...]fs.FileMode{bundle.File: 0o644, bundle.Executable: 0o755, bundle.Folder: fs.ModeDir | 0o755}
+	return bundle.NewStream(func(e bundle.Entry, content io.Reader) error {
+		return o.EachFile.ReceiveFile(CreatedFile{e.Name, e.Size, modes[e.Kind]}, content)
+	}), nil
+}
+
+// deliverFiles passes the results of source to yield, each after its files.
+func (c *Client) deliverFiles(ctx context.Context, o ResultOptions, keeps bool, yield func(InputResult, error) bool, source resultSource) error {
+	if !keeps {
+		return fmt.Errorf("%w: there are no files for %s, because the work does not keep them: start it with --out-dir or KeepFiles", ErrInvalid, cmp.Or(o.OutDir, "the results"))
+	}
+	dir, err := o.openDestination()
 	if err != nil {
 		return err
 	}
@@ -91,18 +154,26 @@ func (c *Client) deliver(ctx context.Context, o ResultOptions, keeps bool, yield
 	if !more {
 		return nil
 	}
+	if err == nil && s.conflicts > 0 {
+		return fmt.Errorf("%w: %s has %d of them, such as %q", ErrFileConflict, ConflictFolder, s.conflicts, s.firstConflict)
+	}
 	return err
 }
 
 // saver writes the files of results into a folder, while further results arrive.
 type saver struct {
 	c    *Client
-	dir  *bundle.OutDir
+	dir  destination
 	ends chan inputEnd
 	room *semaphore.Weighted // for the values of results
+
+	conflicts     int
+	firstConflict string // its path
 }
 
-func (x *inputEnd) weight() int64 { return int64(min(len(x.Value)+len(x.Input), waitingValues)) }
+func (x *inputEnd) weight() int64 {
+	return int64(min(len(x.Value)+len(x.Input)+len(x.Stderr), waitingValues))
+}
 
 // offer reports whether the saver has taken a result.
 func (s *saver) offer(ctx context.Context, x inputEnd) bool {
@@ -127,10 +198,14 @@ func (s *saver) run(ctx context.Context, yield func(InputResult, error) bool) (m
 			batch, bytes = append(batch, x), bytes+x.created.GetSize()
 		}
 		n, err := s.save(ctx, batch)
-		if flushErr := s.dir.Flush(); flushErr != nil {
+		conflicts, flushErr := s.flush()
+		if flushErr != nil {
 			return true, flushErr
 		}
 		for _, x := range batch[:n] {
+			if len(conflicts) > 0 {
+				x.Conflicts = conflicts[x.origin()]
+			}
 			if !yield(x.InputResult, nil) {
 				return false, nil
 			}
@@ -157,38 +232,48 @@ func (s *saver) save(ctx context.Context, batch []inputEnd) (int, error) {
 		if x.created == nil {
 			continue
 		}
-		name := "task " + x.Task
-		if x.Input != nil {
-			name = fmt.Sprintf("input %d (%.100s)", x.Position, x.Input)
-		}
-		switch err := s.saveNext(r, name); {
-		case errors.Is(err, bundle.ErrClash):
-			return n, fmt.Errorf("%w: %w", ErrConflict, err)
+		origin := x.origin()
+		switch err := s.saveNext(r, origin); {
 		case errors.Is(err, chunk.ErrMismatch):
-			return n, fmt.Errorf("%w: farm no longer keeps the files of %s", ErrNotFound, name)
+			return n, fmt.Errorf("%w: farm no longer keeps the files of %s", ErrNotFound, origin.Text)
 		case err != nil:
-			return n, fmt.Errorf("files of %s: %w", name, err)
+			return n, fmt.Errorf("files of %s: %w", origin.Text, err)
 		}
 	}
 	return len(batch), nil
 }
 
 // saveNext writes the present bundle of r, and moves to the next one.
-func (s *saver) saveNext(r *transfer.Reader, name string) error {
+func (s *saver) saveNext(r *transfer.Reader, o bundle.Origin) error {
 	defer r.Next()
 	files, err := bundle.NewReader(r)
 	if err != nil {
 		return err
 	}
-	if err := s.dir.Write(name, files); err != nil {
-		return err
-	}
+	return s.dir.Write(o, files)
+}
+
+// flush waits for the written files, counts them, and returns their conflicts.
+func (s *saver) flush() (map[bundle.Origin][]FileConflict, error) {
+	done, err := s.dir.Flush()
 	s.c.transfers.change(func(now *Transfers) {
-		for _, e := range files.Entries {
-			if e.Kind != bundle.Folder {
-				now.SavedFiles, now.SavedBytes = now.SavedFiles+1, now.SavedBytes+e.Size
-			}
-		}
+		now.SavedFiles += done.Files
+		now.SavedBytes += done.Bytes
 	})
-	return nil
+	conflicts := map[bundle.Origin][]FileConflict{}
+	for _, c := range done.Conflicts {
+		conflicts[c.Origin] = append(conflicts[c.Origin], FileConflict{c.Name, c.Path(), c.Holder})
+		s.conflicts++
+		s.firstConflict = cmp.Or(s.firstConflict, c.Path())
+	}
+	return conflicts, err
+}
+
+// origin names the input, or the task if it has none. No ID contains "+".
+func (x *inputEnd) origin() bundle.Origin {
+	failed := x.State != Succeeded
+	if x.Input == nil {
+		return bundle.Origin{Text: "task " + x.Task, Folder: "task-" + strings.ReplaceAll(x.Task, "/", "+"), Failed: failed}
+	}
+	return bundle.Origin{Text: fmt.Sprintf("input %d (%.100s)", x.Position, x.Input), Folder: fmt.Sprint("input-", x.Position), Failed: failed}
 }

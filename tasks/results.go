@@ -1,10 +1,12 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"strconv"
 	"strings"
@@ -36,10 +38,27 @@ func (c *Client) JobResults(ctx context.Context, id string) iter.Seq2[json.RawMe
 // ResultOptions configure MapRun.ResultsWith and Client.JobResultsWith.
 type ResultOptions struct {
 	// OutDir, if not empty, is the folder into which the files that each input has created are written,
-	// before its result is yielded. The map must have KeepFiles. Each file appears as a whole, and replaces an
-	// existing one. Two inputs that create the same name are ErrConflict. If the loop ends at a failed input,
-	// the files of later inputs are not written.
+	// before its result is yielded. The files of joined tasks follow at the end. The map must have KeepFiles. Each
+	// file appears as a whole, and replaces an existing one. If the loop ends at a failed input, the files of
+	// later inputs are not written.
+	//
+	// The first input that creates a name keeps it, and an equal file of a later one is the same file. A different
+	// one goes into ConflictFolder/input-POSITION, or ConflictFolder/task-ID for a joined task. Its result then
+	// has Conflicts, and the last element is ErrFileConflict. The files of Map.KeepFailedFiles go into FailedFolder.
 	OutDir string
+	// Joined also yields the tasks that other tasks have submitted into the job, after the inputs and after the
+	// end of the job. They have no Input and no Value. If they all succeed and keep no files, they can be left out.
+	Joined bool
+	// Stderr gives the first input of each task its standard error, as far as farm keeps it.
+	Stderr bool
+	// EachFile, instead of OutDir, gets each file that OutDir would have, for example to write an archive.
+	EachFile FileReceiver
+}
+
+// FileReceiver takes the created files of a job.
+type FileReceiver interface {
+	// ReceiveFile is called for each file and each empty folder. An error ends the results.
+	ReceiveFile(f CreatedFile, content io.Reader) error
 }
 
 // JobResultsWith is like JobResults, but yields each input together with its result or its failure. An
@@ -48,7 +67,7 @@ func (c *Client) JobResultsWith(ctx context.Context, id string, o ResultOptions)
 	return func(yield func(InputResult, error) bool) {
 		job, err := c.Job(ctx, id)
 		if err == nil {
-			err = c.deliver(ctx, o, job.KeepFiles, yield, func(ctx context.Context, yield func(inputEnd) bool) error {
+			err = c.deliver(ctx, id, o, job.KeepFiles, yield, func(ctx context.Context, yield func(inputEnd) bool) error {
 				return c.jobResults(ctx, job, &mapPages{c: c, job: id}, yield)
 			})
 		}
@@ -69,7 +88,37 @@ func (x InputResult) Err() error {
 // inputEnd describes a finished input.
 type inputEnd struct {
 	InputResult
-	created *api.Manifest // bundle of the files that it has created, or nil
+	created   *api.Manifest // bundle of the files that it has created, or nil
+	hasStderr bool          // its task has written to standard error
+}
+
+// setTask makes i the task that has ended the input.
+func (x *inputEnd) setTask(i *Info) {
+	x.Task, x.State, x.Discarded = i.ID, i.State, i.Discarded
+	x.created, x.hasStderr = i.created, i.StderrBytes > 0
+}
+
+// withStderr returns a source whose results have the standard error of their tasks. Lists of tasks lack it.
+func (c *Client) withStderr(source resultSource) resultSource {
+	return func(ctx context.Context, yield func(inputEnd) bool) error {
+		var failure error
+		var last, lastBatch string // retries interrupt the inputs of a batch
+		err := source(ctx, func(x inputEnd) bool {
+			if x.hasStderr && x.Stderr == "" && x.Task != last && x.Task != lastBatch {
+				var i *Info
+				if i, failure = c.Get(ctx, x.Task); failure != nil {
+					return false
+				}
+				x.Stderr, x.StderrCut = i.Stderr, i.StderrCut
+			}
+			last = x.Task
+			if !strings.Contains(x.Task, "/") {
+				lastBatch = x.Task
+			}
+			return yield(x)
+		})
+		return cmp.Or(failure, err)
+	}
 }
 
 // jobResults yields the results of one task after the other. The ID of each task contains the
@@ -129,7 +178,8 @@ func (c *Client) taskResults(ctx context.Context, i *Info, known []json.RawMessa
 	if i.State == Succeeded {
 		first := firstInput(i.ID)
 		for k, j := range i.Results {
-			x := inputEnd{InputResult{Position: first + uint64(k), Task: i.ID, State: Succeeded, Value: j, Error: i.whyNotJSON(k), Discarded: i.Discarded}, i.created}
+			x := inputEnd{InputResult: InputResult{Position: first + uint64(k), Value: j, Error: i.whyNotJSON(k)}}
+			x.setTask(i)
 			if k < len(known) {
 				x.Input = known[k]
 			}
@@ -166,7 +216,8 @@ func (c *Client) taskResults(ctx context.Context, i *Info, known []json.RawMessa
 // inputResult returns the end of input k of a failed task, from the task itself or from the newest
 // retry of the input.
 func (c *Client) inputResult(ctx context.Context, i *Info, t *api.Task, k int, rounds uint64) (inputEnd, error) {
-	x := inputEnd{InputResult: InputResult{Position: t.GetFirst() + uint64(k), Task: i.ID, State: i.State, Input: t.GetInputs()[k], Error: i.Error, Discarded: i.Discarded}}
+	x := inputEnd{InputResult: InputResult{Position: t.GetFirst() + uint64(k), Input: t.GetInputs()[k], Error: i.Error}}
+	x.setTask(i)
 	if k < len(i.Results) && i.Results[k] != nil || i.whyNotJSON(k) != nil {
 		x.State, x.Value, x.Error = Succeeded, i.Results[k], i.whyNotJSON(k)
 		return x, nil //nolint:nilerr // the error belongs to the input
@@ -188,7 +239,7 @@ func (c *Client) inputResult(ctx context.Context, i *Info, t *api.Task, k int, r
 		case again == nil:
 			return x, err
 		case again.State == Succeeded && len(again.Results) == 1:
-			x.Value, x.Error, x.created = again.Results[0], again.whyNotJSON(0), again.created
+			x.Value, x.Error = again.Results[0], again.whyNotJSON(0)
 		case again.whyNotJSON(0) != nil:
 			x.Error = again.whyNotJSON(0)
 		case len(again.Failed) == 1:
@@ -196,7 +247,7 @@ func (c *Client) inputResult(ctx context.Context, i *Info, t *api.Task, k int, r
 		case again.Error != nil:
 			x.Error = again.Error
 		}
-		x.Task, x.State, x.Discarded = again.ID, again.State, again.Discarded
+		x.setTask(again)
 		break
 	}
 	return x, nil

@@ -203,12 +203,13 @@ func (f programFarm) testFailures(t *testing.T) {
 	expectFile(t, out, "2", "flaky.1/r1 7")
 
 	spec = tasks.Map{Command: []string{"printf {} >same"}, Shell: true, KeepFiles: true}
-	got, err := summary(f.Map(spec, tasks.Values([]int{1, 2})).ResultsWith(f.ctx, tasks.ResultOptions{OutDir: out}))
+	got, err := summary(f.Map(spec, tasks.Values([]int{1, 2, 1})).ResultsWith(f.ctx, tasks.ResultOptions{OutDir: out}))
 	expectConflict(t, err, "same")
-	if got != `1=""` {
-		t.Errorf("before the clash: %s", got)
+	if got != `1="" 2="" 1=""` {
+		t.Errorf("before the error: %s", got)
 	}
 	expectFile(t, out, "same", "1")
+	expectFile(t, out, "farm-conflicts/input-1/same", "2")
 }
 
 func (f programFarm) testSchedule(t *testing.T) {

@@ -30,9 +30,6 @@ const (
 // ErrLimit is in the errors about more files or bytes than a bundle can have.
 var ErrLimit = errors.New("the files exceed a limit")
 
-// ErrClash is in the errors about two inputs that create the same name.
-var ErrClash = errors.New("two inputs write the same name")
-
 // ErrInvalid is in the errors about bytes that are not a bundle.
 var ErrInvalid = errors.New("invalid bundle of files")
 

@@ -2,54 +2,55 @@ package bundle
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 )
 
 // maxUnpublished is the number of staged files from which Write waits for the disk.
 const maxUnpublished = 4096
 
-// OutDir writes the bundles of many inputs into one folder. It is safe for concurrent use.
+// OutDir writes the bundles of many inputs into one folder, with the names of places.go. It is safe for concurrent use.
 //
 // Write puts files into a hidden staging folder. One goroutine syncs all files that wait there together, and
 // then renames them. So even after a power failure each file is whole, and small files share the wait.
+//
+// OutDir follows the links to folders that it finds. They are the user's own, because a bundle cannot contain a link.
 type OutDir struct {
 	path    string
-	root    *os.Root
 	staging *staging
 
 	mu         sync.Mutex
-	changed    sync.Cond        // signals that published has grown
-	claims     map[string]claim // by name, also for the folders of files
+	changed    sync.Cond // signals that published has grown
 	waiting    []staged
 	added      int // entries that have ever been in waiting
 	published  int // those of them that are done
 	publishing bool
-	err        error // the first failure of publish
+	delivered  Delivery // since the last Flush
+	err        error    // the first failure of publish
 
 	// Only the goroutine that publishes uses these fields.
-	written map[version]staged // finds two names of one file, as with links or a disk that ignores case
-	folders map[string]bool    // have new names
-}
-
-// claim is the use of a name by an input.
-type claim struct {
-	input  string
-	folder bool
+	places  places
+	written map[version]claim   // finds two names of one file, as with links or a disk that ignores case
+	folders map[string]bool     // paths of those that have new names
+	distant map[uint64]*staging // for each other file system that has received files
 }
 
 // staged is an entry that waits for its place.
 type staged struct {
 	Entry
-	input string
-	temp  string // empty for a folder
+	origin Origin
+	temp   string // empty for a folder
+	sum    contentSum
 }
 
 // OpenOutDir creates the folder if necessary, and removes the temporary files of a killed process from it.
@@ -57,36 +58,31 @@ func OpenOutDir(path string) (*OutDir, error) {
 	if err := os.MkdirAll(path, 0o777); err != nil {
 		return nil, err
 	}
-	root, err := os.OpenRoot(path)
+	s, err := openStaging(path)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("cannot write into %s: %w", path, err)
 	}
-	d := &OutDir{path: path, root: root, claims: map[string]claim{}, written: map[version]staged{}, folders: map[string]bool{}}
+	d := &OutDir{path: path, staging: s, places: places{}, written: map[version]claim{}, folders: map[string]bool{}, distant: map[uint64]*staging{}}
 	d.changed.L = &d.mu
-	if d.staging, err = newStaging(root); err != nil {
-		return nil, errors.Join(fmt.Errorf("cannot write into %s: %w", path, err), root.Close())
-	}
 	return d, nil
 }
 
 // Write reads a bundle. Its files appear soon afterwards, each as a whole, and replace existing files and
-// links. input describes the input in errors, as in `input 3 ("a.jpg")`. Write has no effect if it cannot
-// read the bundle, or if another input has written one of the names. It also fails if the file of an earlier
+// links to files. Write has no effect if it cannot read the bundle. It also fails if the file of an earlier
 // call could not be put into its place.
-func (d *OutDir) Write(input string, r *Reader) error {
+func (d *OutDir) Write(o Origin, r *Reader) error {
 	var files []staged
-	err := r.Each(func(e Entry, content io.Reader) (err error) {
+	err := r.Each(func(e Entry, content io.Reader) error {
 		if strings.HasPrefix(e.Name, stagingPrefix) {
-			return fmt.Errorf("%s has created %q, but names that start with %q are reserved", input, e.Name, stagingPrefix)
+			return fmt.Errorf("%s has created %q, but names that start with %q are reserved", o.Text, e.Name, stagingPrefix)
 		}
-		files = append(files, staged{Entry: e, input: input})
+		files = append(files, staged{Entry: e, origin: o})
 		if e.Kind == Folder {
 			return nil
 		}
-		temp := d.staging.newName()
-		files[len(files)-1].temp = temp
-		if err := Create(d.root, Entry{temp, e.Kind, e.Size}, content); err != nil {
-			return d.writeError(e.Name, input, err)
+		f := &files[len(files)-1]
+		if err := d.stage(f, content); err != nil {
+			return d.writeError(f, err)
 		}
 		return nil
 	})
@@ -96,18 +92,28 @@ func (d *OutDir) Write(input string, r *Reader) error {
 	if err != nil {
 		for _, f := range files {
 			if f.temp != "" {
-				_ = d.root.Remove(f.temp) // Close tries again
+				_ = d.staging.root.Remove(f.temp) // Close tries again
 			}
 		}
 	}
 	return err
 }
 
-func (d *OutDir) writeError(name, input string, err error) error {
-	return fmt.Errorf("cannot write the file %q of %s into %s: %w", name, input, d.path, err)
+// stage writes the content of a file into the staging folder.
+func (d *OutDir) stage(f *staged, content io.Reader) error {
+	f.temp = d.staging.newName()
+	temp, hash := f.Entry, sha256.New()
+	temp.Name = f.temp
+	err := Create(d.staging.root, temp, io.TeeReader(content, hash))
+	f.sum = contentSum(hash.Sum(nil))
+	return err
 }
 
-// enqueue claims the names of one input, and passes its files on.
+func (d *OutDir) writeError(f *staged, err error) error {
+	return fmt.Errorf("cannot write the file %q of %s into %s: %w", f.Name, f.origin.Text, d.path, err)
+}
+
+// enqueue passes the files of one input on.
 func (d *OutDir) enqueue(files []staged) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -117,32 +123,12 @@ func (d *OutDir) enqueue(files []staged) error {
 	if d.err != nil {
 		return d.err
 	}
-	for _, f := range files {
-		for parent := range Parents(f.Name) {
-			if old, ok := d.claims[parent]; ok && !old.folder {
-				return twiceError(old.input, f.input, parent)
-			}
-		}
-		if old, ok := d.claims[f.Name]; ok && (!old.folder || f.Kind != Folder) {
-			return twiceError(old.input, f.input, f.Name)
-		}
-	}
-	for _, f := range files {
-		for parent := range Parents(f.Name) {
-			d.claims[parent] = claim{f.input, true}
-		}
-		d.claims[f.Name] = claim{f.input, f.Kind == Folder}
-	}
 	d.waiting, d.added = append(d.waiting, files...), d.added+len(files)
 	if !d.publishing {
 		d.publishing = true
 		go d.publishWaiting()
 	}
 	return nil
-}
-
-func twiceError(first, second, name string) error {
-	return fmt.Errorf("%w: %s and %s have both created %q; give the files of each input names of their own", ErrClash, first, second, name)
 }
 
 func (d *OutDir) publishWaiting() {
@@ -152,8 +138,11 @@ func (d *OutDir) publishWaiting() {
 		files := d.waiting
 		d.waiting = nil
 		d.mu.Unlock()
-		err := d.publish(files)
+		done, err := d.publish(files)
 		d.mu.Lock()
+		d.delivered.Files += done.Files
+		d.delivered.Bytes += done.Bytes
+		d.delivered.Conflicts = append(d.delivered.Conflicts, done.Conflicts...)
 		d.published, d.err = d.published+len(files), cmp.Or(d.err, err)
 		d.changed.Broadcast()
 	}
@@ -161,7 +150,7 @@ func (d *OutDir) publishWaiting() {
 }
 
 // publish syncs files and moves them to their places. It returns the first error.
-func (d *OutDir) publish(files []staged) (first error) {
+func (d *OutDir) publish(files []staged) (done Delivery, first error) {
 	var temps []string
 	for _, f := range files {
 		if f.temp != "" {
@@ -169,66 +158,142 @@ func (d *OutDir) publish(files []staged) (first error) {
 		}
 	}
 	if err := d.staging.sync(temps); err != nil {
-		return fmt.Errorf("cannot write into %s: %w", d.path, err)
+		return done, fmt.Errorf("cannot write into %s: %w", d.path, err)
 	}
-	d.folders["."] = true
-	for _, f := range files {
-		if err := d.move(f); err != nil {
-			first = cmp.Or(first, err)
+	for i := range files {
+		f := &files[i]
+		name := d.place(f, &done)
+		if name == "" {
+			_ = d.staging.root.Remove(f.temp) // Close tries again
 			continue
 		}
-		for parent := range Parents(f.Name) {
+		if err := d.move(f, name); err != nil {
+			first = cmp.Or(first, d.writeError(f, err))
+			continue
+		}
+		done.count(f.Entry)
+		d.folders["."] = true
+		for parent := range Parents(name) {
 			d.folders[parent] = true
 		}
 	}
-	return first
+	return done, first
 }
 
-func (d *OutDir) move(f staged) error {
-	old, err := d.root.Lstat(f.Name)
-	switch {
-	case f.Kind == Folder:
-		err = Create(d.root, f.Entry, nil)
-	case errors.Is(err, fs.ErrNotExist):
-		err = d.rename(f)
-	case err != nil:
-	case old.Mode().Type()&^fs.ModeSymlink != 0:
-		err = fmt.Errorf("%s has that name; remove it", Describe(old.Mode()))
-	default:
-		if other, ok := d.written[versionOf(old)]; ok {
-			return fmt.Errorf("%w (%q is the same file in %s)", twiceError(other.input, f.input, f.Name), other.Name, d.path)
-		}
-		err = d.rename(f)
+// place is places.place, but also finds a file of an earlier input that has another name too.
+func (d *OutDir) place(f *staged, done *Delivery) string {
+	name := d.places.place(f.origin, f.Entry, f.sum, done)
+	if name != f.Name || f.Kind == Folder {
+		return name
 	}
+	old, err := os.Lstat(inFolder(d.path, name))
 	if err != nil {
-		return d.writeError(f.Name, f.input, err)
+		return name
 	}
-	return nil
+	other, found := d.written[versionOf(old)]
+	if !found {
+		return name
+	}
+	d.places[name] = other
+	return d.places.place(f.origin, f.Entry, f.sum, done)
 }
 
-func (d *OutDir) rename(f staged) error {
-	if err := withParents(d.root, f.Name, func() error { return d.root.Rename(f.temp, f.Name) }); err != nil {
+// inFolder returns the path of a name. filepath.Join would clean the folder, which changes the meaning of "link/..".
+func inFolder(folder, name string) string {
+	return folder + string(filepath.Separator) + filepath.FromSlash(name)
+}
+
+// move gives a staged entry a name.
+func (d *OutDir) move(f *staged, name string) error {
+	if _, err := filepath.Localize(strings.ToValidUTF8(name, "_")); err != nil { // Windows has further ways out of a folder
+		return errors.New("this system does not allow the name")
+	}
+	to := inFolder(d.path, name)
+	if f.Kind == Folder {
+		return makeFolder(to)
+	}
+	if old, err := os.Stat(to); err == nil && (old.IsDir() || !old.Mode().IsRegular() && !isLink(to)) {
+		return fmt.Errorf("%s has that name; remove it", Describe(old.Mode()))
+	}
+	from := inFolder(d.path, f.temp)
+	folder, _ := filepath.Split(to)
+	if err := makeFolder(folder); err != nil {
 		return err
 	}
-	if info, err := d.root.Lstat(f.Name); err == nil && versionOf(info).inode != 0 { // the user may have moved it already
-		f.temp = ""
-		d.written[versionOf(info)] = f
+	err := os.Rename(from, to)
+	if errors.Is(err, syscall.EXDEV) {
+		err = d.moveFar(from, folder, to)
+	}
+	if err != nil {
+		return err
+	}
+	if info, err := os.Lstat(to); err == nil && versionOf(info).inode != 0 { // the user may have moved it already
+		d.written[versionOf(info)] = claim{holder: f.origin.Text, sum: f.sum}
 	}
 	return nil
 }
 
-// Flush returns when all files of earlier calls of Write are in the folder.
-func (d *OutDir) Flush() error {
+func isLink(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode()&fs.ModeSymlink != 0
+}
+
+// makeFolder is os.MkdirAll with an error that names a broken link.
+func makeFolder(path string) error {
+	err := os.MkdirAll(path, 0o777)
+	if e, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("the link %s leads to no folder; repair or remove it", filepath.Clean(e.Path))
+	}
+	return err
+}
+
+// moveFar moves a staged file into a folder of another file system, through a staging folder there.
+func (d *OutDir) moveFar(from, folder, to string) error {
+	info, err := os.Stat(folder)
+	if err != nil {
+		return err
+	}
+	device := versionOf(info).device
+	s := d.distant[device]
+	if s == nil {
+		if s, err = openStaging(folder); err != nil {
+			return err
+		}
+		d.distant[device] = s
+	}
+	temp, err := s.copyIn(from)
+	if err != nil {
+		return err
+	}
+	if err := os.Rename(inFolder(s.root.Name(), temp), to); err != nil {
+		return err
+	}
+	return os.Remove(from)
+}
+
+// Flush returns when all files of earlier calls of Write are in the folder. It describes those since the last Flush.
+func (d *OutDir) Flush() (Delivery, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for added := d.added; d.published < added; {
 		d.changed.Wait()
 	}
-	return d.err
+	done := d.delivered
+	d.delivered = Delivery{}
+	return done, d.err
 }
 
 // Close flushes, makes the names durable, and removes the temporary files. No other call may be in progress.
 func (d *OutDir) Close() error {
-	err := d.Flush()
-	return cmp.Or(err, d.staging.sync(slices.Collect(maps.Keys(d.folders))), d.staging.remove(), d.root.Close())
+	_, err := d.Flush()
+	folders := slices.Collect(maps.Keys(d.folders))
+	if len(d.distant) == 0 {
+		err = cmp.Or(err, d.staging.sync(folders))
+	} else {
+		err = cmp.Or(err, d.staging.syncEach(folders))
+	}
+	for _, s := range d.distant {
+		err = cmp.Or(err, s.close())
+	}
+	return cmp.Or(err, d.staging.close())
 }

@@ -6,16 +6,20 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"os/exec"
+	"path"
+	"reflect"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
+
+	"farm/internal/dev/seeds"
 )
 
 func openOut(t testing.TB, dir string) *OutDir {
@@ -25,13 +29,20 @@ func openOut(t testing.TB, dir string) *OutDir {
 	return d
 }
 
+func origin(input string) Origin { return Origin{Text: input, Folder: input} }
+
+func flush(d *OutDir) error {
+	_, err := d.Flush()
+	return err
+}
+
 // writeOut writes files that repeat the name of their input.
 func writeOut(d *OutDir, input string, entries ...Entry) error {
 	r, err := NewReader(bytes.NewReader(forge(input, entries...)))
 	if err != nil {
 		return err
 	}
-	return d.Write(input, r)
+	return d.Write(origin(input), r)
 }
 
 func expectTree(t *testing.T, dir string, want tree) {
@@ -51,7 +62,7 @@ func TestOutDirTakesManyInputsAtOnce(t *testing.T) {
 			name := fmt.Sprintf("d%d/f%d", i%3, i)
 			want[name+"*"] = input + input
 			writers.Go(func() {
-				err := cmp.Or(writeOut(d, input, Entry{name, Executable, 2}, Entry{"same", Folder, 0}), d.Flush())
+				err := cmp.Or(writeOut(d, input, Entry{name, Executable, 2}, Entry{"same", Folder, 0}), flush(d))
 				if b, _ := os.ReadFile(dir + "/" + name); err != nil || string(b) != input+input {
 					t.Errorf("after Flush %s has %q; %v", name, b, err)
 				}
@@ -71,26 +82,86 @@ func TestOutDirSyncsManyFilesTogether(t *testing.T) {
 		entries, want[name] = append(entries, Entry{name, File, 1}), "A"
 	}
 	d := openOut(t, dir)
-	must(t, writeOut(d, "A", entries...), d.Flush())
+	must(t, writeOut(d, "A", entries...), flush(d))
 	_, err := os.Stat(dir + "/" + entries[maxSingleSyncs].Name)
 	must(t, err, d.Close())
 	expectTree(t, dir, want)
 }
 
-func TestOutDirNamesBothInputsOfAClash(t *testing.T) {
-	dir := t.TempDir()
-	d := openOut(t, dir)
-	must(t, writeOut(d, "A", Entry{"d/f", File, 1}, Entry{"e", Folder, 0}))
-	for e, name := range map[Entry]string{{"d/f", File, 1}: "d/f", {"d", File, 1}: "d", {"d/f/g", File, 1}: "d/f", {"d/f", Folder, 0}: "d/f", {"e", File, 1}: "e"} {
-		err := writeOut(d, "B", Entry{"b", File, 1}, e)
-		expectError(t, err, fmt.Sprintf("A and B have both created %q", name))
-		if !errors.Is(err, ErrClash) {
-			t.Errorf("%v is not ErrClash", err)
+func TestOutDirDeliversBothFilesOfAConflict(t *testing.T) {
+	for e, moved := range map[Entry]string{
+		{Name: "d/f", Size: 1}: "d/f", {Name: "d", Size: 1}: "d", {Name: "d/f/g", Size: 1}: "d/f/g", {Name: "d/f", Kind: Folder}: "d/f/", {Name: "e", Size: 1}: "e",
+		{Name: "link/f", Size: 1}: "link/f", {Name: FailedFolder + "/f", Size: 1}: FailedFolder + "/f",
+	} {
+		dir := t.TempDir()
+		d := openOut(t, dir)
+		must(t, os.Symlink("d", dir+"/link"), writeOut(d, "A", Entry{Name: "d/f", Size: 1}, Entry{Name: "e", Kind: Folder}), writeOut(d, "B", Entry{Name: "b", Size: 1}, e))
+		done, err := d.Flush()
+		must(t, err, d.Close())
+		if len(done.Conflicts) != 1 || done.Conflicts[0].Name != e.Name || done.Conflicts[0].Origin.Text != "B" {
+			t.Errorf("%s: %+v", e.Name, done)
+		}
+		expectTree(t, dir, tree{"d/f": "A", "e/": "", "b": "B", ConflictFolder + "/B/" + moved: strings.Repeat("B", int(e.Size))})
+	}
+}
+
+// Each file of generated inputs is under its name or in the folder of its input, in a folder and in a stream alike.
+func TestNoFileIsLostInAConflict(t *testing.T) {
+	random := rand.New(rand.NewPCG(seeds.Chosen(), 0))
+	for range 20 {
+		dir, streamed, want := t.TempDir(), tree{}, map[Origin]tree{}
+		d := openOut(t, dir)
+		stream := NewStream(func(e Entry, content io.Reader) error {
+			b, err := io.ReadAll(content)
+			streamed[e.Name] = string(b)
+			return err
+		})
+		for i := range 6 {
+			o := Origin{Text: fmt.Sprint(i), Folder: fmt.Sprint(i), Failed: random.IntN(6) == 0}
+			content := string("xy"[random.IntN(2)])
+			entries := []Entry{{Name: []string{"a", "a/b", "a/b/c"}[random.IntN(3)], Size: 1}, {Name: "side", Size: 1}}
+			want[o] = tree{entries[0].Name: content, "side": content}
+			for _, write := range []func(Origin, *Reader) error{d.Write, stream.Write} {
+				r, err := NewReader(bytes.NewReader(forge(content, entries...)))
+				must(t, err, write(o, r))
+			}
+		}
+		done, err := d.Flush()
+		must(t, err, d.Close())
+		expectTree(t, dir, streamed)
+		if other, _ := stream.Flush(); !reflect.DeepEqual(done, other) || int(done.Files) != len(streamed) {
+			t.Errorf("the folder reports %+v, and the stream %+v", done, other)
+		}
+		for o, files := range want {
+			for name, content := range files {
+				moved, conflict := streamed[path.Join(ConflictFolder, o.Folder, name)]
+				got := cmp.Or(moved, streamed[name])
+				if o.Failed {
+					got = streamed[path.Join(FailedFolder, o.Folder, name)]
+				}
+				if got != content || conflict && moved == streamed[name] {
+					t.Errorf("%s of %+v is %q in %q", name, o, content, streamed)
+				}
+			}
 		}
 	}
-	must(t, d.Flush(), os.Symlink("d", dir+"/alias"), writeOut(d, "C", Entry{"alias/f", File, 1}))
-	expectError(t, d.Close(), `A and C have both created "alias/f"`)
-	expectTree(t, dir, tree{"d/f": "A", "e/": ""})
+}
+
+func TestOutDirFollowsTheLinksOfItsUser(t *testing.T) {
+	targets := []string{t.TempDir()}
+	if far, err := os.MkdirTemp("/dev/shm", "farm-test-"); err == nil { // another file system
+		defer os.RemoveAll(far)
+		targets = append(targets, far)
+	}
+	for _, target := range targets {
+		dir := t.TempDir()
+		d := openOut(t, dir)
+		must(t, os.Symlink(target, dir+"/data"),
+			writeOut(d, "A", Entry{Name: "data/e", Kind: Folder}, Entry{Name: "data/f", Kind: Executable, Size: 1}, Entry{Name: "data/new/g", Size: 2}),
+			writeOut(d, "B", Entry{Name: "data/f", Size: 1}), d.Close())
+		expectTree(t, target, tree{"e/": "", "f*": "A", "new/g": "AA"})
+		expectTree(t, dir, tree{ConflictFolder + "/B/data/f": "B"})
+	}
 }
 
 func TestOutDirHasNothingOfAnIncompleteBundle(t *testing.T) {
@@ -100,20 +171,20 @@ func TestOutDirHasNothingOfAnIncompleteBundle(t *testing.T) {
 	b := forge("x", entries...)
 	r, err := NewReader(bytes.NewReader(b[:len(b)-1]))
 	must(t, err)
-	expectError(t, d.Write("A", r), `"b" of A`, "ends too early")
+	expectError(t, d.Write(origin("A"), r), `"b" of A`, "ends too early")
 	expectError(t, writeOut(d, "B", Entry{d.staging.name + "/9", File, 1}), "reserved")
-	must(t, d.Flush())
+	must(t, flush(d))
 	expectTree(t, dir, tree{d.staging.name + stagingLock: ""})
 	must(t, writeOut(d, "A", entries...), d.Close())
 	expectTree(t, dir, tree{"a": "A", "b": "AAAAA"})
 }
 
-func TestOutDirStaysInside(t *testing.T) {
+func TestOutDirReplacesOnlyFiles(t *testing.T) {
 	outside, dir := tree{"file": "old"}.write(t, t.TempDir()), tree{"folder/x": ""}.write(t, t.TempDir())
-	must(t, os.Symlink(outside, dir+"/out"), os.Symlink(outside+"/file", dir+"/link"), os.Link(outside+"/file", dir+"/hard"),
+	must(t, os.Symlink(outside, dir+"/out"), os.Symlink("nowhere", dir+"/broken"), os.Symlink(outside+"/file", dir+"/link"), os.Link(outside+"/file", dir+"/hard"),
 		os.Symlink(outside, dir+"/"+stagingPrefix+"x"), syscall.Mkfifo(dir+"/pipe", 0o600))
 	for e, want := range map[Entry]string{
-		{"out/file", File, 1}: "escapes", {"out/new/file", File, 1}: "escapes", {"out/new", Folder, 0}: "escapes",
+		{"out", File, 1}: "a folder has that name", {"broken/file", File, 1}: "leads to no folder",
 		{"pipe", File, 1}: "a named pipe has that name", {"folder", File, 1}: "a folder has that name", {"folder/x/y", File, 1}: "not a directory",
 	} {
 		d := openOut(t, dir)
@@ -132,11 +203,11 @@ func TestOutDirAfterAKill(t *testing.T) {
 	entries := []Entry{{"big", File, 1 << 20}}
 	if dir := os.Getenv(killedOutDir); dir != "" {
 		d := openOut(t, dir)
-		must(t, writeOut(d, "A", Entry{"first", File, 1}), d.Flush())
+		must(t, writeOut(d, "A", Entry{"first", File, 1}), flush(d))
 		half := bytes.NewReader(forge("B", entries...)[:1<<19])
 		r, err := NewReader(io.MultiReader(half, announcer{}, os.Stdin))
 		must(t, err)
-		t.Fatal(d.Write("B", r))
+		t.Fatal(d.Write(origin("B"), r))
 	}
 	dir := t.TempDir()
 	cmd := exec.Command(os.Args[0], "-test.run=^TestOutDirAfterAKill$")

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"crypto/rand"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -32,6 +34,21 @@ type staging struct {
 	lock  *os.File
 	files atomic.Int64
 }
+
+// openStaging is newStaging for the path of a folder. The caller must call close.
+func openStaging(folder string) (*staging, error) {
+	root, err := os.OpenRoot(folder)
+	if err != nil {
+		return nil, err
+	}
+	s, err := newStaging(root)
+	if err != nil {
+		return nil, errors.Join(err, root.Close())
+	}
+	return s, nil
+}
+
+func (s *staging) close() error { return cmp.Or(s.remove(), s.root.Close()) }
 
 // newStaging removes the abandoned staging folders of root, and creates a new one.
 func newStaging(root *os.Root) (*staging, error) {
@@ -95,6 +112,26 @@ func removeAbandoned(root *os.Root) {
 
 func (s *staging) newName() string { return s.name + "/" + strconv.FormatInt(s.files.Add(1), 10) }
 
+// copyIn copies a file with its mode and time into the staging folder, syncs the copy, and returns its name.
+func (s *staging) copyIn(path string) (string, error) {
+	from, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer from.Close()
+	info, err := from.Stat()
+	if err != nil {
+		return "", err
+	}
+	name := s.newName()
+	to, err := s.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, info.Mode().Perm())
+	if err != nil {
+		return "", err
+	}
+	_, err = io.Copy(to, from)
+	return name, cmp.Or(err, s.root.Chtimes(name, time.Time{}, info.ModTime()), to.Sync(), to.Close())
+}
+
 // sync writes files or folders of the root to the disk. It skips those that have been removed.
 func (s *staging) sync(names []string) error {
 	if len(names) > maxSingleSyncs {
@@ -102,6 +139,11 @@ func (s *staging) sync(names []string) error {
 			return err
 		}
 	}
+	return s.syncEach(names)
+}
+
+// syncEach is sync for names that can be on other file systems.
+func (s *staging) syncEach(names []string) error {
 	var g errgroup.Group
 	g.SetLimit(parallelSyncs)
 	for _, name := range names {
@@ -111,7 +153,7 @@ func (s *staging) sync(names []string) error {
 }
 
 func (s *staging) syncOne(name string) error {
-	f, err := s.root.Open(name)
+	f, err := os.Open(inFolder(s.root.Name(), name))
 	if err == nil {
 		err = cmp.Or(f.Sync(), f.Close())
 	}

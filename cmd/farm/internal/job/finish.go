@@ -50,7 +50,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	}
 	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: end}).line)
 	defer bar.End()
-	failed, err := results.addAll(a.warnOfDiscarded(o.outcomes(ctx, run)), o.maxFailures)
+	failed, err := results.addAll(o.outcomes(ctx, run), o.maxFailures)
 	if results.lines.flush() != nil { // the last lines can fail after the loop, when the map no longer cancels its job
 		a.cancelJob(ctx, conn, run.ID)
 	}
@@ -113,25 +113,9 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 // outcomes yields the outcomes of a map. If the loop ends early, the map does not wait for its next input.
 func (o *jobOptions) outcomes(ctx context.Context, run *tasks.MapRun) iter.Seq2[tasks.InputResult, error] {
 	return func(yield func(tasks.InputResult, error) bool) {
-		for r, err := range run.ResultsWith(ctx, tasks.ResultOptions{OutDir: o.outDir}) {
+		for r, err := range run.ResultsWith(ctx, o.resultOptions()) {
 			if !yield(r, err) {
 				o.stopReading()
-				return
-			}
-		}
-	}
-}
-
-// warnOfDiscarded passes outcomes on, and warns at the first one whose task has lost files.
-func (a *actions) warnOfDiscarded(outcomes iter.Seq2[tasks.InputResult, error]) iter.Seq2[tasks.InputResult, error] {
-	return func(yield func(tasks.InputResult, error) bool) {
-		warned := false
-		for r, err := range outcomes {
-			if r.Discarded != "" && !warned {
-				work.TellDiscarded(a.io, r.Task, r.Discarded)
-				warned = true
-			}
-			if !yield(r, err) {
 				return
 			}
 		}

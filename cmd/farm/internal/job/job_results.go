@@ -38,6 +38,7 @@ func (a *actions) jobResultsCommand() *cli.Command {
 			"--out-dir writes the files that the inputs have created, if the job was started with --out-dir or --keep-files.",
 		Flags: append(cmdline.AddrFlags(o.flags()...),
 			&cli.BoolFlag{Name: "tag", Usage: "for commands: put the input and a tab before each line of their output", Destination: &o.tag},
+			&cli.BoolFlag{Name: "stderr", Usage: "also print the standard error of each task, to standard error", Destination: &o.stderr},
 			&cli.IntFlag{Name: "max-failures", Usage: "continue after up to `N` failed inputs, which are null in JSON and missing in the plain output of commands; -1 means that any number may fail (default: 0)", Destination: &o.maxFailures}),
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
 			if err := a.fitResults(ctx, conn, args[0], &o); err != nil {
@@ -64,6 +65,10 @@ func (a *actions) fitResults(ctx context.Context, conn *connect.Connection, id s
 	o.hasFiles = j.Kind == string(kinds.Program) || j.Kind == string(kinds.Command)
 	if j.Kind == string(kinds.Command) {
 		o.display = a.commandDisplay(o.tag)
+	}
+	if o.stderr { // takeBeside prints it, also for failed inputs
+		o.display.each = nil
+		o.display.stderr = func(r tasks.InputResult) { a.printStderr(r, o.tag) }
 	}
 	if err := a.fitTypes(ctx, conn, j, o); err != nil {
 		return err
@@ -118,7 +123,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 		watch := &jobProgress{ctx: ctx, conn: conn, id: id, begun: time.Now()}
 		endBar = a.io.Progress(func() string { return watch.line() + work.TransferText(conn.Transfers()) }).End
 	}
-	failed, err := results.addAll(a.warnOfDiscarded(conn.JobResultsWith(ctx, id, tasks.ResultOptions{OutDir: o.outDir})), o.maxFailures)
+	failed, err := results.addAll(conn.JobResultsWith(ctx, id, o.resultOptions()), o.maxFailures)
 	endBar()
 	if err == nil {
 		err = results.commit(id)
@@ -153,7 +158,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 		work.TellSaved(a.io, conn, o.outDir)
 	}
 	if failed > 0 {
-		return results.failedInputsError(id, failed, o.hasFiles)
+		err = results.failedInputsError(id, failed, o.hasFiles)
 	}
-	return nil
+	return results.endError(id, err)
 }

@@ -205,7 +205,7 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 	if results.missedFile {
 		work.TellOfPrivateFolder(a.io, o.kind())
 	}
-	return err
+	return results.endError(run.ID, err)
 }
 
 // tellKeptOptions warns if the command continues a job whose tasks have another timeout or other retries.

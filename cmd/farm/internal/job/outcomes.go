@@ -30,6 +30,8 @@ type display struct {
 	failure func(*tasks.InputError)
 	// each is called after the result of a successful input has been written, in whatever way.
 	each func(tasks.InputResult)
+	// stderr is called for each input and joined task that has standard error, before anything else.
+	stderr func(tasks.InputResult)
 }
 
 // addAll writes the outcomes of a job. It reports failed inputs, and ends with the error of one when
@@ -38,6 +40,9 @@ func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most i
 	defer func() { err = cmp.Or(err, r.lines.flush()) }()
 	for o, err := range outcomes {
 		r.missedFile = r.missedFile || o.Error != nil && wording.MissesFile(o.Error.Message)
+		if r.takeBeside(o, err) {
+			continue
+		}
 		switch {
 		case err != nil:
 			return failed, err

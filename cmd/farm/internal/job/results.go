@@ -31,6 +31,12 @@ type outOptions struct {
 	withInputs bool
 	parameters []string // names of the function's parameters, if it has several
 	outDir     string   // folder for the files that the inputs create; "" if they are not written
+	stderr     bool     // print the standard error of each task
+}
+
+// resultOptions returns what the outcomes must have for o.
+func (o *outOptions) resultOptions() tasks.ResultOptions {
+	return tasks.ResultOptions{OutDir: o.outDir, Joined: true, Stderr: o.stderr}
 }
 
 // flags returns the flags that fill o.
@@ -62,6 +68,8 @@ type resultFile struct {
 	file   *datafile.Output // nil if the results go to standard output or nowhere
 	table  *records.Table   // nil if the results are lines
 	beside *records.Beside  // has the rows of the table until the end, if they contain the inputs
+
+	side sideOutcomes
 
 	missedFile    bool // an input has failed for lack of a file
 	cancelled     int  // inputs without a result that were cancelled, and have not failed

@@ -16,34 +16,17 @@ import (
 // commandDisplay returns the display for commands. It passes both streams of each command on. With
 // tag, each line begins with the input.
 func (a *actions) commandDisplay(tag bool) display {
-	write := func(w io.Writer, input json.RawMessage, data []byte) error {
-		if tag {
-			return writeTagged(w, input, data)
-		}
-		_, err := w.Write(data)
-		return err
-	}
 	return display{
 		text: func(w io.Writer, r tasks.InputResult) error {
 			out, err := tasks.CommandOutput(r.Value)
 			if err != nil || len(out) == 0 {
 				return err
 			}
-			return write(w, r.Input, out)
+			return writeOutput(w, r, out, tag)
 		},
 		cell:       outputAsCell,
 		cellSchema: &records.Schema{Kind: records.String},
-		each: func(r tasks.InputResult) {
-			if r.StderrCut && !strings.HasSuffix(r.Stderr, "\n") {
-				r.Stderr += "\n"
-			}
-			if r.Stderr != "" {
-				_ = write(a.io.TextErr(), r.Input, []byte(r.Stderr)) // there is no other place to report this
-			}
-			if r.StderrCut {
-				a.io.Message("%s wrote more to standard error than farm keeps; redirect it to a file, and get that with --out-dir", text.Input(r.Position))
-			}
-		},
+		each:       func(r tasks.InputResult) { a.printStderr(r, tag) },
 		failure: func(e *tasks.InputError) {
 			if len(e.Input) == 0 || string(e.Input) == "null" {
 				a.io.Message("task %s failed: %s", e.Task, e.Err.Message)
@@ -52,6 +35,28 @@ func (a *actions) commandDisplay(tag bool) display {
 			a.io.Message("%s, %s, failed in task %s: %s", text.Input(e.Position), shortenText(string(e.Input)), e.Task, e.Err.Message)
 		},
 	}
+}
+
+// printStderr passes on the standard error of an input.
+func (a *actions) printStderr(r tasks.InputResult, tag bool) {
+	if r.StderrCut && !strings.HasSuffix(r.Stderr, "\n") {
+		r.Stderr += "\n"
+	}
+	if r.Stderr != "" {
+		_ = writeOutput(a.io.TextErr(), r, []byte(r.Stderr), tag) // there is no other place to report this
+	}
+	if r.StderrCut {
+		a.io.Message("%s wrote more to standard error than farm keeps; redirect it to a file, and get that with --out-dir", nameOf(r))
+	}
+}
+
+// writeOutput writes output of an input. With tag, each line begins with the input.
+func writeOutput(w io.Writer, r tasks.InputResult, data []byte, tag bool) error {
+	if tag && !r.Joined {
+		return writeTagged(w, r.Input, data)
+	}
+	_, err := w.Write(data)
+	return err
 }
 
 // writeTagged writes each line of data after the values of its input and a tab.

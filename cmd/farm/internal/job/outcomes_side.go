@@ -1,0 +1,80 @@
+package job
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/work"
+	"farm/internal/text"
+	"farm/tasks"
+)
+
+// sideOutcomes counts what happens beside the results of the inputs. None of it ends the results early.
+type sideOutcomes struct {
+	discarded    bool // the user knows that files are discarded
+	conflicts    int  // files whose names belong to other ones
+	failedJoined int  // joined tasks that have failed or were cancelled
+}
+
+// takeBeside reports what an outcome has besides a result. It returns true if the outcome has nothing else.
+func (r *resultFile) takeBeside(o tasks.InputResult, err error) (done bool) {
+	if err != nil {
+		return errors.Is(err, tasks.ErrFileConflict) // endError reports it
+	}
+	if r.display.stderr != nil && o.Stderr != "" {
+		_ = r.lines.flush() // the next write returns the error
+		r.display.stderr(o)
+	}
+	if o.Discarded != "" && !r.side.discarded {
+		work.TellDiscarded(r.io, o.Task, o.Discarded)
+		r.side.discarded = true
+	}
+	for _, c := range o.Conflicts {
+		r.side.conflicts++
+		if r.side.conflicts <= maxReportedInputs {
+			r.io.Message("%s has created %q, but %s uses that name for something else; it is now %q",
+				nameOf(o), c.Name, cmp.Or(c.Holder, "farm"), filepath.Join(r.outDir, c.Path))
+		}
+	}
+	if o.Joined && o.Error != nil {
+		r.side.failedJoined++
+		if r.side.failedJoined <= maxReportedInputs {
+			r.io.Message("task %s, which has joined the job, did not succeed: %s", o.Task, failureText(o.Error))
+		}
+	}
+	return o.Joined
+}
+
+// nameOf names an input or a joined task in a message.
+func nameOf(r tasks.InputResult) string {
+	if r.Joined {
+		return "task " + r.Task
+	}
+	return text.Input(r.Position)
+}
+
+// endError returns the error with which the command ends. err is that of the inputs, or nil.
+func (r *resultFile) endError(job string, err error) error {
+	var all []error
+	if err != nil {
+		all = append(all, err)
+	}
+	if n := r.side.failedJoined; n > 0 {
+		all = append(all, fmt.Errorf(`%d joined %s did not succeed: "farm job failures %s" lists the reasons, and "farm job retry %[3]s" runs them again`,
+			n, console.Plural(n, "task"), job))
+	}
+	if n := r.side.conflicts; n > 0 {
+		all = append(all, fmt.Errorf("%w: %s has %d %s; give the files of each input names of their own",
+			tasks.ErrFileConflict, filepath.Join(r.outDir, tasks.ConflictFolder), n, console.Plural(n, "file")))
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	for _, further := range all[1:] {
+		r.io.Message("%v", further)
+	}
+	return all[0]
+}

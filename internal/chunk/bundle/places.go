@@ -1,0 +1,112 @@
+package bundle
+
+import (
+	"crypto/sha256"
+	"path"
+	"strings"
+)
+
+// The bundles of many inputs share one tree of names. The first input that creates a name keeps it, and a later
+// file with the same content is that file. Any other later use of the name is a conflict, and moves below
+// ConflictFolder. The same bundles in the same order therefore always give the same tree.
+
+// The folders at the top of the tree that farm fills itself. Each has a folder for each Origin.
+const (
+	ConflictFolder = "farm-conflicts"
+	FailedFolder   = "farm-failed"
+)
+
+// Origin is the input or task that has created a bundle.
+type Origin struct {
+	Text   string // for messages, as in `input 3 ("a.jpg")`
+	Folder string // its own folder in ConflictFolder and FailedFolder
+	Failed bool   // its files are no results, and belong below FailedFolder
+}
+
+// Conflict is an entry that cannot have its own name.
+type Conflict struct {
+	Origin Origin
+	Name   string // in its bundle
+	Holder string // Origin.Text of the input that has the name; empty if farm has it
+}
+
+// Path returns the name that the entry gets instead.
+func (c Conflict) Path() string { return path.Join(ConflictFolder, c.Origin.Folder, c.Name) }
+
+// Delivery describes the files that a destination has received.
+type Delivery struct {
+	Files, Bytes int64
+	Conflicts    []Conflict
+}
+
+func (d *Delivery) count(e Entry) {
+	if e.Kind != Folder {
+		d.Files++
+		d.Bytes += e.Size
+	}
+}
+
+// contentSum is the hash of the content of a file.
+type contentSum [sha256.Size]byte
+
+// claim is the use of a name by an input.
+type claim struct {
+	holder string
+	folder bool
+	sum    contentSum
+}
+
+// places has the claims by name, also those for the folders of files.
+type places map[string]claim
+
+// holder returns the claim that is in the way of an entry. Unless sameName is set, it is no file with that name.
+func (p places) holder(e Entry) (c claim, sameName, found bool) {
+	top, _, _ := strings.Cut(e.Name, "/")
+	if top == ConflictFolder || top == FailedFolder {
+		return claim{}, false, true
+	}
+	for parent := range Parents(e.Name) {
+		if c, found := p[parent]; found && !c.folder {
+			return c, false, true
+		}
+	}
+	c, found = p[e.Name]
+	if c.folder && e.Kind == Folder {
+		return claim{}, false, false
+	}
+	return c, found && !c.folder && e.Kind != Folder, found
+}
+
+// claim gives an origin the name of an entry that has no holder.
+func (p places) claim(o Origin, e Entry, sum contentSum) {
+	for parent := range Parents(e.Name) {
+		if _, found := p[parent]; !found {
+			p[parent] = claim{holder: o.Text, folder: true}
+		}
+	}
+	if _, found := p[e.Name]; !found {
+		p[e.Name] = claim{o.Text, e.Kind == Folder, sum}
+	}
+}
+
+// place returns the name of an entry in the tree, or "" if the tree has that file already. It adds a conflict to d.
+func (p places) place(o Origin, e Entry, sum contentSum, d *Delivery) string {
+	if o.Failed {
+		return path.Join(FailedFolder, o.Folder, e.Name)
+	}
+	c, sameName, found := p.holder(e)
+	switch {
+	case !found:
+		p.claim(o, e, sum)
+		return e.Name
+	case sameName && c.sum == sum:
+		return ""
+	}
+	return d.divert(Conflict{o, e.Name, c.holder})
+}
+
+// divert adds a conflict, and returns its path.
+func (d *Delivery) divert(c Conflict) string {
+	d.Conflicts = append(d.Conflicts, c)
+	return c.Path()
+}

@@ -1,0 +1,75 @@
+package bundle
+
+import (
+	"crypto/sha256"
+	"io"
+	"os"
+)
+
+// Stream passes the bundles of many inputs to a function, with the names that they have in an OutDir.
+type Stream struct {
+	each      func(e Entry, content io.Reader) error
+	places    places
+	delivered Delivery
+}
+
+// NewStream returns a stream that calls each for every file and empty folder.
+func NewStream(each func(e Entry, content io.Reader) error) *Stream {
+	return &Stream{each: each, places: places{}}
+}
+
+// Write passes on the entries of a bundle.
+func (s *Stream) Write(o Origin, r *Reader) error {
+	return r.Each(func(e Entry, content io.Reader) error {
+		_, sameName, found := s.places.holder(e)
+		switch {
+		case o.Failed || found && !sameName:
+			return s.pass(s.places.place(o, e, contentSum{}, &s.delivered), e, content)
+		case found:
+			return s.passIfDifferent(o, e, content)
+		}
+		hash := sha256.New()
+		content = io.TeeReader(content, hash)
+		if err := s.pass(e.Name, e, content); err != nil {
+			return err
+		}
+		_, err := io.Copy(io.Discard, content) // the function need not read all of it
+		s.places.claim(o, e, contentSum(hash.Sum(nil)))
+		return err
+	})
+}
+
+// passIfDifferent handles a file whose name belongs to another file. It waits in a temporary file until its hash is known.
+func (s *Stream) passIfDifferent(o Origin, e Entry, content io.Reader) error {
+	spool, err := os.CreateTemp("", "farm-file-")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(spool.Name())
+	defer spool.Close()
+	hash := sha256.New()
+	if _, err := io.Copy(io.MultiWriter(spool, hash), content); err != nil {
+		return err
+	}
+	name := s.places.place(o, e, contentSum(hash.Sum(nil)), &s.delivered)
+	if name == "" {
+		return nil
+	}
+	return s.pass(name, e, io.NewSectionReader(spool, 0, e.Size))
+}
+
+func (s *Stream) pass(name string, e Entry, content io.Reader) error {
+	e.Name = name
+	s.delivered.count(e)
+	return s.each(e, content)
+}
+
+// Flush returns what the stream has passed on since the last call.
+func (s *Stream) Flush() (Delivery, error) {
+	d := s.delivered
+	s.delivered = Delivery{}
+	return d, nil
+}
+
+// Close does nothing, because a stream holds no file.
+func (s *Stream) Close() error { return nil }
