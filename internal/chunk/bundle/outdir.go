@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -216,7 +217,7 @@ func (d *OutDir) move(f *staged, name string) error {
 		return fmt.Errorf("%s has that name; remove it", Describe(old.Mode()))
 	}
 	from := inFolder(d.path, f.temp)
-	folder, _ := filepath.Split(to)
+	folder := inFolder(d.path, path.Dir(name))
 	if err := makeFolder(folder); err != nil {
 		return err
 	}
