@@ -1786,11 +1786,12 @@ type Work struct {
 	ReadAt uint64 `protobuf:"varint,262,opt,name=read_at,json=readAt,proto3" json:"read_at,omitempty"`
 	// For a program without call: the arguments of its function main. For a command: its name and its
 	// arguments, which the worker uses as they are.
-	Argv          []string `protobuf:"bytes,500,rep,name=argv,proto3" json:"argv,omitempty"`
-	Env           []string `protobuf:"bytes,501,rep,name=env,proto3" json:"env,omitempty"`                               // further variables of a command, as NAME=VALUE and sorted
-	KeepFiles     bool     `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // the files that the attempt creates belong to its result; the task has at most one input
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Argv            []string `protobuf:"bytes,500,rep,name=argv,proto3" json:"argv,omitempty"`
+	Env             []string `protobuf:"bytes,501,rep,name=env,proto3" json:"env,omitempty"`                                                   // further variables of a command, as NAME=VALUE and sorted
+	KeepFiles       bool     `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"`                     // the files that the attempt creates belong to its result; the task has at most one input
+	KeepFailedFiles bool     `protobuf:"varint,800,opt,name=keep_failed_files,json=keepFailedFiles,proto3" json:"keep_failed_files,omitempty"` // with keep_files: a task that fails keeps the files of its last attempt; needs level:4
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Work) Reset() {
@@ -1945,6 +1946,13 @@ func (x *Work) GetEnv() []string {
 func (x *Work) GetKeepFiles() bool {
 	if x != nil {
 		return x.KeepFiles
+	}
+	return false
+}
+
+func (x *Work) GetKeepFailedFiles() bool {
+	if x != nil {
+		return x.KeepFailedFiles
 	}
 	return false
 }
@@ -4350,14 +4358,15 @@ type JobSpec struct {
 	Engine string `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"` // as in Work; for a fold it matters only if the namespace is empty
 	// Kind and handler of the job's tasks, as in Submit and Work; from feature level 3. If that kind has
 	// no code, source and files are only for the fold.
-	Kind          string       `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
-	Handler       string       `protobuf:"bytes,341,opt,name=handler,proto3" json:"handler,omitempty"`
-	Attached      *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                     // for each task of the job except its folds; without input
-	Argv          []string     `protobuf:"bytes,501,rep,name=argv,proto3" json:"argv,omitempty"`                             // for commands: the line from which those of the tasks are made
-	KeepFiles     bool         `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // as in the Work of each task
-	Parameters    []string     `protobuf:"bytes,524,rep,name=parameters,proto3" json:"parameters,omitempty"`                 // for programs: the names of the parameters of call, if it has several
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Kind            string       `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
+	Handler         string       `protobuf:"bytes,341,opt,name=handler,proto3" json:"handler,omitempty"`
+	Attached        *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                         // for each task of the job except its folds; without input
+	Argv            []string     `protobuf:"bytes,501,rep,name=argv,proto3" json:"argv,omitempty"`                                                 // for commands: the line from which those of the tasks are made
+	KeepFiles       bool         `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"`                     // as in the Work of each task
+	Parameters      []string     `protobuf:"bytes,524,rep,name=parameters,proto3" json:"parameters,omitempty"`                                     // for programs: the names of the parameters of call, if it has several
+	KeepFailedFiles bool         `protobuf:"varint,800,opt,name=keep_failed_files,json=keepFailedFiles,proto3" json:"keep_failed_files,omitempty"` // as in the Work of each task
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JobSpec) Reset() {
@@ -4486,6 +4495,13 @@ func (x *JobSpec) GetParameters() []string {
 		return x.Parameters
 	}
 	return nil
+}
+
+func (x *JobSpec) GetKeepFailedFiles() bool {
+	if x != nil {
+		return x.KeepFailedFiles
+	}
+	return false
 }
 
 type SealJob struct {
@@ -4762,6 +4778,7 @@ type RetryJob struct {
 	// below feature level 3.
 	Cpus          uint32 `protobuf:"varint,460,opt,name=cpus,proto3" json:"cpus,omitempty"`
 	Memory        int64  `protobuf:"varint,461,opt,name=memory,proto3" json:"memory,omitempty"`
+	Timeout       int64  `protobuf:"varint,800,opt,name=timeout,proto3" json:"timeout,omitempty"` // if not 0, the timeout of the retried tasks; from feature level 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4827,6 +4844,13 @@ func (x *RetryJob) GetCpus() uint32 {
 func (x *RetryJob) GetMemory() int64 {
 	if x != nil {
 		return x.Memory
+	}
+	return 0
+}
+
+func (x *RetryJob) GetTimeout() int64 {
+	if x != nil {
+		return x.Timeout
 	}
 	return 0
 }
@@ -5100,11 +5124,14 @@ type Task struct {
 	CheckpointBytes uint64 `protobuf:"varint,440,opt,name=checkpoint_bytes,json=checkpointBytes,proto3" json:"checkpoint_bytes,omitempty"`
 	CheckpointSaved int64  `protobuf:"varint,441,opt,name=checkpoint_saved,json=checkpointSaved,proto3" json:"checkpoint_saved,omitempty"`
 	// As in Usage, for the last attempt after its end. A message would cost each task two allocations.
-	Cpu           int64     `protobuf:"varint,470,opt,name=cpu,proto3" json:"cpu,omitempty"`
-	PeakMemory    int64     `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`
-	Files         *Manifest `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`         // as in Complete. The farm keeps the chunks as long as the task
-	Discarded     string    `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"` // one of the files that the task has created, if it does not keep files
-	Took          int64     `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`          // time on its worker, for a task of a map; 0 if it is not known
+	Cpu        int64     `protobuf:"varint,470,opt,name=cpu,proto3" json:"cpu,omitempty"`
+	PeakMemory int64     `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`
+	Files      *Manifest `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`         // as in Complete. The farm keeps the chunks as long as the task
+	Discarded  string    `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"` // one of the files that the task has created, if it does not keep files
+	Took       int64     `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`          // time on its worker, for a task of a map; 0 if it is not known
+	// If the task has failed, and its output is cut: the last bytes of that output.
+	StdoutEnd     []byte `protobuf:"bytes,800,opt,name=stdout_end,json=stdoutEnd,proto3" json:"stdout_end,omitempty"`
+	StderrEnd     []byte `protobuf:"bytes,801,opt,name=stderr_end,json=stderrEnd,proto3" json:"stderr_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5538,6 +5565,20 @@ func (x *Task) GetTook() int64 {
 	return 0
 }
 
+func (x *Task) GetStdoutEnd() []byte {
+	if x != nil {
+		return x.StdoutEnd
+	}
+	return nil
+}
+
+func (x *Task) GetStderrEnd() []byte {
+	if x != nil {
+		return x.StderrEnd
+	}
+	return nil
+}
+
 // AttemptLog is the output of one attempt.
 type AttemptLog struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5706,18 +5747,21 @@ type Outcome struct {
 	// For a fold: the results as units of one variable each (docs/develop/format.md). An element is
 	// empty if the JSON contains the complete value. result_type is the Go type of all results if it
 	// is a simple type.
-	Encoded       [][]byte      `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"`
-	ResultType    string        `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
-	ValueMissing  string        `protobuf:"bytes,153,opt,name=value_missing,json=valueMissing,proto3" json:"value_missing,omitempty"` // the fields from here on are the same as in Task
-	ValueShown    []byte        `protobuf:"bytes,154,opt,name=value_shown,json=valueShown,proto3" json:"value_shown,omitempty"`
-	StdoutBytes   uint64        `protobuf:"varint,155,opt,name=stdout_bytes,json=stdoutBytes,proto3" json:"stdout_bytes,omitempty"`
-	StderrBytes   uint64        `protobuf:"varint,156,opt,name=stderr_bytes,json=stderrBytes,proto3" json:"stderr_bytes,omitempty"`
-	Missing       []*InputError `protobuf:"bytes,157,rep,name=missing,proto3" json:"missing,omitempty"`
-	Whole         *Manifest     `protobuf:"bytes,158,opt,name=whole,proto3" json:"whole,omitempty"`
-	Discarded     string        `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"`
-	Took          int64         `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Encoded        [][]byte      `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"`
+	ResultType     string        `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
+	ValueMissing   string        `protobuf:"bytes,153,opt,name=value_missing,json=valueMissing,proto3" json:"value_missing,omitempty"` // the fields from here on are the same as in Task
+	ValueShown     []byte        `protobuf:"bytes,154,opt,name=value_shown,json=valueShown,proto3" json:"value_shown,omitempty"`
+	StdoutBytes    uint64        `protobuf:"varint,155,opt,name=stdout_bytes,json=stdoutBytes,proto3" json:"stdout_bytes,omitempty"`
+	StderrBytes    uint64        `protobuf:"varint,156,opt,name=stderr_bytes,json=stderrBytes,proto3" json:"stderr_bytes,omitempty"`
+	Missing        []*InputError `protobuf:"bytes,157,rep,name=missing,proto3" json:"missing,omitempty"`
+	Whole          *Manifest     `protobuf:"bytes,158,opt,name=whole,proto3" json:"whole,omitempty"`
+	Discarded      string        `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"`
+	Took           int64         `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`
+	StdoutEnd      []byte        `protobuf:"bytes,800,opt,name=stdout_end,json=stdoutEnd,proto3" json:"stdout_end,omitempty"`
+	StderrEnd      []byte        `protobuf:"bytes,801,opt,name=stderr_end,json=stderrEnd,proto3" json:"stderr_end,omitempty"`
+	DiscardedFiles uint64        `protobuf:"varint,802,opt,name=discarded_files,json=discardedFiles,proto3" json:"discarded_files,omitempty"` // number of the files of which discarded names one; 0 if it is unknown
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Outcome) Reset() {
@@ -5879,6 +5923,27 @@ func (x *Outcome) GetDiscarded() string {
 func (x *Outcome) GetTook() int64 {
 	if x != nil {
 		return x.Took
+	}
+	return 0
+}
+
+func (x *Outcome) GetStdoutEnd() []byte {
+	if x != nil {
+		return x.StdoutEnd
+	}
+	return nil
+}
+
+func (x *Outcome) GetStderrEnd() []byte {
+	if x != nil {
+		return x.StderrEnd
+	}
+	return nil
+}
+
+func (x *Outcome) GetDiscardedFiles() uint64 {
+	if x != nil {
+		return x.DiscardedFiles
 	}
 	return 0
 }
@@ -7941,12 +8006,14 @@ type Job struct {
 	PeakMemory int64                  `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"` // greatest peak of its attempts, without those of folds
 	// Only in the replies about one job whose tasks are no cells: its kind, call, handler, argv and keep_files,
 	// and its attachments without hashes.
-	Spec          *JobSpec `protobuf:"bytes,503,opt,name=spec,proto3" json:"spec,omitempty"`
-	Cancelled     uint64   `protobuf:"varint,526,opt,name=cancelled,proto3" json:"cancelled,omitempty"`                              // cancelled tasks among failed; counted from feature level 3
-	FoldCancelled uint64   `protobuf:"varint,527,opt,name=fold_cancelled,json=foldCancelled,proto3" json:"fold_cancelled,omitempty"` // the same for fold_failed
-	Concurrency   uint32   `protobuf:"varint,650,opt,name=concurrency,proto3" json:"concurrency,omitempty"`                          // see LimitJob
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Spec           *JobSpec `protobuf:"bytes,503,opt,name=spec,proto3" json:"spec,omitempty"`
+	Cancelled      uint64   `protobuf:"varint,526,opt,name=cancelled,proto3" json:"cancelled,omitempty"`                                 // cancelled tasks among failed; counted from feature level 3
+	FoldCancelled  uint64   `protobuf:"varint,527,opt,name=fold_cancelled,json=foldCancelled,proto3" json:"fold_cancelled,omitempty"`    // the same for fold_failed
+	Concurrency    uint32   `protobuf:"varint,650,opt,name=concurrency,proto3" json:"concurrency,omitempty"`                             // see LimitJob
+	DiscardedFiles uint64   `protobuf:"varint,800,opt,name=discarded_files,json=discardedFiles,proto3" json:"discarded_files,omitempty"` // created files that its tasks have not kept; counted from feature level 4
+	MoreDiscarded  bool     `protobuf:"varint,801,opt,name=more_discarded,json=moreDiscarded,proto3" json:"more_discarded,omitempty"`    // there are further ones, whose number is unknown
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -8152,6 +8219,20 @@ func (x *Job) GetConcurrency() uint32 {
 		return x.Concurrency
 	}
 	return 0
+}
+
+func (x *Job) GetDiscardedFiles() uint64 {
+	if x != nil {
+		return x.DiscardedFiles
+	}
+	return 0
+}
+
+func (x *Job) GetMoreDiscarded() bool {
+	if x != nil {
+		return x.MoreDiscarded
+	}
+	return false
 }
 
 type JobList struct {
@@ -10427,7 +10508,7 @@ type Complete struct {
 	Condition     *Condition `protobuf:"bytes,261,opt,name=condition,proto3" json:"condition,omitempty"`                        // with BLOCKED or SUCCESS; ignored below feature level 3
 	LargeResult   *Manifest  `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
 	Usage         *Usage     `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"`                                // ignored below feature level 3
-	Files         *Manifest  `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`                                // with SUCCESS and Work.keep_files: bundle of the created files; nil if there are none
+	Files         *Manifest  `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`                                // with SUCCESS and Work.keep_files, or a failure and keep_failed_files: bundle of the created files; nil if there are none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13965,7 +14046,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xfd\x04\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xaa\x05\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -13986,7 +14067,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04argv\x18\xf4\x03 \x03(\tR\x04argv\x12\x11\n" +
 	"\x03env\x18\xf5\x03 \x03(\tR\x03env\x12\x1e\n" +
 	"\n" +
-	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x1a7\n" +
+	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x12+\n" +
+	"\x11keep_failed_files\x18\xa0\x06 \x01(\bR\x0fkeepFailedFiles\x1a7\n" +
 	"\tArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -14183,7 +14265,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"?\n" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
-	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xf6\x03\n" +
+	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xa3\x04\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -14201,7 +14283,8 @@ const file_farm_proto_rawDesc = "" +
 	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x12\x1f\n" +
 	"\n" +
 	"parameters\x18\x8c\x04 \x03(\tR\n" +
-	"parameters\x1a8\n" +
+	"parameters\x12+\n" +
+	"\x11keep_failed_files\x18\xa0\x06 \x01(\bR\x0fkeepFailedFiles\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -14220,13 +14303,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"4\n" +
 	"\fListFailures\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +
-	"\x04from\x18\x02 \x01(\x04R\x04from\"w\n" +
+	"\x04from\x18\x02 \x01(\x04R\x04from\"\x92\x01\n" +
 	"\bRetryJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05round\x18\x02 \x01(\x04R\x05round\x12\x17\n" +
 	"\x06resume\x18\xc0\x02 \x01(\bR\x06resume\x12\x13\n" +
 	"\x04cpus\x18\xcc\x03 \x01(\rR\x04cpus\x12\x17\n" +
-	"\x06memory\x18\xcd\x03 \x01(\x03R\x06memory\"6\n" +
+	"\x06memory\x18\xcd\x03 \x01(\x03R\x06memory\x12\x19\n" +
+	"\atimeout\x18\xa0\x06 \x01(\x03R\atimeout\"6\n" +
 	"\bListJobs\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"8\n" +
@@ -14238,7 +14322,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x90\r\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xd0\r\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -14303,7 +14387,11 @@ const file_farm_proto_rawDesc = "" +
 	"peakMemory\x12(\n" +
 	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1d\n" +
 	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x13\n" +
-	"\x04took\x18\x90\x04 \x01(\x03R\x04took\"\xa7\x01\n" +
+	"\x04took\x18\x90\x04 \x01(\x03R\x04took\x12\x1e\n" +
+	"\n" +
+	"stdout_end\x18\xa0\x06 \x01(\fR\tstdoutEnd\x12\x1e\n" +
+	"\n" +
+	"stderr_end\x18\xa1\x06 \x01(\fR\tstderrEnd\"\xa7\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
@@ -14315,7 +14403,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x03(\tR\x05stack\x12\x10\n" +
-	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xed\x04\n" +
+	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xd7\x05\n" +
 	"\aOutcome\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -14339,7 +14427,12 @@ const file_farm_proto_rawDesc = "" +
 	"\amissing\x18\x9d\x01 \x03(\v2\x13.farm.v1.InputErrorR\amissing\x12(\n" +
 	"\x05whole\x18\x9e\x01 \x01(\v2\x11.farm.v1.ManifestR\x05whole\x12\x1d\n" +
 	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x13\n" +
-	"\x04took\x18\x90\x04 \x01(\x03R\x04took\"L\n" +
+	"\x04took\x18\x90\x04 \x01(\x03R\x04took\x12\x1e\n" +
+	"\n" +
+	"stdout_end\x18\xa0\x06 \x01(\fR\tstdoutEnd\x12\x1e\n" +
+	"\n" +
+	"stderr_end\x18\xa1\x06 \x01(\fR\tstderrEnd\x12(\n" +
+	"\x0fdiscarded_files\x18\xa2\x06 \x01(\x04R\x0ediscardedFiles\"L\n" +
 	"\n" +
 	"InputError\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12(\n" +
@@ -14518,7 +14611,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xc0\x05\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\x92\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -14553,7 +14646,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x04spec\x18\xf7\x03 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x1d\n" +
 	"\tcancelled\x18\x8e\x04 \x01(\x04R\tcancelled\x12&\n" +
 	"\x0efold_cancelled\x18\x8f\x04 \x01(\x04R\rfoldCancelled\x12!\n" +
-	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\"+\n" +
+	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\x12(\n" +
+	"\x0fdiscarded_files\x18\xa0\x06 \x01(\x04R\x0ediscardedFiles\x12&\n" +
+	"\x0emore_discarded\x18\xa1\x06 \x01(\bR\rmoreDiscarded\"+\n" +
 	"\aJobList\x12 \n" +
 	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xf2\x04\n" +
 	"\x06Status\x12\x16\n" +

@@ -38,7 +38,8 @@ type namespaceChanges struct {
 // taskOutcome has the parts of a task that its page and a notebook both show.
 type taskOutcome struct {
 	Stdout, Stderr string
-	Cut            bool // the end of the output is missing
+	End            string // the last bytes of a failed task's streams, if they are cut
+	Cut            bool   // the end of the output is missing
 	Error          string
 	Result         *display
 }
@@ -46,6 +47,7 @@ type taskOutcome struct {
 func (v *visit) outcomeOf(t *tasks.Info, textLimit int) taskOutcome {
 	o := taskOutcome{
 		Stdout: clip(t.Stdout, textLimit), Stderr: clip(t.Stderr, textLimit),
+		End: t.StdoutEnd + t.StderrEnd,
 		Cut: t.StdoutCut || t.StderrCut || max(len(t.Stdout), len(t.Stderr)) > textLimit,
 	}
 	if t.State == tasks.Running {

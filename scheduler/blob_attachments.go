@@ -286,7 +286,7 @@ func (t *TaskRecord) OutputFiles() *chunk.Manifest {
 	return t.Options.files
 }
 
-// outputFilesAllowed checks the files in the report of a successful attempt.
+// outputFilesAllowed checks the files in a report.
 func (b *blobStore) outputFilesAllowed(t *TaskRecord, m *chunk.Manifest) Result {
 	if m != nil && !t.Options.workKind().Has(kinds.KeptFiles) {
 		return refuse(Invalid, "a task of this kind cannot have output files")
@@ -296,11 +296,24 @@ func (b *blobStore) outputFilesAllowed(t *TaskRecord, m *chunk.Manifest) Result 
 
 // keepOutputFiles gives a task that succeeds its files, and releases its attachments.
 func (b *blobStore) keepOutputFiles(t *TaskRecord, m *chunk.Manifest, now int64) {
+	b.holdOutputFiles(t, m)
+	b.releaseTask(t, now)
+}
+
+// holdOutputFiles gives a task its files. m can be nil.
+func (b *blobStore) holdOutputFiles(t *TaskRecord, m *chunk.Manifest) {
 	if m != nil {
 		b.files.hold(m)
 		t.Options.files = m
 	}
-	b.releaseTask(t, now)
+}
+
+// keepsFailedFiles reports whether a report has files, and a failure that ends its running task.
+func keepsFailedFiles(t *TaskRecord, c *Complete, level uint64) bool {
+	if c.Files == nil || level < AccountedFiles {
+		return false
+	}
+	return c.Status == Permanent || c.Status == Failure && (t.Failures >= t.Retries || t.Cancelling)
 }
 
 // decodeJobWork decodes the kind and the attachments of a job, and the OpenJob to which they belong.

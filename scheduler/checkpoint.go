@@ -18,7 +18,7 @@ import (
 // get it.
 //
 // The checkpoints of a task are removed when it succeeds, is divided, is replaced by a retry of its job,
-// is removed or expires. A Retry keeps them.
+// is removed or expires. A Retry keeps them, and a Replace can first hand them over to its tasks.
 
 // Limits of checkpoints.
 const (
@@ -261,9 +261,14 @@ func (l *checkpointList) remove(task string) {
 		return
 	}
 	for _, x := range l.byTask[task] {
-		l.rec.Delete(x.key(checkpointPrefix))
-		l.rec.Delete(x.key(checkpointDataPrefix))
-		l.count, l.bytes = l.count-1, l.bytes-x.size
+		l.delete(x)
 	}
 	delete(l.byTask, task)
+}
+
+// delete removes the records of a checkpoint. The caller must remove it from byTask.
+func (l *checkpointList) delete(x *checkpoint) {
+	l.rec.Delete(x.key(checkpointPrefix))
+	l.rec.Delete(x.key(checkpointDataPrefix))
+	l.count, l.bytes = l.count-1, l.bytes-x.size
 }

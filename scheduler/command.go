@@ -73,7 +73,9 @@ const (
 	cmdOrderWorker     = 84
 	cmdLimitJob        = 85
 	cmdRenewToken      = 86
-	cmdNewest          = cmdRenewToken
+	cmdDiscarded       = 89 // DiscardedFiles, then a Complete of the type 3, 15, 30, 35, 78 or 81
+	cmdContinued       = 90 // timeout and checkpoints, then the Replace to which they belong
+	cmdNewest          = cmdContinued
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -157,9 +159,11 @@ type Complete struct {
 	Condition Condition
 	// Usage needs the level RecordedUsage, unless it is zero.
 	Usage AttemptUsage
-	// Files is the bundle of the files that the attempt has created. It counts only with Success, and needs
-	// the level StatedKinds.
+	// Files is the bundle of the files that the attempt has created. It needs the level StatedKinds. It counts
+	// with Success, and from the level AccountedFiles also with a failure that ends the task.
 	Files *chunk.Manifest
+	// Discarded needs the level AccountedFiles, unless it is zero.
+	Discarded DiscardedFiles
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -312,6 +316,7 @@ func (c *Complete) AppendTo(b []byte) []byte {
 	if c.Access != nil {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
 	}
+	b = c.Discarded.append(b, cmdDiscarded)
 	if c.Files != nil {
 		b = c.Files.AppendTo(append(b, cmdOutputFiles))
 	}
@@ -450,6 +455,13 @@ func (c *Tick) AppendTo(b []byte) []byte { return append(b, cmdTick) }
 
 // readComplete reads a Complete of any type after its type byte.
 func readComplete(t byte, r *wire.Reader) (*Complete, error) {
+	var discarded DiscardedFiles
+	if t == cmdDiscarded {
+		discarded, t = readDiscarded(r), r.Byte()
+		if discarded == (DiscardedFiles{}) {
+			return nil, wire.ErrCorrupt
+		}
+	}
 	var files *chunk.Manifest
 	if t == cmdOutputFiles {
 		files = new(chunk.ReadManifest(r))
@@ -466,7 +478,7 @@ func readComplete(t byte, r *wire.Reader) (*Complete, error) {
 		return nil, wire.ErrCorrupt
 	}
 	x := &Complete{Task: r.String(), Attempt: uint32(r.Uint()), Worker: r.String(), Incarnation: r.Uint(), Epoch: r.Uint(), BaseVersion: r.Uint(),
-		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage, Files: files}
+		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage, Files: files, Discarded: discarded}
 	if t == cmdCompleteIn || t == cmdCompleteSubmits {
 		x.Delta.readParts(r)
 	}
@@ -503,7 +515,7 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 			}
 		}
 		c = x
-	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles:
+	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles, cmdDiscarded:
 		x, err := readComplete(t, r)
 		if err != nil {
 			return nil, err
@@ -530,6 +542,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeParts(r)
 	case cmdResized:
 		return decodeResized(r)
+	case cmdContinued:
+		return decodeContinued(r)
 	case cmdJobWork:
 		return decodeJobWork(r)
 	case cmdOffering:

@@ -54,6 +54,9 @@ type Job struct {
 	// Concurrency is the number of its attempts that can run at the same time, or 0 for any number. See LimitJob.
 	Concurrency uint32
 
+	// Discarded counts the created files that its tasks have not kept.
+	Discarded DiscardedFiles
+
 	// Attached has the attachments that its tasks inherit, or is nil.
 	Attached *Attachments
 
@@ -86,6 +89,10 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == limitedVersion {
 		concurrency, v = uint32(r.Uint()), r.Byte()
 	}
+	var discarded DiscardedFiles
+	if v == discardedVersion {
+		discarded, v = readDiscarded(r), r.Byte()
+	}
 	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
@@ -94,6 +101,7 @@ func decodeJob(b []byte) (*Job, error) {
 	j.CPUMicros, j.PeakKiB = usage.CPUMicros, usage.PeakKiB
 	j.Attached, j.released = attached, released
 	j.Concurrency = concurrency
+	j.Discarded = discarded
 	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
@@ -164,6 +172,7 @@ func (j *Job) append(b []byte) []byte {
 	if j.Concurrency > 0 {
 		b = wire.AppendUint(append(b, limitedVersion), uint64(j.Concurrency))
 	}
+	b = j.Discarded.append(b, discardedVersion)
 	b = append(b, format)
 	b = wire.AppendString(b, j.ID)
 	b = wire.AppendBytes(b, j.Body)

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"strings"
@@ -28,6 +29,10 @@ type Replace struct {
 	// level Resources.
 	CPUs   uint32
 	Memory int64
+	// Timeout, unless it is 0, replaces the timeout of the task in its Items. Checkpoints is empty, or has for each item
+	// the index of the task's input whose checkpoint it takes over. Both need the level ContinuedRetries.
+	Timeout     int64
+	Checkpoints []uint32
 }
 
 // Replacement is a task that replaces another one. It has the same options.
@@ -41,6 +46,7 @@ const MaxReplacements = 1024
 
 // AppendTo implements Command.
 func (c *Replace) AppendTo(b []byte) []byte {
+	b = c.appendContinued(b)
 	if c.resizes() {
 		b = wire.AppendInt(wire.AppendUint(append(b, cmdResized), uint64(c.CPUs)), c.Memory)
 	}
@@ -234,7 +240,7 @@ func (s *State) replace(c *Replace) Result {
 	if j.Resuming && c.Round == j.Round && t.State == Cancelled && len(c.Items) == 0 {
 		return s.resumeTask(j, t)
 	}
-	if r := s.replaceAllowed(c, t); r.Code != OK {
+	if r := firstRefusal(s.replaceAllowed(c, t), c.continuedAllowed(s.Level)); r.Code != OK {
 		return r
 	}
 	requires, r := s.resized(c, t)
@@ -248,7 +254,7 @@ func (s *State) replace(c *Replace) Result {
 	sealed := j.Sealed
 	j.Sealed = false // so that the job cannot finish before all new tasks are counted
 	for i := range c.Items {
-		s.createReplacement(j, t, &c.Items[i], requires)
+		s.createReplacement(j, t, c, i, requires)
 	}
 	if c.Last {
 		s.uncountReplaced(j, t)
@@ -335,9 +341,10 @@ func (s *State) reopenJob(j *Job) {
 	s.jobs[j.ID] = j
 }
 
-// createReplacement creates a task that replaces t, unless it exists. If requires is nil, it has the
+// createReplacement creates item i of a command that replaces t, unless it exists. If requires is nil, it has the
 // requirements of t.
-func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement, requires *Requirements) {
+func (s *State) createReplacement(j *Job, t *TaskRecord, c *Replace, i int, requires *Requirements) {
+	it := &c.Items[i]
 	if s.Task(it.ID) != nil {
 		return
 	}
@@ -353,6 +360,10 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement, requir
 	n := s.copyTask(t, it.ID, it.Body)
 	if requires != nil {
 		n.options().Requires = requires
+	}
+	n.Timeout = cmp.Or(c.Timeout, n.Timeout)
+	if len(c.Checkpoints) > 0 {
+		s.checkpoints.handOver(t.ID, c.Checkpoints[i], n.ID)
 	}
 	n.inheritSetback(t, s.Level)
 	s.setInputs(n, 1) // each input is tried again in a task of its own

@@ -125,6 +125,10 @@ const (
 	lossLimits = 4
 	// JobLimits is the level from which a job can limit its running attempts, see job_limit.go.
 	JobLimits = 4
+	// AccountedFiles is the level from which a job counts its discarded files, and from which a failed task can keep files.
+	AccountedFiles = 4
+	// ContinuedRetries is the level from which the retry of a job can change the timeout, and keeps checkpoints.
+	ContinuedRetries = 4
 )
 
 // RaiseLevel raises the feature level.

@@ -35,6 +35,9 @@ func (s *State) complete(c *Complete) Result {
 				children, r = s.submitsAllowed(t, c.Submits)
 			}
 		}
+		if r.Code == OK && keepsFailedFiles(t, c, s.Level) {
+			r = s.blobs.outputFilesAllowed(t, c.Files)
+		}
 		if r.Code != OK {
 			cause = r.Code.String() + refusalMark + r.Detail
 		}
@@ -85,6 +88,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		}
 		t.LargeResult = c.LargeResult
 		s.blobs.keepOutputFiles(t, c.Files, s.Clock)
+		countDiscarded(s, t, c.Discarded)
 		s.finish(t, Succeeded, c.Outcome)
 	case Stopped:
 		s.finish(t, Cancelled, c.Outcome)
@@ -95,6 +99,9 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		t.inputsDone = 0
 		returnFaulted(s, t, c)
 	default:
+		if keepsFailedFiles(t, c, s.Level) {
+			s.blobs.holdOutputFiles(t, c.Files)
+		}
 		t.Failures++
 		t.addCause(c.Cause)
 		if c.Status == Failure && t.Failures <= t.Retries && !t.Cancelling {
@@ -103,6 +110,9 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 			s.retryAfterBackoff(t)
 		} else {
 			t.LargeResult = c.LargeResult // results of the inputs that did not fail
+			if c.InputsDone > 0 {
+				countDiscarded(s, t, c.Discarded)
+			}
 			s.finish(t, Failed, c.Outcome)
 		}
 	}

@@ -47,6 +47,8 @@ func (s *State) retry(c *Retry) Result {
 	t.LargeResult = nil
 	if t.Options != nil {
 		t.Options.cutShort = cutShort{}
+		s.blobs.files.release(t.Options.files, 0)
+		t.Options.files = nil
 	}
 	t.renewDeadline(s.Clock)
 	if t.Kind == PatchChunks {

@@ -12,6 +12,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/bundle"
+	"farm/internal/taskopts"
 	"farm/internal/work/argv"
 	"farm/internal/work/kinds"
 )
@@ -44,9 +45,14 @@ func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 		return invalid(err)
 	}
 	s.Kind, s.Needs = k.Stated(), append(s.Needs, grants...)
+	if t.KeepFailedFiles { // an older worker would drop the files
+		s.Needs = append(s.Needs, kinds.LevelCapability(taskopts.FailedFilesLevel))
+	}
 	slices.Sort(s.Needs)
+	s.Needs = slices.Compact(s.Needs)
 	w := s.Work
-	w.Files, w.KeepFiles, w.Argv = nil, t.KeepFiles, t.Argv
+	w.Files, w.KeepFiles, w.Argv = nil, t.KeepFiles || t.KeepFailedFiles, t.Argv
+	w.KeepFailedFiles = t.KeepFailedFiles
 	if t.Program == nil {
 		w.Argv = t.Command
 	}
@@ -67,7 +73,7 @@ func (t *Task) checkProcess() error {
 		return errors.New("only the function main gets Argv: leave out Call, or use Inputs")
 	case t.Call == "" && len(t.Inputs) > 0:
 		return errors.New("only the function Call gets Inputs: name one, or use Argv")
-	case t.KeepFiles && len(t.Inputs) > 1:
+	case (t.KeepFiles || t.KeepFailedFiles) && len(t.Inputs) > 1:
 		return fmt.Errorf("a task with KeepFiles has %d inputs, the limit is 1: use a Map", len(t.Inputs))
 	case len(t.Argv) > 0:
 		return argv.Check(append([]string{"main"}, t.Argv...))
@@ -87,6 +93,7 @@ func (t *Task) readProcess(s *api.Submit) {
 		return
 	}
 	t.KeepFiles, t.Grants, t.shared = w.GetKeepFiles(), grantsIn(s.GetNeeds()), s.GetAttached().GetShared()
+	t.KeepFailedFiles = w.GetKeepFailedFiles()
 }
 
 // environment returns the variables of a command as sorted texts NAME=VALUE.

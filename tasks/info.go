@@ -79,6 +79,9 @@ type Task struct {
 	// KeepFiles makes the files that a program or command creates in its folder a part of the result. See
 	// Client.SaveFiles. The task can then have at most one of Inputs.
 	KeepFiles bool
+	// KeepFailedFiles is KeepFiles, but a task that fails also keeps the files of its last attempt, which can be
+	// incomplete. It needs feature level 4.
+	KeepFailedFiles bool
 	// Grants are what a program or command needs outside its folder: "network", "read:NAME" or
 	// "write:NAME". The task waits while no worker's operator has granted all of them.
 	Grants []string
@@ -187,7 +190,7 @@ func (t *Task) parts(k *kinds.Kind) kinds.Parts {
 	return kinds.Code.If(t.Source != "") | kinds.Function.If(t.Call != "") | kinds.Namespace.If(t.Namespace != "") |
 		files.If(len(t.Files) > 0) | kinds.Batch.If(len(t.Inputs) > 0) | kinds.HandlerName.If(t.Handler != "") | kinds.Input.If(t.Input != nil) |
 		kinds.Executables.If(t.Program != nil) | kinds.Argv.If(len(t.Argv)+len(t.Command) > 0) | kinds.Env.If(len(t.Env) > 0) |
-		kinds.Bundles.If(len(t.Shared) > 0) | kinds.KeptFiles.If(t.KeepFiles) | kinds.Grants.If(len(t.Grants) > 0)
+		kinds.Bundles.If(len(t.Shared) > 0) | kinds.KeptFiles.If(t.KeepFiles || t.KeepFailedFiles) | kinds.Grants.If(len(t.Grants) > 0)
 }
 
 // checkWork returns an error if the parts of the task do not suit its kind of work.
@@ -302,8 +305,10 @@ type Info struct {
 	// StdoutBytes and StderrBytes are the numbers of bytes that the attempt printed. 0: none, or
 	// not known.
 	StdoutBytes, StderrBytes int64
-	Error                    *TaskError // reason of the failure; nil in other states
-	Causes                   []string   // reason of each attempt that did not succeed
+	// StdoutEnd and StderrEnd are the last bytes of a stream that is cut, if a cell, program or command has failed.
+	StdoutEnd, StderrEnd string
+	Error                *TaskError // reason of the failure; nil in other states
+	Causes               []string   // reason of each attempt that did not succeed
 	// Earlier lists the attempts before the last one, the oldest first. Only Client.Get returns it.
 	// farm keeps 256 KiB of their output. Attempts that were lost with their worker or postponed
 	// are missing.
@@ -395,6 +400,7 @@ func newInfo(t *api.Task) *Info {
 		i.Missing = fmt.Sprintf("it is too large for a list: farm task show %s prints it", i.ID)
 	}
 	i.StdoutBytes, i.StderrBytes = int64(t.GetStdoutBytes()), int64(t.GetStderrBytes())
+	i.StdoutEnd, i.StderrEnd = endAfter(t.GetStdout(), t.GetStdoutEnd(), t.GetStdoutBytes()), endAfter(t.GetStderr(), t.GetStderrEnd(), t.GetStderrBytes())
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
 	i.Alone = t.GetAlone()
@@ -434,6 +440,12 @@ func newInfo(t *api.Task) *Info {
 		i.Earlier = append(i.Earlier, EarlierAttempt{int(e.GetAttempt()), string(e.GetStdout()), string(e.GetStderr()), newTaskError(i.ID, e.GetError()), newUsage(e.GetUsage())})
 	}
 	return i
+}
+
+// endAfter returns the end of a stream with total bytes, without those that its beginning has.
+func endAfter(beginning, end []byte, total uint64) string {
+	rest := total - min(uint64(len(beginning)), total)
+	return string(end[uint64(len(end))-min(uint64(len(end)), rest):])
 }
 
 func newTaskError(task string, e *api.TaskError) *TaskError {
@@ -491,6 +503,13 @@ type Job struct {
 	// Concurrency is the number of its tasks that can run at the same time, or 0 for any number. See Client.LimitJob.
 	Concurrency int
 
+	// KeepFailedFiles is as in Map. Like KeepFiles, it is not set in the list of Client.Jobs.
+	KeepFailedFiles bool
+	// DiscardedFiles is the number of files that its inputs with a result have created and lost, because it lacks KeepFiles.
+	// MoreDiscarded means that there are others whose number is unknown. A farm counts them from feature level 4.
+	DiscardedFiles uint64
+	MoreDiscarded  bool
+
 	cancelling bool // the job is cancelled, but some of its tasks have not ended
 }
 
@@ -501,7 +520,9 @@ func newJob(j *api.Job) *Job {
 		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
 	job.Cancelled, job.FoldCancelled = j.GetCancelled(), j.GetFoldCancelled()
 	job.Concurrency = int(j.GetConcurrency())
+	job.DiscardedFiles, job.MoreDiscarded = j.GetDiscardedFiles(), j.GetMoreDiscarded()
 	if s := j.GetSpec(); s != nil {
+		job.KeepFailedFiles = s.KeepFailedFiles
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
 		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles
 		job.ProgramBytes, job.SharedBytes = storedProgram(s.Attached.GetProgram()).Size(), int64(s.Attached.GetShared().GetSize())

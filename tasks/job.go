@@ -248,7 +248,8 @@ func newInputError(f *api.Failure) *InputError {
 
 // RetryJob retries the failed and cancelled inputs of a job, each failed one in its own task, and
 // folds the new results. Existing results stay, and are not folded again. RetryJob returns the running
-// job, or an unchanged one if nothing had failed.
+// job, or an unchanged one if nothing had failed. From feature level 4, each input continues from its checkpoint.
+// If farm no longer keeps some of the failed tasks, RetryJob retries the others, and returns the job with ErrNotFound.
 //
 // It returns ErrConflict while the job's tasks are being cancelled. If the job lacks the end of its
 // input, the error also matches ErrIncomplete: continue such a job with Map or ResumeJob.
@@ -265,6 +266,20 @@ type RetryOptions struct {
 
 // RetryJobWith is RetryJob with other resources, for example for inputs that ran out of memory.
 func (c *Client) RetryJobWith(ctx context.Context, id string, o RetryOptions) (*Job, error) {
+	return c.RetryJobWithTimeout(ctx, id, o, 0)
+}
+
+// RetryJobWithTimeout is RetryJobWith, but also replaces the timeout of the retried inputs, unless the new one is 0. That
+// needs feature level 4.
+func (c *Client) RetryJobWithTimeout(ctx context.Context, id string, o RetryOptions, timeout time.Duration) (*Job, error) {
+	if timeout != 0 {
+		if err := (&taskopts.Values{Timeout: timeout}).Check(); err != nil {
+			return nil, fmt.Errorf("retry job %s: %w: %w", id, ErrInvalid, err)
+		}
+		if err := c.conn.CheckRetryTimeout(ctx); err != nil {
+			return nil, fmt.Errorf("retry job %s: %w", id, err)
+		}
+	}
 	if o != (RetryOptions{}) {
 		if err := (&taskopts.Values{CPUs: o.CPUs, Memory: o.Memory}).Check(); err != nil {
 			return nil, fmt.Errorf("retry job %s: %w: %w", id, ErrInvalid, err)
@@ -277,7 +292,31 @@ func (c *Client) RetryJobWith(ctx context.Context, id string, o RetryOptions) (*
 	if err != nil {
 		return nil, err
 	}
-	return c.retryJob(ctx, job, false, o)
+	retried, err := c.retryJob(ctx, job, false, o, timeout)
+	if err != nil || job.Failed+job.FoldFailed == 0 {
+		return retried, err
+	}
+	return retried, c.checkRetried(ctx, job, retried)
+}
+
+// checkRetried returns ErrNotFound if the retry of a job with failures has had to leave some of them out.
+func (c *Client) checkRetried(ctx context.Context, before, after *Job) error {
+	const remedy = "start a new job for their inputs; --keep (Keep) lets tasks stay longer"
+	switch {
+	case after.Failed+after.FoldFailed == 0:
+		return nil
+	case after.Retries == before.Retries:
+		return fmt.Errorf("retry job %s: %w: nothing runs again, because farm no longer keeps the failed tasks: %s", after.ID, ErrNotFound, remedy)
+	}
+	for _, err := range c.Failures(ctx, after.ID) {
+		if errors.Is(err, ErrNotFound) {
+			return fmt.Errorf("retry job %s: only some inputs run again, because farm no longer keeps the other failed tasks (%w): %s", after.ID, ErrNotFound, remedy)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // ResumeJob continues a cancelled job, and leaves any other job unchanged. It retries the inputs
@@ -295,7 +334,7 @@ func (c *Client) resumeJob(ctx context.Context, id string, o RetryOptions) (*Job
 	if err != nil || !job.resumable() {
 		return job, err
 	}
-	return c.retryJob(ctx, job, true, o)
+	return c.retryJob(ctx, job, true, o, 0)
 }
 
 // resumable reports whether a job is cancelled, or was resumed by a request that may have been
@@ -307,7 +346,7 @@ func (j *Job) resumable() bool {
 // resumeLevel is the feature level from which a farm knows whether a cancelled job has all its inputs.
 const resumeLevel = 3
 
-func (c *Client) retryJob(ctx context.Context, job *Job, resume bool, o RetryOptions) (*Job, error) {
+func (c *Client) retryJob(ctx context.Context, job *Job, resume bool, o RetryOptions, timeout time.Duration) (*Job, error) {
 	if job.State == "cancelled" {
 		known, err := c.conn.AtLevel(ctx, resumeLevel)
 		if err == nil && !known {
@@ -320,7 +359,7 @@ func (c *Client) retryJob(ctx context.Context, job *Job, resume bool, o RetryOpt
 	if err := job.checkEnd(); err != nil && !resume {
 		return nil, fmt.Errorf("retry job %s: %w", job.ID, err)
 	}
-	q := &api.RetryJob{Id: job.ID, Round: job.Retries + 1, Resume: resume, Cpus: uint32(o.CPUs), Memory: o.Memory}
+	q := &api.RetryJob{Id: job.ID, Round: job.Retries + 1, Resume: resume, Cpus: uint32(o.CPUs), Memory: o.Memory, Timeout: int64(timeout)}
 	return c.job(ctx, "retry", job.ID, false, &api.Call{Op: &api.Call_RetryJob{RetryJob: q}})
 }
 

@@ -49,6 +49,8 @@ type Map struct {
 	Shared    map[string]string
 	KeepFiles bool
 	Grants    []string
+	// KeepFailedFiles is as in Task, for each input.
+	KeepFailedFiles bool
 	// InputFiles, if not nil, returns the files that travel with an input of a program or command. Their paths
 	// are relative to InputDir, or to the current folder, and they have the same paths in the task's
 	// folder. Use InputIsPath if each input is the path of its file. Such a map reads all its inputs at the
@@ -150,6 +152,7 @@ func (c *Client) Map(spec Map, inputs iter.Seq2[json.RawMessage, error]) *MapRun
 	if spec.ID == "" {
 		spec.ID = NewID()
 	}
+	spec.KeepFiles = spec.KeepFiles || spec.KeepFailedFiles
 	return &MapRun{ID: spec.ID, c: c, spec: spec, inputs: inputs}
 }
 

@@ -95,6 +95,11 @@ func (m *mapper) check(ctx context.Context) error {
 			return err
 		}
 	}
+	if m.spec.KeepFailedFiles {
+		if err := m.c.conn.CheckFailedFiles(ctx); err != nil {
+			return err
+		}
+	}
 	if k := m.spec.kind(); k.Name != kinds.Cell {
 		return m.c.conn.CheckKind(ctx, k)
 	}
@@ -154,6 +159,7 @@ func (m *mapper) jobSpec() *api.JobSpec {
 	spec := JobSpec{Source: m.source, Call: s.Call, FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Strict: s.Strict,
 		Files: s.cellFiles(), Engine: s.Engine}.message()
 	spec.Kind, spec.Handler, spec.Attached, spec.KeepFiles = s.kind().Stated(), s.Handler, m.attachments.message, s.KeepFiles
+	spec.KeepFailedFiles = s.KeepFailedFiles
 	spec.Parameters = s.Program.parameters(s.Call)
 	spec.Argv = s.Command
 	if s.Shell {

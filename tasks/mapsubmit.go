@@ -200,7 +200,7 @@ func (m *mapper) request(wait bool) (*api.Submit, error) {
 	}
 	t := &Task{
 		ID: mapTaskID(m.ID, m.first), Job: m.ID, First: m.first, Call: m.spec.Call, Inputs: m.batch, Args: m.spec.Args,
-		WaitForRoom: true, Program: m.spec.Program, Env: m.spec.Env, KeepFiles: m.spec.KeepFiles, Grants: m.spec.Grants,
+		WaitForRoom: true, Program: m.spec.Program, Env: m.spec.Env, KeepFiles: m.spec.KeepFiles, KeepFailedFiles: m.spec.KeepFailedFiles, Grants: m.spec.Grants,
 	}
 	if !m.spec.kind().Has(kinds.Batch) {
 		t.Handler, t.Input, t.Inputs = m.spec.Handler, m.batch[0], nil

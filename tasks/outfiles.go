@@ -203,6 +203,9 @@ func (s *saver) run(ctx context.Context, yield func(InputResult, error) bool) (m
 			return true, flushErr
 		}
 		for _, x := range batch[:n] {
+			if x.created != nil && x.State != Succeeded {
+				x.FailedFiles = FailedFolder + "/" + x.origin().Folder
+			}
 			if len(conflicts) > 0 {
 				x.Conflicts = conflicts[x.origin()]
 			}

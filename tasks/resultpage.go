@@ -26,14 +26,17 @@ type InputResult struct {
 	Input    json.RawMessage
 	Value    json.RawMessage // nil if it has no result, or none that JSON can represent
 	Error    *TaskError      // reason why a finished input has no Value
-	// Stderr and StderrCut are as in Info. ResultOptions.Stderr asks for them. MapRun.ResultsWith always
+	// Stderr, StderrCut and StderrEnd are as in Info. ResultOptions.Stderr asks for them. MapRun.ResultsWith always
 	// sets them for commands.
 	Stderr    string
 	StderrCut bool
+	StderrEnd string
 	// Discarded is as in Info, for the task of the input.
 	Discarded string
 	// Conflicts are the created files that have not got their own names, see ResultOptions.OutDir.
 	Conflicts []FileConflict
+	// FailedFiles is the folder in ResultOptions.OutDir that has got the files of a failed input, or empty.
+	FailedFiles string
 	// Joined is set for a task that has joined the job, see ResultOptions.Joined.
 	Joined bool
 }

@@ -104,12 +104,12 @@ func (c *Client) withStderr(source resultSource) resultSource {
 		var failure error
 		var last, lastBatch string // retries interrupt the inputs of a batch
 		err := source(ctx, func(x inputEnd) bool {
-			if x.hasStderr && x.Stderr == "" && x.Task != last && x.Task != lastBatch {
+			if x.hasStderr && (x.Stderr == "" || x.StderrCut) && x.Task != last && x.Task != lastBatch {
 				var i *Info
 				if i, failure = c.Get(ctx, x.Task); failure != nil {
 					return false
 				}
-				x.Stderr, x.StderrCut = i.Stderr, i.StderrCut
+				x.Stderr, x.StderrCut, x.StderrEnd = i.Stderr, i.StderrCut, i.StderrEnd
 			}
 			last = x.Task
 			if !strings.Contains(x.Task, "/") {

@@ -24,9 +24,10 @@ type TaskInput struct {
 	Args    map[string]string
 	Files   map[string]uint64 // size of each file in bytes
 
-	Argv, Command []string
-	Env           map[string]string
-	KeepFiles     bool
+	Argv, Command   []string
+	Env             map[string]string
+	KeepFiles       bool
+	KeepFailedFiles bool
 	// Archs are the architectures of the program. The sizes are those of its executables, of the shared
 	// files and of the input's files.
 	Archs                                 []string
@@ -46,6 +47,7 @@ func (c *Client) TaskInput(ctx context.Context, id string) (*TaskInput, error) {
 	program := storedProgram(attached.GetProgram())
 	in.Env, in.KeepFiles, in.Archs = variables(w.GetEnv()), w.GetKeepFiles(), program.Archs()
 	in.ProgramBytes, in.SharedBytes, in.InputBytes = program.Size(), int64(attached.GetShared().GetSize()), int64(attached.GetInput().GetSize())
+	in.KeepFailedFiles = w.GetKeepFailedFiles()
 	in.Argv = w.GetArgv()
 	if in.Kind == string(kinds.Command) {
 		in.Argv, in.Command = nil, in.Argv

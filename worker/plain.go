@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"farm/internal/sandbox"
+	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/worker/internal/runner"
@@ -60,10 +61,14 @@ func (c *allowance) checkOpen() error {
 
 // capabilities returns those of the grants, and the one that shows a worker without the sandbox.
 func (c *allowance) capabilities() []string {
-	if c.plain == nil {
-		return c.grants.Capabilities()
+	list := c.grants.Capabilities()
+	if len(c.kinds) > 0 { // the leader adds this only for worker machines, but the worker of a node needs it too
+		list = append(list, kinds.LevelCapability(taskopts.FailedFilesLevel))
 	}
-	return append(c.grants.Capabilities(), kinds.NoSandboxCapability(c.plain.Owner))
+	if c.plain != nil {
+		list = append(list, kinds.NoSandboxCapability(c.plain.Owner))
+	}
+	return list
 }
 
 // warnOfPlain logs one line if the work runs without the sandbox.

@@ -152,6 +152,9 @@ func (c *checker) followCheckpoint(cmd scheduler.Command) {
 		}
 		c.checkpoints.newest[x.Task], c.checkpoints.committed[string(x.Data)] = x, true
 	case *scheduler.Replace:
+		if old := c.checkpoints.newest[x.Task]; old != nil && len(x.Checkpoints) > 0 {
+			c.checkpoints.newest[x.Items[0].ID] = &scheduler.SaveCheckpoint{Data: old.Data}
+		}
 		if t := c.state.Task(x.Task); x.Last && t != nil && t.State.Final() {
 			delete(c.checkpoints.newest, x.Task)
 		}

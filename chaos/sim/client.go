@@ -54,7 +54,7 @@ func (w *world) inject(e *Event) {
 			return &scheduler.LimitJob{ID: e.ID, Concurrency: uint32(max(e.N, 0))}
 		})
 	case doRetry:
-		w.request(fmt.Sprintf("retry %s %s %d", e.ID, e.Arg, e.N), func() scheduler.Command { return e.retryCommand(w.checker.finalState(e.Arg)) })
+		w.request(fmt.Sprintf("retry %s %s %d", e.ID, e.Arg, e.N), func() scheduler.Command { return e.retryCommand(w.checker.finalState(e.Arg), w.checker.state.Level) })
 	case doQueue:
 		w.request(strings.Join(strings.Fields(e.String()), " "), func() scheduler.Command { return e.queueCommand() })
 	case doAgain:

@@ -12,6 +12,7 @@ import (
 const toolsOfModel = `package main
 
 import (
+	"farm"
 	"fmt"
 	"os"
 	"strings"
@@ -49,6 +50,25 @@ func Copy(path string) error {
 		return os.ErrInvalid
 	}
 	return os.WriteFile(path+".copy", nil, 0o666)
+}
+
+func Tile(n int) (int, error) {
+	for i := 1; n < 10 && i <= 2; i++ {
+		farm.Submit(farm.Task{InJob: true, Inputs: []string{farm.Input(10*n + i)}})
+	}
+	err := os.WriteFile(fmt.Sprint("tile", n), nil, 0o666)
+	if n == 22 && !strings.HasSuffix(farm.TaskID(), "/r1") {
+		err = os.ErrInvalid
+	}
+	return n, err
+}
+
+func Litter(n int) error {
+	err := os.WriteFile("litter", nil, 0o666)
+	if n == 2 {
+		return os.ErrInvalid
+	}
+	return err
 }
 
 func Quit(n int) { fmt.Fprintln(os.Stderr, "bad config"); os.Exit(1) }
@@ -127,13 +147,19 @@ func TestProgramsOnARealFarm(t *testing.T) {
 	if r := run("job show stopped"); r.code != 0 || strings.Contains(r.out, "first error") {
 		t.Errorf("a cancelled job: %+v", r)
 	}
+	expect("map --id batch --chunk 4 --max-failures -1 --call Litter --grid n=1..4 model", exitFailed)
+	expect("job show batch", 0, "discarded    3 created files")
+	expect("map --id tiles --max-failures -1 --keep-failed-files --call Tile --grid n=1,2 --out-dir tiles model", exitFailed, "1 joined task did not succeed", "wrote 6 files", "farm-failed/task-tiles.1+")
+	expect("job results tiles", exitFailed, "1 joined task did not succeed")
+	expect("job retry tiles", 0)
+	run("job results --out-dir retried tiles").check(t, 0, "1\n2\n", "farm: wrote 6 files (0B) to retried\n")
 	expect("map --id quit --call Quit --grid n=1 model", exitFailed, "exit status 1; standard error:\n    bad config")
 	expect("job failures quit", 0, "exit status 1: bad config")
 	expect("job failures lacking", 0, `["in/a.txt",2]`)
 	expect("task show lacking.0", 0, "call       Repeat\n", `input      ["in/a.txt",2]`)
 
 	run("submit --id report --out-dir reports model -- --month -- {}").check(t, 0, `["--month" "--" "{}"]`+"\n", "farm: wrote 1 file (7B) to reports\n")
-	expect("task wait report", 0, "farm task wait --out-dir FOLDER report")
+	expect("task wait report", 0, `["--month" "--" "{}"]`, "farm task wait --out-dir FOLDER report")
 	expect("task wait --out-dir again report", 0)
 	wantFile(t, filepath.Join(dir, "again/report.txt"), "--month")
 	expect("task show --json report", 0, `"argv":["--month","--","{}"]`, `"kind":"program"`)

@@ -297,6 +297,7 @@ func OutcomeSize(out *api.Outcome) int {
 		return 0
 	}
 	n := elementBytes + len(out.Value) + len(out.Type) + len(out.Stdout) + len(out.Stderr) + len(out.ValueShown) + len(out.ValueMissing)
+	n += len(out.StdoutEnd) + len(out.StderrEnd)
 	for _, r := range out.Results {
 		n += len(r) + 4
 	}

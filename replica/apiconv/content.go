@@ -52,7 +52,7 @@ func otherJob(j *scheduler.Job, c *scheduler.OpenJob) string {
 		difference{"function", old.Call != asked.Call},
 		difference{"fold", old.FoldNamespace != asked.FoldNamespace || old.FoldCall != asked.FoldCall},
 		difference{"command line", !slices.Equal(old.Argv, asked.Argv)},
-		difference{"choice of keeping output files", old.KeepFiles != asked.KeepFiles},
+		difference{"choice of keeping output files", old.KeepFiles != asked.KeepFiles || old.KeepFailedFiles != asked.KeepFailedFiles},
 		difference{"files", !maps.EqualFunc(old.Files, asked.Files, bytes.Equal)}), attached...))
 }
 
@@ -121,7 +121,7 @@ func otherWork(old, asked []byte) []string {
 		difference{"handler", a.Handler != b.Handler},
 		difference{"command line", !slices.Equal(a.Argv, b.Argv)},
 		difference{"environment variables", !slices.Equal(a.Env, b.Env)},
-		difference{"choice of keeping output files", a.KeepFiles != b.KeepFiles},
+		difference{"choice of keeping output files", a.KeepFiles != b.KeepFiles || a.KeepFailedFiles != b.KeepFailedFiles},
 		difference{"input", !sameJSON(a.Input, b.Input)},
 		difference{"inputs", !sameInputs(&a, &b)},
 		difference{"arguments", !maps.Equal(a.Args, b.Args)},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -190,7 +191,7 @@ func ReplaceCommands(q *api.RetryJob, t *scheduler.TaskRecord) (out []*scheduler
 		return nil, err
 	}
 	for {
-		cmd := &scheduler.Replace{Job: q.Id, Round: q.Round, Task: t.ID, CPUs: q.Cpus, Memory: q.Memory}
+		cmd := &scheduler.Replace{Job: q.Id, Round: q.Round, Task: t.ID, CPUs: q.Cpus, Memory: q.Memory, Timeout: q.Timeout}
 		size := 0
 		for len(items) > 0 && len(cmd.Items) < scheduler.MaxReplacements && (size == 0 || size+len(items[0].Body) <= replaceBytes) {
 			size += len(items[0].Body)
@@ -215,6 +216,10 @@ func NextRetrySteps(s *scheduler.State, q *api.RetryJob) (steps []*scheduler.Rep
 		return nil, true, Failure(api.Code_INVALID, "%v", taskopts.ErrResourcesLevel).Error
 	case (resources.Amounts{CPUs: q.Cpus, Memory: q.Memory}).Check() != nil:
 		return nil, true, Failure(api.Code_INVALID, "%v", resources.Amounts{CPUs: q.Cpus, Memory: q.Memory}.Check()).Error
+	case q.Timeout != 0 && s.Level < scheduler.ContinuedRetries:
+		return nil, true, Failure(api.Code_INVALID, "%v", taskopts.ErrRetryTimeoutLevel).Error
+	case q.Timeout < 0:
+		return nil, true, Failure(api.Code_INVALID, "the timeout %v is negative", time.Duration(q.Timeout)).Error
 	case q.Round <= j.Round: // the request repeats or continues a round
 	case j.Cancelled && s.Level < scheduler.WholeJobs:
 		return nil, true, Failure(api.Code_CONFLICT, "%s", text.JobNeedsLevel(j.ID)).Error
@@ -241,18 +246,35 @@ func NextRetrySteps(s *scheduler.State, q *api.RetryJob) (steps []*scheduler.Rep
 		if err != nil {
 			return nil, true, Failure(api.Code_INVALID, "%v", err).Error
 		}
+		if s.Level >= scheduler.ContinuedRetries && s.HasCheckpoint(t.ID) {
+			keepCheckpoints(commands, t)
+		}
 		steps = append(steps, commands...)
 	}
 	return steps, over, nil
 }
 
-// resizes reports whether a retry asks for other CPUs or memory than a task has.
+// keepCheckpoints lets the items of ReplaceCommands take over the checkpoints of their inputs.
+func keepCheckpoints(commands []*scheduler.Replace, t *scheduler.TaskRecord) {
+	inputs := []int{0}
+	if work, err := Work(t); err == nil && len(work.Inputs) > 1 {
+		inputs = missing(Task(t), len(work.Inputs))
+	}
+	for _, c := range commands {
+		for _, i := range inputs[:len(c.Items)] {
+			c.Checkpoints = append(c.Checkpoints, uint32(i))
+		}
+		inputs = inputs[len(c.Items):]
+	}
+}
+
+// resizes reports whether a retry asks for other CPUs, memory or time than a task has.
 func resizes(q *api.RetryJob, t *scheduler.TaskRecord) bool {
 	var has resources.Amounts
 	if t.Options != nil && t.Options.Requires != nil {
 		has = t.Options.Requires.Amounts
 	}
-	return t.FoldOf == "" && t.Kind == scheduler.Run && (q.Cpus != 0 && q.Cpus != has.CPUs || q.Memory != 0 && q.Memory != has.Memory)
+	return t.FoldOf == "" && t.Kind == scheduler.Run && (q.Cpus != 0 && q.Cpus != has.CPUs || q.Memory != 0 && q.Memory != has.Memory || q.Timeout != 0 && q.Timeout != t.Timeout)
 }
 
 // withoutItems returns the step of a retry that creates no task in place of t.

@@ -28,7 +28,7 @@ func checkKind(s *api.Submit) error {
 	k := kinds.Of(s.Kind, w.Handler)
 	err := k.Check(kinds.Code.If(w.Source != "" || w.Set != nil) | kinds.Function.If(w.Call != "") | kinds.Namespace.If(s.Namespace != "") |
 		kinds.Files.If(len(w.Files) > 0) | kinds.Batch.If(len(w.Inputs) > 0) | kinds.HandlerName.If(w.Handler != "") | kinds.Input.If(len(w.Input) > 0) |
-		kinds.Argv.If(len(w.Argv) > 0) | kinds.Env.If(len(w.Env) > 0) | kinds.KeptFiles.If(w.KeepFiles) | kinds.Grants.If(len(kinds.GrantsIn(s.Needs)) > 0) |
+		kinds.Argv.If(len(w.Argv) > 0) | kinds.Env.If(len(w.Env) > 0) | kinds.KeptFiles.If(w.KeepFiles || w.KeepFailedFiles) | kinds.Grants.If(len(kinds.GrantsIn(s.Needs)) > 0) |
 		attachedParts(s.Attached) | k.Needs&kinds.Executables) // only the scheduler knows whether the task inherits a program
 	switch {
 	case err != nil:
@@ -53,6 +53,8 @@ func checkProcess(k *kinds.Kind, s *api.Submit) error {
 	switch w := s.Work; {
 	case len(w.Inputs) > 1 && (w.KeepFiles || s.Attached.GetInput() != nil):
 		return fmt.Errorf("the task has %d inputs, but one with input files or output files can have only one", len(w.Inputs))
+	case w.KeepFailedFiles && !slices.Contains(s.Needs, kinds.LevelCapability(scheduler.AccountedFiles)):
+		return fmt.Errorf("a task that keeps the files of a failure must need %s", kinds.LevelCapability(scheduler.AccountedFiles))
 	case !k.Has(kinds.Executables):
 		return cmp.Or(argv.Check(w.Argv), argv.CheckEnv(w.Env))
 	case w.Call != "" && len(w.Argv) > 0:

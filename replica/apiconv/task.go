@@ -35,6 +35,7 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 	}
 	v.Stdout, v.Stderr, v.StdoutCut, v.StderrCut = o.Stdout, o.Stderr, o.StdoutCut, o.StderrCut
 	v.StdoutBytes, v.StderrBytes, v.Whole, v.Discarded = o.StdoutBytes, o.StderrBytes, o.Whole, o.Discarded
+	v.StdoutEnd, v.StderrEnd = o.StdoutEnd, o.StderrEnd
 	v.Error, v.Took = o.Error, o.Took
 	if v.Error == nil {
 		v.Error = impliedError(t)
@@ -111,10 +112,31 @@ func earlier(t *scheduler.TaskRecord) (out []*api.AttemptLog) {
 	for _, e := range t.Earlier {
 		var o api.Outcome
 		if proto.Unmarshal(e.Outcome, &o) == nil {
-			out = append(out, &api.AttemptLog{Attempt: e.Attempt, Stdout: o.Stdout, Stderr: o.Stderr, Error: o.Error, Usage: Usage(e.Usage)})
+			out = append(out, &api.AttemptLog{Attempt: e.Attempt, Stdout: withEnd(o.Stdout, o.StdoutEnd, o.StdoutBytes), Stderr: withEnd(o.Stderr, o.StderrEnd, o.StderrBytes),
+				Error: o.Error, Usage: Usage(e.Usage)})
 		}
 	}
 	return out
+}
+
+// withEnd joins the beginning and the end of a stream with total bytes. A line stands for the bytes between them.
+func withEnd(beginning, end []byte, total uint64) []byte {
+	if kept := uint64(len(beginning) + len(end)); len(end) > 0 && total > kept {
+		beginning = fmt.Appendf(beginning, "\nfarm: %d bytes are missing here\n", total-kept)
+	}
+	return append(beginning, end...)
+}
+
+// Discarded returns the number of files that the results of a report have lost.
+func Discarded(c *api.Complete) scheduler.DiscardedFiles {
+	switch o := c.Outcome; {
+	case o.GetDiscarded() == "":
+		return scheduler.DiscardedFiles{}
+	case c.Ending != api.Ending_SUCCESS: // nobody knows which files belong to the inputs with a result
+		return scheduler.DiscardedFiles{More: true}
+	default:
+		return scheduler.DiscardedFiles{Count: max(o.DiscardedFiles, 1), More: o.DiscardedFiles == 0}
+	}
 }
 
 // queueOf returns the queue of a task, or "" if the task needs no worker.
@@ -156,6 +178,7 @@ func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 func Job(j *scheduler.Job) *api.Job {
 	v := &api.Job{Id: j.ID, Total: j.Total, Succeeded: j.Succeeded, Failed: j.Failed, Folds: j.Folds, Folded: j.Folded,
 		Cancelled: j.CancelledTasks, FoldCancelled: j.CancelledFolds, Concurrency: j.Concurrency,
+		DiscardedFiles: j.Discarded.Count, MoreDiscarded: j.Discarded.More,
 		FoldFailed: j.FoldFailed, LastFold: j.LastFold, FirstError: j.FirstError, Created: j.Created, Finished: j.Finished,
 		Inputs: j.Inputs, Done: j.Done, Retries: j.Round, Spawned: j.Spawned, By: j.By,
 		Incomplete: incomplete(j), Cancelling: j.Cancelled && j.Finished == 0, CpuMicros: int64(j.CPUMicros), PeakMemory: int64(j.PeakKiB) * resources.KiB}
@@ -180,7 +203,7 @@ func JobWithWork(j *scheduler.Job) *api.Job {
 	var spec api.JobSpec
 	if proto.Unmarshal(j.Body, &spec) == nil && kinds.Of(spec.Kind, spec.Handler).Name != kinds.Cell {
 		v.Spec = &api.JobSpec{Kind: spec.Kind, Call: spec.Call, Handler: spec.Handler, Argv: spec.Argv, KeepFiles: spec.KeepFiles,
-			Parameters: spec.Parameters, Attached: attachedSizes(j.Attached)}
+			KeepFailedFiles: spec.KeepFailedFiles, Parameters: spec.Parameters, Attached: attachedSizes(j.Attached)}
 	}
 	return v
 }

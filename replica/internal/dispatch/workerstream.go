@@ -198,6 +198,9 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 					d.traceChildren(s, c)
 				})
 			}
+			if c.Discarded != (scheduler.DiscardedFiles{}) && d.store.Level() < scheduler.AccountedFiles { // older nodes could not read the command
+				c.Discarded = scheduler.DiscardedFiles{}
+			}
 			if apiconv.MayDivide(c) {
 				d.store.FSM.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
 			}

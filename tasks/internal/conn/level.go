@@ -71,6 +71,16 @@ func (c *Conn) CheckJobLimit(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.ConcurrencyLevel, taskopts.ErrConcurrencyLevel)
 }
 
+// CheckFailedFiles returns an error unless all nodes keep the files of failed tasks.
+func (c *Conn) CheckFailedFiles(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.FailedFilesLevel, taskopts.ErrFailedFilesLevel)
+}
+
+// CheckRetryTimeout returns an error unless all nodes know the timeout of a retry.
+func (c *Conn) CheckRetryTimeout(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.RetryTimeoutLevel, taskopts.ErrRetryTimeoutLevel)
+}
+
 // requireLevel returns ErrInvalid with the given reason if the farm is below a feature level.
 func (c *Conn) requireLevel(ctx context.Context, level uint64, reason error) error {
 	ok, err := c.AtLevel(ctx, level)
@@ -89,6 +99,11 @@ func (c *Conn) CheckLevel(ctx context.Context, s *api.Submit) error {
 	}
 	if s.GetFailAfterLosses() != 0 {
 		if err := c.CheckLossLimit(ctx); err != nil {
+			return err
+		}
+	}
+	if s.GetWork().GetKeepFailedFiles() {
+		if err := c.CheckFailedFiles(ctx); err != nil {
 			return err
 		}
 	}

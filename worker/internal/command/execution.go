@@ -36,6 +36,9 @@ type execution struct {
 	// ctx ends when the command must stop. Its cause is a runner.TaskError, runner.ErrSignalled or an error of the folder.
 	ctx  context.Context
 	stop context.CancelCauseFunc
+	// wanted ends only with Cancel, and not with a failure such as a timeout.
+	wanted context.Context
+	cancel context.CancelCauseFunc
 
 	// The lock of output guards these fields while the command runs.
 	result     spool
@@ -60,12 +63,13 @@ func (t watchedTree) Sample() (cpu time.Duration, memory int64) {
 // Start implements agent.Execution.
 func (x *execution) Start(a *attempts.Attempt) {
 	x.Begin(&x.attempt, a, x)
-	x.ctx, x.stop = context.WithCancelCause(context.Background())
+	x.wanted, x.cancel = context.WithCancelCause(context.Background())
+	x.ctx, x.stop = context.WithCancelCause(x.wanted)
 	x.Go(x.run)
 }
 
 // Cancel implements agent.Execution.
-func (x *execution) Cancel() { x.stop(fail(outcome.Stopped())) }
+func (x *execution) Cancel() { x.cancel(fail(outcome.Stopped())) }
 
 // Discard implements agent.Execution.
 func (x *execution) Discard() {
@@ -78,7 +82,7 @@ func (x *execution) Discard() {
 
 // run runs the attempt and reports its end.
 func (x *execution) run() {
-	defer x.stop(nil)
+	defer x.cancel(nil)
 	report, err := x.runInFolder()
 	if err != nil {
 		report = x.attempt.ReportError(x.ctx, err, x.failureOf(err))
@@ -89,7 +93,7 @@ func (x *execution) run() {
 	x.Agent.Dispatch()
 }
 
-// runInFolder returns the report of a success, or an error for failureOf.
+// runInFolder returns the report of a success or of a failure with files, or an error for failureOf.
 func (x *execution) runInFolder() (none attempts.Report, err error) {
 	a := &x.attempt
 	if err := cmp.Or(argv.Check(a.Work.Argv), argv.CheckEnv(a.Work.Env)); err != nil {
@@ -110,14 +114,20 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	x.result.dir = folder.Temp()
 	defer x.result.close()
 	if err := a.CheckFolder(folder, x.execute(folder)); err != nil {
-		return none, err
+		f := x.failureOf(err)
+		if f == nil || runner.IsFault(err) || !a.Work.KeepFailedFiles {
+			return none, err
+		}
+		report := a.Seal(a.NewReport(), f)
+		a.CollectFailed(x.wanted, x.cfg.Dir, folder, &report)
+		return report, nil
 	}
 	value, err := x.value()
 	if err != nil {
 		return none, err
 	}
 	if !a.Work.KeepFiles {
-		a.LostFile = folder.Created(x.ctx)
+		folder.Count(x.wanted, &a.Lost)
 	}
 	report := x.report(value)
 	if a.KeepsFiles(report) {

@@ -173,7 +173,7 @@ func (c *exchange) handle(t byte, body []byte) error {
 		}
 		return c.link.Reply(protocol.FrameReply, []byte(id), nil)
 	case protocol.FrameClean:
-		c.findLostFile()
+		c.countLostFiles()
 		err := c.attempt.CheckFolder(c.folder, nil)
 		if err == nil {
 			err = c.attempt.PrepareAgain(c.ctx, c.cfg.Dir, c.ownFolder(), c.contents())

@@ -178,11 +178,12 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 			err = x.attempt.CheckFolder(x.process.folder, err)
 		}
 		if f == nil && err == nil && !x.process.tidy {
-			x.findLostFile()
+			x.countLostFiles()
 		}
 		switch {
 		case errors.Is(err, errStale): // only the first process comes from the pool
 			x.results, x.resultBytes, x.subtasks = outcome.Results{}, 0, subtasks{}
+			x.attempt.Lost = workdir.Created{}
 		case f != nil || err != nil || len(x.request.Inputs) == 0:
 			return f, err
 		}
@@ -211,10 +212,10 @@ func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
 	return x.attempt.CheckSignals(x.ctx, p.witness, runner.Failed, ran)
 }
 
-// findLostFile sets the LostFile of the attempt if the last call has created a file. It ends the watch of the folder.
-func (x *execution) findLostFile() {
-	if !x.attempt.Work.KeepFiles && x.attempt.LostFile == "" {
-		x.attempt.LostFile = x.process.ownFolder().Created(x.ctx)
+// countLostFiles counts the files of the last call, unless the task keeps them. It ends the watch of the folder.
+func (x *execution) countLostFiles() {
+	if !x.attempt.Work.KeepFiles {
+		x.process.ownFolder().Count(x.ctx, &x.attempt.Lost)
 	}
 }
 

@@ -29,6 +29,9 @@ func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
 			return attempts.Report{}, err
 		}
 	}
+	if a.Work.KeepFailedFiles && x.process != nil {
+		a.CollectFailed(x.ctx, x.cfg.Dir, x.process.ownFolder(), &report)
+	}
 	return report, nil
 }
 
@@ -42,7 +45,9 @@ func (x *execution) fillResults(o *api.Outcome) *outcome.Failure {
 		return x.Stored.FillResults(o, results)
 	}
 	// A failed task submits nothing, so an input that has submitted a task must not count as done.
-	if !inJob || !x.subtasks.fromOthersThan(results.Failed) {
+	// Nor does it know whose files it has discarded. Without results the farm divides it, and each part counts its own.
+	uncounted := x.attempt.Lost.Count > 0 && x.attempt.Work.Divisible && len(x.attempt.Work.Inputs) > 1
+	if !inJob || !x.subtasks.fromOthersThan(results.Failed) && !uncounted {
 		x.Stored.FillPartial(o, results)
 	}
 	first := results.Failed[0]

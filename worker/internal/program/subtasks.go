@@ -110,6 +110,10 @@ func (x *execution) addProgram(m *api.Submit) {
 		return
 	}
 	m.Work.KeepFiles = x.attempt.JobSpec.GetKeepFiles()
+	if x.attempt.JobSpec.GetKeepFailedFiles() {
+		m.Work.KeepFailedFiles = true
+		m.Needs = slices.Sorted(slices.Values(append(m.Needs, kinds.LevelCapability(taskopts.FailedFilesLevel))))
+	}
 	m.Work.Call = cmp.Or(m.Work.Call, x.attempt.JobSpec.GetCall())
 }
 

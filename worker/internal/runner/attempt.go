@@ -11,6 +11,7 @@ import (
 	"farm/internal/sandbox"
 	"farm/internal/wire"
 	"farm/worker/internal/subprocess"
+	"farm/worker/internal/workdir"
 )
 
 // Attempt is an attempt between Base.Begin and its End. The goroutine that runs it owns the exported fields.
@@ -21,7 +22,7 @@ type Attempt struct {
 	// The executor fills these fields for the report.
 	Stdout, Stderr subprocess.Capture
 	Usage          *api.Usage       // nil if nothing has run
-	LostFile       string           // a file that the code has created, if the task keeps none
+	Lost           workdir.Created  // the files that the code has created, if the task keeps none
 	Reserved       int64            // bytes of the budget that the result uses
 	Ran            bool             // its code has begun
 	Witness        *sandbox.Witness // that of its last process; can be nil

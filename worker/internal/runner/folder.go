@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"os"
 
+	"farm/api"
 	"farm/internal/agent/attempts"
+	"farm/internal/text"
 	"farm/internal/text/advice"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/workdir"
@@ -91,4 +93,17 @@ func (r *Attempt) Collect(ctx context.Context, dir *workdir.Dir, f *workdir.Fold
 		r.Reserved = 0
 	}
 	return err
+}
+
+// CollectFailed is Collect for a report with a failure. It does nothing unless that failure ends a task which keeps such
+// files. The failure matters more than its files, so trouble with them only adds a sentence to it.
+func (r *Attempt) CollectFailed(ctx context.Context, dir *workdir.Dir, f *workdir.Folder, report *attempts.Report) {
+	final := report.Ending == api.Ending_PERMANENT || report.Ending == api.Ending_FAILURE && r.Assign.Last
+	if !final || !r.Work.KeepFailedFiles {
+		return
+	}
+	err := r.WithRoom(ctx, dir, f, func() error { return f.Collect(ctx, report) })
+	if e := report.Outcome.GetError(); err != nil && e != nil {
+		e.Message += "\n    the files of this run are lost: " + text.Clip(text.Valid(err.Error()), outcome.MaxCause)
+	}
 }

@@ -22,7 +22,7 @@ const faultDelay = time.Second
 func (r *Attempt) NewReport() *api.Complete {
 	c := &api.Complete{Task: r.Task, Attempt: r.Number, Epoch: r.Assign.Epoch, Base: r.Base, Took: int64(time.Since(r.Started)),
 		Usage: r.Usage, Outcome: subprocess.OutcomeOf(r.Stdout, r.Stderr)}
-	c.Outcome.Discarded = r.LostFile
+	c.Outcome.Discarded, c.Outcome.DiscardedFiles = text.Valid(r.Lost.Example), r.Lost.Count
 	return c
 }
 
@@ -39,6 +39,9 @@ func (r *Attempt) AddSubtasks(c *api.Complete, subtasks []*api.Submit) *outcome.
 // Seal sets the ending of a report from f, which is nil after a success, and fits the report into the limits of the
 // farm. The agent releases the reserved bytes when it no longer needs the report.
 func (r *Attempt) Seal(c *api.Complete, f *outcome.Failure) attempts.Report {
+	if f != nil { // the last words often have the cause
+		c.Outcome.StdoutEnd, c.Outcome.StderrEnd = r.Stdout.End(r.base.Stored.OutputBytes), r.Stderr.End(r.base.Stored.OutputBytes)
+	}
 	report := attempts.Report{Complete: c, Chunks: r.base.Stored.Seal(c, r.Assign, f)}
 	if budget, n := r.base.Budget, r.Reserved; n > 0 {
 		report.Release = func() { budget.Release(n) }

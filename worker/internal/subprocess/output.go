@@ -22,6 +22,7 @@ const (
 	maxCrashMessage = 4 << 10            // maximum size of a crash message in bytes
 	crashDelay      = time.Second        // time that a possible crash message waits for its end
 	pipeReadSize    = 32 << 10           // bytes that one call reads from a pipe
+	endBytes        = 32 << 10           // the last bytes of each stream that a failed attempt keeps
 )
 
 // OutputFunc sends output of an attempt to the leader. offset is the position of data in
@@ -48,6 +49,7 @@ func OutcomeOf(stdout, stderr Capture) *api.Outcome {
 type Capture struct {
 	Kept          []byte // the first bytes of the output, up to the limit
 	Total         int64  // bytes that the attempt has written
+	last          []byte // the newest bytes that did not fit into Kept
 	pending       []byte // output that is not sent yet
 	pendingOffset int64  // offset of pending
 	omitted       bool   // output was omitted from the stream; sending resumes when Kept is full, because Kept has the rest
@@ -214,7 +216,12 @@ func (c *Capture) add(data []byte, limit int) {
 	}
 	before := c.Total
 	c.Total += int64(len(data))
-	c.Kept = append(c.Kept, data[:min(len(data), limit-len(c.Kept))]...)
+	fit := min(len(data), limit-len(c.Kept))
+	c.Kept = append(c.Kept, data[:fit]...)
+	c.last = append(c.last, data[fit:]...)
+	if len(c.last) > 4*endBytes { // seldom, so that a long output is not copied again and again
+		c.last = c.last[:copy(c.last, c.last[len(c.last)-endBytes:])]
+	}
 	if len(c.pending) == 0 {
 		c.pendingOffset = before
 		c.omitted = c.omitted && before < int64(limit)
@@ -228,6 +235,16 @@ func (c *Capture) add(data []byte, limit int) {
 	if c.crashMessage != nil {
 		c.crashMessage = append(c.crashMessage, data[:min(len(data), maxCrashMessage-len(c.crashMessage))]...)
 	}
+}
+
+// End returns the last bytes of the output that follow its first bytes, or nil if there are none or they are unknown.
+func (c *Capture) End(first int) []byte {
+	n := int(min(c.Total-int64(first), endBytes))
+	if n <= 0 || c.last == nil && c.Total > int64(len(c.Kept)) {
+		return nil
+	}
+	end := slices.Concat(c.Kept[max(len(c.Kept)-n, 0):], c.last)
+	return end[max(len(end)-n, 0):]
 }
 
 // delayed reports whether pending output must wait, because it can be the beginning of a
@@ -321,6 +338,7 @@ func (r *Output) End(dead bool) (stdout, stderr Capture) {
 		if c.crashOffset <= int64(len(c.Kept)) {
 			c.Kept = append(cutPreface(c.Kept[:c.crashOffset]), c.crashMessage[:min(len(c.crashMessage), r.limit-int(c.crashOffset))]...)
 		}
+		c.last = nil // it has the stack trace
 		c.Total = min(c.Total, c.crashOffset+int64(len(c.crashMessage)))
 	}
 	r.flush(0)

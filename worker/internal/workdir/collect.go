@@ -48,21 +48,22 @@ func (f *Folder) Collect(ctx context.Context, r *attempts.Report) error {
 	return nil
 }
 
-// Created returns the name of one regular file that the call has created or changed, or "" if it finds none.
-func (f *Folder) Created(ctx context.Context) string {
-	c := collector{Folder: f, ctx: ctx, oneFile: true}
-	if !errors.Is(c.list(), errFoundFile) {
-		return ""
-	}
-	return c.found[len(c.found)-1].Name
+// Created describes the regular files that calls have created or changed.
+type Created struct {
+	Count   uint64
+	Example string // the name of one of them
 }
 
-var errFoundFile = errors.New("the call has created a file")
+// Count adds the files of the call to those of earlier ones.
+func (f *Folder) Count(ctx context.Context, files *Created) {
+	c := collector{Folder: f, ctx: ctx, counted: files}
+	_ = c.list() // it fails only if the attempt ends or its folder vanishes, and then the report does not count
+}
 
 type collector struct {
 	*Folder
 	ctx     context.Context
-	oneFile bool // list ends with errFoundFile at the first file, and skips entries that Collect refuses
+	counted *Created // if set, list only counts the files, and skips entries that Collect refuses
 	found   []output
 	index   bundle.Index
 }
@@ -98,7 +99,7 @@ func (c *collector) find(folder openFolder, prefix string) (empty bool, err erro
 			return err
 		}
 		err := c.examine(folder, base, prefix+base)
-		if _, refused := errors.AsType[*TaskError](err); refused && c.oneFile {
+		if _, refused := errors.AsType[*TaskError](err); refused && c.counted != nil {
 			return nil
 		}
 		return err
@@ -126,17 +127,14 @@ func (c *collector) examine(folder openFolder, base, name string) error {
 		}
 		defer child.close()
 		empty, err := c.find(child, name+"/")
-		if err == nil && empty && (p == nil || p.Kind != bundle.Folder) {
+		if err == nil && empty && c.counted == nil && (p == nil || p.Kind != bundle.Folder) {
 			c.found = append(c.found, output{Entry: bundle.Entry{Name: name, Kind: bundle.Folder}})
 		}
 		return err
 	case s.isFile():
 		e := bundle.Entry{Name: name, Kind: bundle.KindOf(fs.FileMode(s.mode)), Size: s.size}
 		if p == nil || e != p.Entry || s.id != p.stamp.id || s.modified != p.stamp.modified || !c.hasContent(folder.fd, base, s, p) {
-			c.found = append(c.found, output{e, s})
-			if c.oneFile {
-				return errFoundFile
-			}
+			c.add(output{e, s})
 		}
 		return nil
 	case c.links[name] != "":
@@ -144,6 +142,16 @@ func (c *collector) examine(folder openFolder, base, name string) error {
 	}
 	return advisedError(fmt.Errorf("cannot keep %q, because it is %s", name, bundle.Describe(s.fileType())),
 		"create only regular files and folders, and put other things into $TMPDIR")
+}
+
+// add notes a file.
+func (c *collector) add(o output) {
+	if c.counted == nil {
+		c.found = append(c.found, o)
+		return
+	}
+	c.counted.Count++
+	c.counted.Example = cmp.Or(c.counted.Example, o.Name)
 }
 
 // changedWhileRead returns the error of the task for a file that is not as it was listed. It keeps an err that no

@@ -211,12 +211,15 @@ func TestCollectTakesWhatTheCallHasCreatedOrChanged(t *testing.T) {
 func TestCreatedFindsOnlyRegularFiles(t *testing.T) {
 	f := newRig(t, Config{}).prepared(Contents{})
 	must(t, os.MkdirAll(f.Path()+"/a/empty", 0o700), os.Symlink("a", f.Path()+"/link"), os.WriteFile(f.Temp()+"/scratch", nil, 0o600))
-	if name := f.Created(t.Context()); name != "" {
-		t.Errorf("found %q", name)
+	var files Created
+	f.Count(t.Context(), &files)
+	if files != (Created{}) {
+		t.Errorf("found %+v", files)
 	}
-	must(t, os.WriteFile(f.Path()+"/a/file", nil, 0o600))
-	if name := f.Created(t.Context()); name != "a/file" {
-		t.Errorf("found %q", name)
+	must(t, os.WriteFile(f.Path()+"/a/file", nil, 0o600), os.WriteFile(f.Path()+"/a/file2", nil, 0o600))
+	f.Count(t.Context(), &files)
+	if files.Count != 2 || files.Example != "a/file" && files.Example != "a/file2" {
+		t.Errorf("found %+v", files)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/text"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 
@@ -32,6 +33,8 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 		submitted, console.Plural(int(submitted), "input"), job.Total, console.Plural(int(job.Total), "task"), job.ID)
 	if o.KeepFiles {
 		a.tellKept(job.ID)
+	} else if kind := o.kind(); kind == kinds.Command || kind == kinds.Program {
+		a.io.Message("farm discards any files that the inputs create in their private folders; --keep-files keeps them")
 	}
 	a.farm.WarnLocalFarmStops(conn)
 	if o.json {
@@ -129,6 +132,27 @@ func (a *actions) tellOfFiles(conn *connect.Connection, o *jobOptions, job strin
 		work.TellSaved(a.io, conn, o.outDir)
 	case o.KeepFiles:
 		a.tellKept(job)
+	}
+}
+
+// discardedText returns the number of a job's discarded files, or "" if there are none.
+func discardedText(j *tasks.Job) string {
+	files := fmt.Sprintf("%d created %s", j.DiscardedFiles, console.Plural(int(j.DiscardedFiles), "file"))
+	switch {
+	case j.DiscardedFiles > 0 && j.MoreDiscarded:
+		return "at least " + files
+	case j.DiscardedFiles > 0:
+		return files
+	case j.MoreDiscarded:
+		return "some created files"
+	}
+	return ""
+}
+
+// tellDiscarded warns if a job has discarded files.
+func (a *actions) tellDiscarded(j *tasks.Job) {
+	if files := discardedText(j); files != "" {
+		a.io.Message("warning: job %s has discarded %s; to get the files, run the work again with --out-dir FOLDER or --keep-files", j.ID, files)
 	}
 }
 

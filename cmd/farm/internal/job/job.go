@@ -196,8 +196,13 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	line("command", j.Command)
 	line("program", view.SizeText(j.ProgramBytes))
 	line("shared", view.SizeText(j.SharedBytes))
-	if j.KeepFiles {
+	if j.KeepFailedFiles {
+		line("keeps", "created files, also of failed runs")
+	} else if j.KeepFiles {
 		line("keeps", "created files")
+	}
+	if files := discardedText(j); files != "" {
+		line("discarded", files+"; --keep-files keeps such files")
 	}
 	if j.Concurrency > 0 {
 		line("limit", fmt.Sprintf("%d at once (-j)", j.Concurrency))
@@ -266,6 +271,7 @@ func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id s
 		work.ReportWorkContinues(ctx, a.io, "job "+id, "farm job wait "+id)
 		return err
 	}
+	a.tellDiscarded(j)
 	if asJSON {
 		if err := a.io.PrintJSON(view.Job(j)); err != nil {
 			return err
@@ -326,15 +332,20 @@ func shortenText(s string) string {
 }
 
 func (a *actions) jobRetryCommand() *cli.Command {
-	var o tasks.RetryOptions
+	var o struct {
+		tasks.RetryOptions
+		Timeout time.Duration
+	}
+	flags := cmdline.OptionFlags(&o)
+	cmdline.Reword(flags, "timeout", "10m", "as before")
 	return &cli.Command{
-		Name: "retry", Usage: "run the failed inputs of jobs again", UsageText: "farm job retry [flags] ID...", Flags: cmdline.ClientFlags(cmdline.OptionFlags(&o)...),
+		Name: "retry", Usage: "run the failed inputs of jobs again", UsageText: "farm job retry [flags] ID...", Flags: cmdline.ClientFlags(flags...),
 		Description: "Run each input without a result again, and fold the result if the job has a fold. Existing results stay, and " +
-			"each input counts once. The inputs keep their options, except for --cpus and --memory. \"farm job wait\" waits for the end. A job that has not received the end of its input is " +
+			"each input counts once. The inputs continue from their checkpoints, and keep their options except for --cpus, --memory and --timeout. \"farm job wait\" waits for the end. A job that has not received the end of its input is " +
 			"refused: repeat its \"farm map\" with --id instead.",
 		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
-				j, err := conn.RetryJobWith(ctx, id, o)
+				j, err := conn.RetryJobWithTimeout(ctx, id, o.RetryOptions, o.Timeout)
 				if err != nil {
 					return nil, err
 				}

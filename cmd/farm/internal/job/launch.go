@@ -58,6 +58,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 		&cli.BoolFlag{Name: "continue", Usage: "with --fold: keep the present variables of the namespace, instead of starting again", Destination: &o.Continue},
 		work.FileFlag(&o.shared),
 		work.KeepFilesFlag(&o.KeepFiles, "farm job results --out-dir"),
+		work.KeepFailedFilesFlag(&o.KeepFailedFiles),
 		work.UseFlag(&o.Grants),
 		limitFlag(&o.Concurrency),
 		sshFlag(&o.hosts),
@@ -70,6 +71,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 // read reads the flags that have no destination.
 func (o *jobOptions) read(c *cli.Context) error {
 	o.addr, o.json = c.String("addr"), c.Bool("json")
+	o.KeepFiles = o.KeepFiles || o.KeepFailedFiles
 	o.inputs.KeepAll = o.withInputs || len(o.inputs.attached) > 0
 	return o.inputs.read(o.verb, c)
 }

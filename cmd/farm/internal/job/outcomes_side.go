@@ -16,6 +16,7 @@ import (
 type sideOutcomes struct {
 	discarded    bool // the user knows that files are discarded
 	conflicts    int  // files whose names belong to other ones
+	failedFiles  int  // folders with the files of failed runs, as far as the user knows of them
 	failedJoined int  // joined tasks that have failed or were cancelled
 }
 
@@ -38,6 +39,10 @@ func (r *resultFile) takeBeside(o tasks.InputResult, err error) (done bool) {
 			r.io.Message("%s has created %q, but %s uses that name for something else; it is now %q",
 				nameOf(o), c.Name, cmp.Or(c.Holder, "farm"), filepath.Join(r.outDir, c.Path))
 		}
+	}
+	if o.FailedFiles != "" && r.side.failedFiles < maxReportedInputs {
+		r.side.failedFiles++
+		r.io.Message("the files of the failed %s are in %q", nameOf(o), filepath.Join(r.outDir, o.FailedFiles))
 	}
 	if o.Joined && o.Error != nil {
 		r.side.failedJoined++

@@ -48,6 +48,9 @@ func (a *actions) printStderr(r tasks.InputResult, tag bool) {
 	if r.StderrCut {
 		a.io.Message("%s wrote more to standard error than farm keeps; redirect it to a file, and get that with --out-dir", nameOf(r))
 	}
+	if r.StderrEnd != "" {
+		_ = writeOutput(a.io.TextErr(), r, []byte(strings.TrimSuffix(r.StderrEnd, "\n")+"\n"), tag)
+	}
 }
 
 // writeOutput writes output of an input. With tag, each line begins with the input.

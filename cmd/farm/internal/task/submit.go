@@ -204,6 +204,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		if info.Error != nil && wording.MissesFile(info.Error.Message+"\n"+info.Stderr) {
 			work.TellOfPrivateFolder(a.io, kinds.Name(info.Kind))
 		}
+		work.SaveFailedFiles(ctx, a.io, conn, info, outDir)
 		return err
 	}
 	return cmp.Or(work.SaveFiles(ctx, a.io, conn, info, outDir), out.Err())

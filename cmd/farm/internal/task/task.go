@@ -194,8 +194,14 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON) {
 	if i.Stdout != "" {
 		console.Prefixed(a.io.Out, "stdout     ", console.Visible(i.Stdout))
 	}
+	if i.StdoutEnd != "" {
+		console.Prefixed(a.io.Out, "stdout end ", console.Visible(i.StdoutEnd))
+	}
 	if i.Stderr != "" {
 		console.Prefixed(a.io.Out, "stderr     ", console.Visible(i.Stderr))
+	}
+	if i.StderrEnd != "" {
+		console.Prefixed(a.io.Out, "stderr end ", console.Visible(i.StderrEnd))
 	}
 }
 
@@ -204,7 +210,7 @@ func (a *actions) taskWaitCommand() *cli.Command {
 	var outDir string
 	return &cli.Command{
 		Name: "wait", Usage: "wait for a task and print its value", UsageText: "farm task wait [flags] ID",
-		Description: "The exit code is 1 if the task failed. Ctrl-C ends the waiting, not the task. --out-dir writes the files that it has " +
+		Description: "For the function main of a program, print its output. The exit code is 1 if the task failed. Ctrl-C ends the waiting, not the task. --out-dir writes the files that it has " +
 			"created, if it was submitted with --out-dir or --keep-files.",
 		Flags: cmdline.ClientFlags(work.OutDirFlag(&outDir), &cli.DurationFlag{Name: "timeout", Usage: "wait at most `TIME`, and then end with exit code 3", Destination: &timeout}),
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
@@ -226,11 +232,30 @@ func (a *actions) taskWaitCommand() *cli.Command {
 					work.ReportWorkContinues(ctx, a.io, "task "+args[0], "farm task wait "+args[0])
 					return err
 				}
-				if err := work.ShowOutcome(a.io, work.Source{Name: "cell"}, i, c.Bool("json"), ""); err != nil {
-					return err
-				}
-				return work.SaveFiles(ctx, a.io, conn, i, outDir)
+				return a.showEnd(ctx, conn, i, outDir, c.Bool("json"))
 			})
 		}),
 	}
+}
+
+// showEnd shows the outcome of a finished task, and writes its files. The outcome of the function main is its output.
+func (a *actions) showEnd(ctx context.Context, conn *connect.Connection, i *tasks.Info, outDir string, asJSON bool) error {
+	out := work.NewProgramOutput(a.io)
+	if i.Kind == string(kinds.Program) && !asJSON {
+		in, err := conn.TaskInput(ctx, i.ID)
+		if err != nil {
+			return err
+		}
+		if in.Call == "" && i.Job == "" {
+			out.Finish(i)
+		}
+	}
+	if err := work.ShowOutcome(a.io, work.Source{Name: "cell"}, i, asJSON, ""); err != nil {
+		work.SaveFailedFiles(ctx, a.io, conn, i, outDir)
+		return err
+	}
+	if err := work.SaveFiles(ctx, a.io, conn, i, outDir); err != nil || outDir != "" {
+		return err
+	}
+	return out.Err()
 }

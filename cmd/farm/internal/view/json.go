@@ -38,6 +38,8 @@ type TaskJSON struct {
 	Stderr    *string           `json:"stderr,omitempty" about:"standard error of the last attempt, after the end of the task"`
 	StdoutGap int64             `json:"stdout_missing,omitempty" about:"number of bytes that are missing at the end of stdout, because farm keeps fewer; -1: unknown number"`
 	StderrGap int64             `json:"stderr_missing,omitempty" about:"the same for stderr"`
+	StdoutEnd string            `json:"stdout_end,omitempty" about:"if the task has failed: the last of the bytes that are missing in stdout"`
+	StderrEnd string            `json:"stderr_end,omitempty" about:"the same for stderr"`
 	StdoutCut bool              `json:"stdout_cut,omitempty" about:"whether the task printed more to stdout than farm keeps"`
 	StderrCut bool              `json:"stderr_cut,omitempty" about:"the same for stderr"`
 	Error     *ErrorJSON        `json:"error,omitempty" about:"reason why it failed or was cancelled"`
@@ -98,6 +100,7 @@ func Task(i *tasks.Info) TaskJSON {
 	if i.State.Final() { // the output is known only after the end
 		t.Stdout, t.Stderr = &i.Stdout, &i.Stderr
 		t.StdoutGap, t.StderrGap = unkeptBytes(i.StdoutCut, i.StdoutBytes, i.Stdout), unkeptBytes(i.StderrCut, i.StderrBytes, i.Stderr)
+		t.StdoutEnd, t.StderrEnd = i.StdoutEnd, i.StderrEnd
 		t.StdoutCut, t.StderrCut = i.StdoutCut, i.StderrCut
 	}
 	if p := i.Progress; p != nil {
@@ -373,6 +376,9 @@ type JobJSON struct {
 	CPUSeconds float64 `json:"cpu_seconds,omitempty" about:"processor time of all attempts of its tasks"`
 	PeakMemory int64   `json:"peak_memory,omitempty" about:"greatest peak memory of these attempts in bytes, without those of the fold"`
 
+	DiscardedFiles uint64 `json:"discarded_files,omitempty" about:"number of files that its inputs with a result have created, and that farm has not kept"`
+	MoreDiscarded  bool   `json:"more_discarded,omitempty" about:"whether there are further such files, which a worker could not count"`
+
 	Kind         string `json:"kind,omitempty" about:"kind of work of its tasks; this field and the next five are not in job list"`
 	Call         string `json:"call,omitempty" about:"function or handler that they call"`
 	Command      string `json:"command,omitempty" about:"their command line, with its placeholders"`
@@ -405,6 +411,7 @@ func Failure(f *tasks.InputError) FailureJSON {
 func Job(j *tasks.Job) JobJSON {
 	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
 		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.Concurrency, j.CPUSeconds, j.PeakMemory,
+		j.DiscardedFiles, j.MoreDiscarded,
 		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, nil}
 }
 

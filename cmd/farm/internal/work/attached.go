@@ -43,6 +43,11 @@ func KeepFilesFlag(to *bool, later string) cli.Flag {
 	return &cli.BoolFlag{Name: "keep-files", Usage: fmt.Sprintf("keep the files that a program or command creates, so that %q can write them later. --out-dir does this too", later), Destination: to}
 }
 
+// KeepFailedFilesFlag returns the flag that makes the farm keep the files of failed runs too.
+func KeepFailedFilesFlag(to *bool) cli.Flag {
+	return &cli.BoolFlag{Name: "keep-failed-files", Usage: "like --keep-files, but also keep the files of a run that fails. --out-dir writes them into its folder " + tasks.FailedFolder, Destination: to}
+}
+
 // UseFlag returns the flag with which a task asks for grants.
 func UseFlag(to *[]string) cli.Flag {
 	return cmdline.ListFlag("use", "let a program or command use `GRANT`: network, read:NAME or write:NAME. It then runs only on workers with this --grant; may be repeated", func(all []string) error {
@@ -133,6 +138,23 @@ func SaveFiles(ctx context.Context, streams *console.Streams, conn *connect.Conn
 		TellSaved(streams, conn, dir)
 	}
 	return err
+}
+
+// SaveFailedFiles is SaveFiles for a task that has not succeeded. Its failure stays the error of the command.
+func SaveFailedFiles(ctx context.Context, streams *console.Streams, conn *connect.Connection, task *tasks.Info, dir string) {
+	if task.CreatedBytes == 0 {
+		return
+	}
+	if dir == "" {
+		streams.Message("the farm keeps the files of the failed run; \"farm task wait --out-dir FOLDER %s\" writes them", task.ID)
+		return
+	}
+	err := conn.SaveFiles(ctx, task.ID, dir)
+	if _, saved := errors.AsType[*tasks.TaskError](err); saved {
+		TellSaved(streams, conn, filepath.Join(dir, tasks.FailedFolder))
+	} else if err != nil {
+		streams.Message("%v", err)
+	}
 }
 
 // ShowSending shows the progress of sending programs and files, until the caller ends it.

@@ -120,7 +120,8 @@ func (o *Output) Finish(t *tasks.Info) {
 	o.printRest(o.err, t.Stderr, string(o.shown[1]))
 	missing := missingOutput(t.StdoutCut, t.StdoutBytes, len(t.Stdout), len(o.shown[0]))
 	o.incomplete = o.incomplete || missing > 0
-	missing += missingOutput(t.StderrCut, t.StderrBytes, len(t.Stderr), len(o.shown[1]))
+	missing = o.printEnd(o.out, t.StdoutEnd, missing)
+	missing += o.printEnd(o.err, t.StderrEnd, missingOutput(t.StderrCut, t.StderrBytes, len(t.Stderr), len(o.shown[1])))
 	if o.io.OutTerm || t.Value != nil || t.Missing != "" {
 		o.out.EndLine() // the next text begins on a new line
 	}
@@ -130,6 +131,19 @@ func (o *Output) Finish(t *tasks.Info) {
 	if missing > 0 {
 		o.io.Message("%d bytes of the output are missing, because the task printed more than farm keeps", missing)
 	}
+}
+
+// printEnd prints the end of a stream whose last bytes are missing. It returns the number of those that it has not accounted for.
+func (o *Output) printEnd(w *console.LineWriter, end string, missing int64) int64 {
+	if end == "" {
+		return missing
+	}
+	if gap := missing - int64(len(end)); gap > 0 {
+		o.EndLines()
+		o.io.Message("%d bytes of the output are missing here, because the task printed more than farm keeps", gap)
+	}
+	fmt.Fprint(w, end[max(int64(len(end))-missing, 0):])
+	return 0
 }
 
 // missingOutput returns how many bytes of a stream were neither shown nor kept. If the

@@ -72,6 +72,7 @@ func (o *TaskOptions) Flags() []cli.Flag {
 		uniqueWhileFlag(&t.Unique),
 		UseFlag(&t.Grants),
 		KeepFilesFlag(&t.KeepFiles, "farm task wait --out-dir"),
+		KeepFailedFilesFlag(&t.KeepFailedFiles),
 	}, BuildFlags(&o.build), options)
 }
 
@@ -157,7 +158,7 @@ func (o *TaskOptions) checkKind(verb string) error {
 		return cmdline.UsageErrorf("%s: arguments after -- are for the function main of a program; use --arg, or %s", verb, ProgramAdvice)
 	case kind != kinds.Program && len(o.build.Tags)+len(o.build.Archs) > 0:
 		return cmdline.UsageErrorf("%s: --tags and --arch are not for a %s; %s", verb, kind, ProgramAdvice)
-	case !inFolder && (t.KeepFiles || len(t.Grants) > 0):
+	case !inFolder && (t.KeepFiles || t.KeepFailedFiles || len(t.Grants) > 0):
 		return cmdline.UsageErrorf("%s: --out-dir, --keep-files and --use are not for a %s; %s", verb, kind, ProgramAdvice)
 	}
 	return nil
@@ -184,7 +185,7 @@ func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn 
 // WarnOfLostFiles is like the method of Folder for a loaded task of any kind.
 func (o *TaskOptions) WarnOfLostFiles(ctx context.Context, streams *console.Streams) {
 	if o.folder != nil {
-		o.folder.WarnOfLostFiles(ctx, streams, "", o.Task.KeepFiles, o.Task.Grants)
+		o.folder.WarnOfLostFiles(ctx, streams, "", o.Task.KeepFiles || o.Task.KeepFailedFiles, o.Task.Grants)
 	}
 }
 

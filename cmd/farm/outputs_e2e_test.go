@@ -1,0 +1,81 @@
+package main
+
+import (
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// wantTree checks the names and contents of all files in a folder of the user.
+func (f commandFarm) wantTree(t *testing.T, folder string, want map[string]string) {
+	t.Helper()
+	got, root := map[string]string{}, os.DirFS(filepath.Join(f.dir, folder))
+	err := fs.WalkDir(root, ".", func(name string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
+		}
+		b, err := fs.ReadFile(root, name)
+		got[name] = string(b)
+		return err
+	})
+	if err != nil || !maps.Equal(got, want) {
+		t.Errorf("%s has %q, want %q; %v", folder, got, want, err)
+	}
+}
+
+func (f commandFarm) testConflicts(t *testing.T) {
+	want := map[string]string{"own-a": "", "own-b": "", "own-c": "", "equal": "=", "side": "a", "farm-conflicts/input-1/side": "b", "farm-conflicts/input-2/side/c": "c"}
+	const script = `touch own-{}; printf = >equal; if [ {} = c ]; then mkdir side; printf c >side/c; else printf {} >side; fi; echo {}`
+	f.run(t, "a\nb\nc\n", "run --id sides --out sides.txt --out-dir sides --shell --", script).has(t, exitRefused, "sides/farm-conflicts/input-1/side", "wrote 7 files")
+	f.wantTree(t, "sides", want)
+	wantFile(t, filepath.Join(f.dir, "sides.txt"), "a\nb\nc\n")
+	f.run(t, "", "job show -o {{.state}} sides").prints(t, "succeeded\n")
+	f.run(t, "", "job results --out-dir sides-later sides").has(t, exitRefused, "has 2 files")
+	f.wantTree(t, "sides-later", want)
+}
+
+func (f commandFarm) testDiscarded(t *testing.T) {
+	// Each attempt of the second input creates files, but only that of the job's retry has a result.
+	const script = `mkdir d; touch a d/b; test $FARM_TASK != waste.1`
+	f.run(t, "", "run --id waste --detach --retries 1 --backoff 1ms --max-failures -1 --grid n=1..3 --shell --", script).has(t, 0, "discards", "--keep-files")
+	f.run(t, "", "job wait waste").has(t, exitFailed, "has discarded 4 created files")
+	f.run(t, "", "job retry waste").has(t, 0)
+	f.run(t, "", "job wait waste").has(t, 0, "has discarded 6 created files")
+	f.run(t, "", "job show waste").printsPart(t, "discarded    6 created files")
+	f.run(t, "", "job show -o {{.discarded_files}} waste").prints(t, "6\n")
+}
+
+func (f commandFarm) testFailedRuns(t *testing.T) {
+	const script = `printf {} >part; echo note {} >&2; [ {} = good ] && exit; seq 40000; echo singular; seq 40000 >&2; echo last words >&2; exit 1`
+	want := map[string]string{"part": "good", "farm-failed/input-0/part": "bad"}
+	f.run(t, "bad\ngood\n", "run --id solver --max-failures -1 --keep-failed-files --out-dir solver --shell --", script).has(t, exitFailed, "solver/farm-failed/input-0")
+	f.wantTree(t, "solver", want)
+	logs := f.run(t, "", "logs solver.0")
+	logs.has(t, 0, "note bad\n1\n", "missing here", "40000\nlast words\n")
+	if !strings.HasPrefix(logs.out, "1\n2\n") || !strings.HasSuffix(logs.out, "40000\nsingular\n") {
+		t.Errorf("the log has %d bytes, and begins with %.20q", len(logs.out), logs.out)
+	}
+	f.run(t, "", "job results --stderr --max-failures -1 --out-dir solver-later solver").has(t, exitFailed, "note bad\n1\n", "40000\nlast words\n", "note good\n")
+	f.wantTree(t, "solver-later", want)
+
+	f.run(t, "", "submit --id half --keep-failed-files --out-dir half -- sh -c", "printf x >part; exit 1").has(t, exitFailed, "half/farm-failed")
+	f.wantTree(t, "half", map[string]string{"farm-failed/task-half/part": "x"})
+}
+
+func (f commandFarm) testRetry(t *testing.T) {
+	f.run(t, "", "run --id slow --timeout 200ms --keep-failed-files --out-dir slow --shell --", `test $FARM_TASK != slow.0 || sleep 600; echo done`).has(t, exitFailed, "timed out")
+	f.run(t, "", "job wait slow").has(t, exitFailed)
+	f.run(t, "", "job retry --timeout 1h slow").has(t, 0)
+	f.run(t, "", "job results slow").prints(t, "done\n")
+	f.run(t, "", "task show -o {{.timeout}} slow.0/r1").prints(t, "1h0m0s\n")
+
+	f.run(t, "", "run --id gone --max-failures -1 --grid n=1,2 -- false {n}").has(t, exitFailed)
+	f.run(t, "", "task remove gone.0").has(t, 0)
+	f.run(t, "", "job retry gone").has(t, exitFailed, "only some inputs run again")
+	f.run(t, "", "job wait gone").has(t, exitFailed)
+	f.run(t, "", "task remove gone.1/r1").has(t, 0)
+	f.run(t, "", "job retry gone").has(t, exitFailed, "nothing runs again")
+}
