@@ -168,6 +168,7 @@ const (
 	// The worker cannot start or store this task, and a further try would not change that. The outcome has the error.
 	Ending_UNFIT     Ending = 33
 	Ending_DISTURBED Ending = 34 // a signal or a passing shortage on the worker has ended the attempt
+	Ending_ELSEWHERE Ending = 35 // the worker does not see the folder of Assign.folder; it uses no retry either
 )
 
 // Enum value maps for Ending.
@@ -183,6 +184,7 @@ var (
 		32: "INCOMPLETE",
 		33: "UNFIT",
 		34: "DISTURBED",
+		35: "ELSEWHERE",
 	}
 	Ending_value = map[string]int32{
 		"ENDING_UNSPECIFIED": 0,
@@ -195,6 +197,7 @@ var (
 		"INCOMPLETE":         32,
 		"UNFIT":              33,
 		"DISTURBED":          34,
+		"ELSEWHERE":          35,
 	}
 )
 
@@ -4356,6 +4359,7 @@ type JobSpec struct {
 	Argv          []string     `protobuf:"bytes,501,rep,name=argv,proto3" json:"argv,omitempty"`                             // for commands: the line from which those of the tasks are made
 	KeepFiles     bool         `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // as in the Work of each task
 	Parameters    []string     `protobuf:"bytes,524,rep,name=parameters,proto3" json:"parameters,omitempty"`                 // for programs: the names of the parameters of call, if it has several
+	Here          *Here        `protobuf:"bytes,740,opt,name=here,proto3" json:"here,omitempty"`                             // for commands that run in the folder of the client; from feature level 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4488,6 +4492,143 @@ func (x *JobSpec) GetParameters() []string {
 	return nil
 }
 
+func (x *JobSpec) GetHere() *Here {
+	if x != nil {
+		return x.Here
+	}
+	return nil
+}
+
+// Here describes the folder of a client. The tasks that run there have a need that begins with "folder:".
+type Here struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Folder        *FileID                `protobuf:"bytes,1,opt,name=folder,proto3" json:"folder,omitempty"`
+	Mark          *FileID                `protobuf:"bytes,2,opt,name=mark,proto3" json:"mark,omitempty"` // a file that the client has created for the job, and that has the locks of the inputs
+	Host          string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"` // name of the only machine whose workers may run the tasks; empty: all that see the folder
+	Env           []string               `protobuf:"bytes,4,rep,name=env,proto3" json:"env,omitempty"`   // search paths, home and locale of the client, as NAME=VALUE and sorted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Here) Reset() {
+	*x = Here{}
+	mi := &file_farm_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Here) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Here) ProtoMessage() {}
+
+func (x *Here) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Here.ProtoReflect.Descriptor instead.
+func (*Here) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *Here) GetFolder() *FileID {
+	if x != nil {
+		return x.Folder
+	}
+	return nil
+}
+
+func (x *Here) GetMark() *FileID {
+	if x != nil {
+		return x.Mark
+	}
+	return nil
+}
+
+func (x *Here) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *Here) GetEnv() []string {
+	if x != nil {
+		return x.Env
+	}
+	return nil
+}
+
+// FileID tells a file from its copies.
+type FileID struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"` // absolute
+	Inode         uint64                 `protobuf:"varint,2,opt,name=inode,proto3" json:"inode,omitempty"`
+	Created       int64                  `protobuf:"varint,3,opt,name=created,proto3" json:"created,omitempty"` // 0 if the file system does not say
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileID) Reset() {
+	*x = FileID{}
+	mi := &file_farm_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileID) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileID) ProtoMessage() {}
+
+func (x *FileID) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileID.ProtoReflect.Descriptor instead.
+func (*FileID) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *FileID) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *FileID) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
+func (x *FileID) GetCreated() int64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
 type SealJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4499,7 +4640,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4511,7 +4652,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4524,7 +4665,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{41}
+	return file_farm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SealJob) GetId() string {
@@ -4558,7 +4699,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4570,7 +4711,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4583,7 +4724,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{42}
+	return file_farm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetJob) GetId() string {
@@ -4611,7 +4752,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4623,7 +4764,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4636,7 +4777,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{43}
+	return file_farm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *LimitJob) GetId() string {
@@ -4662,7 +4803,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4674,7 +4815,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4687,7 +4828,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{44}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CancelJob) GetId() string {
@@ -4709,7 +4850,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4721,7 +4862,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4734,7 +4875,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -4768,7 +4909,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4780,7 +4921,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4793,7 +4934,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RetryJob) GetId() string {
@@ -4842,7 +4983,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4854,7 +4995,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4867,7 +5008,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListJobs) GetState() string {
@@ -4894,7 +5035,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4906,7 +5047,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4919,7 +5060,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -4947,7 +5088,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4959,7 +5100,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4972,7 +5113,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -5000,7 +5141,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5012,7 +5153,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5025,7 +5166,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -5104,6 +5245,7 @@ type Task struct {
 	PeakMemory    int64     `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`
 	Files         *Manifest `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`         // as in Complete. The farm keeps the chunks as long as the task
 	Discarded     string    `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"` // one of the files that the task has created, if it does not keep files
+	Notice        string    `protobuf:"bytes,740,opt,name=notice,proto3" json:"notice,omitempty"`       // a sentence of the worker that the user should read once for each job
 	Took          int64     `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`          // time on its worker, for a task of a map; 0 if it is not known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5111,7 +5253,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5123,7 +5265,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5136,7 +5278,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Task) GetId() string {
@@ -5531,6 +5673,13 @@ func (x *Task) GetDiscarded() string {
 	return ""
 }
 
+func (x *Task) GetNotice() string {
+	if x != nil {
+		return x.Notice
+	}
+	return ""
+}
+
 func (x *Task) GetTook() int64 {
 	if x != nil {
 		return x.Took
@@ -5552,7 +5701,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5564,7 +5713,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5577,7 +5726,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -5635,7 +5784,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5647,7 +5796,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5660,7 +5809,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TaskError) GetKind() string {
@@ -5715,6 +5864,7 @@ type Outcome struct {
 	Missing       []*InputError `protobuf:"bytes,157,rep,name=missing,proto3" json:"missing,omitempty"`
 	Whole         *Manifest     `protobuf:"bytes,158,opt,name=whole,proto3" json:"whole,omitempty"`
 	Discarded     string        `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"`
+	Notice        string        `protobuf:"bytes,740,opt,name=notice,proto3" json:"notice,omitempty"`
 	Took          int64         `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5722,7 +5872,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5734,7 +5884,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5747,7 +5897,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -5876,6 +6026,13 @@ func (x *Outcome) GetDiscarded() string {
 	return ""
 }
 
+func (x *Outcome) GetNotice() string {
+	if x != nil {
+		return x.Notice
+	}
+	return ""
+}
+
 func (x *Outcome) GetTook() int64 {
 	if x != nil {
 		return x.Took
@@ -5894,7 +6051,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5906,7 +6063,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5919,7 +6076,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -5947,7 +6104,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5959,7 +6116,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5972,7 +6129,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -6009,7 +6166,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6021,7 +6178,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6034,7 +6191,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Failure) GetTask() string {
@@ -6087,7 +6244,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6099,7 +6256,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6112,7 +6269,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -6170,7 +6327,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6182,7 +6339,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6195,7 +6352,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -6262,7 +6419,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6274,7 +6431,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6287,7 +6444,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 type Overview struct {
@@ -6308,7 +6465,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6320,7 +6477,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6333,7 +6490,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -6424,7 +6581,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6436,7 +6593,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6449,7 +6606,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -6535,7 +6692,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6547,7 +6704,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6560,7 +6717,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -6613,7 +6770,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6625,7 +6782,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6638,7 +6795,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -6705,7 +6862,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6717,7 +6874,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6730,7 +6887,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -6787,7 +6944,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6799,7 +6956,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6812,7 +6969,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -6864,7 +7021,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6876,7 +7033,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6889,7 +7046,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -6992,7 +7149,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7004,7 +7161,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7017,7 +7174,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *GetWork) GetTask() string {
@@ -7039,7 +7196,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7051,7 +7208,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7064,7 +7221,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -7104,7 +7261,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7116,7 +7273,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7129,7 +7286,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -7148,7 +7305,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7160,7 +7317,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7173,7 +7330,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -7195,7 +7352,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7207,7 +7364,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7220,7 +7377,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -7262,7 +7419,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7274,7 +7431,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7287,7 +7444,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ItemChange) GetName() string {
@@ -7323,7 +7480,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7335,7 +7492,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7348,7 +7505,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -7391,7 +7548,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7403,7 +7560,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7416,7 +7573,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -7485,7 +7642,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7497,7 +7654,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7510,7 +7667,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -7548,7 +7705,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7560,7 +7717,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7573,7 +7730,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Namespace) GetName() string {
@@ -7677,7 +7834,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7689,7 +7846,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7702,7 +7859,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -7725,7 +7882,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7737,7 +7894,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7750,7 +7907,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -7800,7 +7957,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7812,7 +7969,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7825,7 +7982,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -7867,7 +8024,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7879,7 +8036,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7892,7 +8049,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Declaration) GetName() string {
@@ -7945,13 +8102,14 @@ type Job struct {
 	Cancelled     uint64   `protobuf:"varint,526,opt,name=cancelled,proto3" json:"cancelled,omitempty"`                              // cancelled tasks among failed; counted from feature level 3
 	FoldCancelled uint64   `protobuf:"varint,527,opt,name=fold_cancelled,json=foldCancelled,proto3" json:"fold_cancelled,omitempty"` // the same for fold_failed
 	Concurrency   uint32   `protobuf:"varint,650,opt,name=concurrency,proto3" json:"concurrency,omitempty"`                          // see LimitJob
+	Unseen        string   `protobuf:"bytes,740,opt,name=unseen,proto3" json:"unseen,omitempty"`                                     // with spec.here: names the workers that have lately not seen its folder, and says why
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7963,7 +8121,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7976,7 +8134,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Job) GetId() string {
@@ -8154,6 +8312,13 @@ func (x *Job) GetConcurrency() uint32 {
 	return 0
 }
 
+func (x *Job) GetUnseen() string {
+	if x != nil {
+		return x.Unseen
+	}
+	return ""
+}
+
 type JobList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // the newest first
@@ -8163,7 +8328,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8175,7 +8340,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8188,7 +8353,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -8227,7 +8392,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8239,7 +8404,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8252,7 +8417,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Status) GetLeader() string {
@@ -8410,7 +8575,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8422,7 +8587,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8435,7 +8600,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Problem) GetKind() string {
@@ -8492,7 +8657,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8504,7 +8669,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8517,7 +8682,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -8558,7 +8723,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8570,7 +8735,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8583,7 +8748,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -8634,7 +8799,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8646,7 +8811,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8659,7 +8824,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -8877,7 +9042,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8889,7 +9054,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8902,7 +9067,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -8947,7 +9112,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8959,7 +9124,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8972,7 +9137,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -9108,7 +9273,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9120,7 +9285,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9133,7 +9298,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SetAside) GetWork() string {
@@ -9182,7 +9347,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9194,7 +9359,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9207,7 +9372,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -9246,7 +9411,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9258,7 +9423,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9271,7 +9436,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -9358,7 +9523,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9370,7 +9535,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9383,7 +9548,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Output) GetTask() string {
@@ -9434,7 +9599,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9446,7 +9611,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9459,7 +9624,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Progress) GetTask() string {
@@ -9520,7 +9685,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9532,7 +9697,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9545,7 +9710,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -9659,7 +9824,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9671,7 +9836,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9684,7 +9849,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -9756,7 +9921,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9768,7 +9933,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9781,7 +9946,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -9823,7 +9988,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9835,7 +10000,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9848,7 +10013,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -9874,7 +10039,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9886,7 +10051,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9899,7 +10064,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -9938,7 +10103,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9950,7 +10115,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9963,7 +10128,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Hello) GetWorker() string {
@@ -10083,7 +10248,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10095,7 +10260,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10108,7 +10273,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -10143,7 +10308,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10155,7 +10320,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10168,7 +10333,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -10193,7 +10358,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10205,7 +10370,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10218,7 +10383,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 type Location struct {
@@ -10234,7 +10399,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10246,7 +10411,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10259,7 +10424,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Location) GetCluster() string {
@@ -10307,7 +10472,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10319,7 +10484,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10332,7 +10497,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Piece) GetData() []byte {
@@ -10356,7 +10521,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10368,7 +10533,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10381,7 +10546,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -10434,7 +10599,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10446,7 +10611,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10459,7 +10624,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Complete) GetTask() string {
@@ -10603,7 +10768,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10615,7 +10780,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10628,7 +10793,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -10685,7 +10850,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10697,7 +10862,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10710,7 +10875,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Item) GetKey() string {
@@ -10752,7 +10917,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10764,7 +10929,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10777,7 +10942,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -10808,7 +10973,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10820,7 +10985,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10833,7 +10998,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -10868,7 +11033,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10880,7 +11045,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10893,7 +11058,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Executable) GetArch() string {
@@ -10920,7 +11085,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10932,7 +11097,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10945,7 +11110,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -10972,7 +11137,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10984,7 +11149,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10997,7 +11162,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -11025,7 +11190,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11037,7 +11202,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11050,7 +11215,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -11083,7 +11248,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11095,7 +11260,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11108,7 +11273,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -11128,7 +11293,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11140,7 +11305,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11153,7 +11318,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -11180,7 +11345,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11192,7 +11357,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11205,7 +11370,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -11232,7 +11397,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11244,7 +11409,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11257,7 +11422,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -11288,7 +11453,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11300,7 +11465,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11313,7 +11478,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -11489,7 +11654,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11501,7 +11666,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11514,7 +11679,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -11562,13 +11727,14 @@ type Assign struct {
 	By             string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                  // for programs and commands: token whose rights the task has; empty in an open farm
 	Grants         []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                          // those of the task's needs that begin with "grant:"
 	MayBlameWorker bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"` // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
+	Folder         string                 `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`                                          // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11580,7 +11746,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11593,7 +11759,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Assign) GetTask() string {
@@ -11799,6 +11965,13 @@ func (x *Assign) GetMayBlameWorker() bool {
 	return false
 }
 
+func (x *Assign) GetFolder() string {
+	if x != nil {
+		return x.Folder
+	}
+	return ""
+}
+
 // Dependency contains the result of a task that another task depends on.
 type Dependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -11813,7 +11986,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11825,7 +11998,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11838,7 +12011,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Dependency) GetTask() string {
@@ -11890,7 +12063,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11902,7 +12075,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11915,7 +12088,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -11955,7 +12128,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11967,7 +12140,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11980,7 +12153,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Shared) GetOwn() string {
@@ -12029,7 +12202,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12041,7 +12214,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12054,7 +12227,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -12083,7 +12256,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12095,7 +12268,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12108,7 +12281,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -12144,7 +12317,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12156,7 +12329,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12169,7 +12342,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -12205,7 +12378,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12217,7 +12390,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12230,7 +12403,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -12270,7 +12443,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12282,7 +12455,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12295,7 +12468,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Commit) GetId() string {
@@ -12336,7 +12509,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12348,7 +12521,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12361,7 +12534,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -12405,7 +12578,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12417,7 +12590,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12430,7 +12603,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -12472,7 +12645,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12484,7 +12657,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12497,7 +12670,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -12525,7 +12698,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12537,7 +12710,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12550,7 +12723,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -12583,7 +12756,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12595,7 +12768,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12608,7 +12781,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -12667,7 +12840,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12679,7 +12852,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12692,7 +12865,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -12746,7 +12919,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12758,7 +12931,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12771,7 +12944,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 type RemoveRequest struct {
@@ -12783,7 +12956,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12795,7 +12968,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12808,7 +12981,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -12829,7 +13002,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12841,7 +13014,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12854,7 +13027,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -12886,7 +13059,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12898,7 +13071,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12911,7 +13084,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 type TrustReply struct {
@@ -12923,7 +13096,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12935,7 +13108,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12948,7 +13121,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -12972,7 +13145,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12984,7 +13157,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12997,7 +13170,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Security) GetMode() string {
@@ -13050,7 +13223,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13062,7 +13235,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13075,7 +13248,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Token) GetId() string {
@@ -13181,7 +13354,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13193,7 +13366,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13206,7 +13379,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -13240,7 +13413,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13252,7 +13425,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13265,7 +13438,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -13284,7 +13457,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13296,7 +13469,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13309,7 +13482,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -13328,7 +13501,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13340,7 +13513,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13353,7 +13526,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -13373,7 +13546,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13385,7 +13558,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13398,7 +13571,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *RenewToken) GetId() string {
@@ -13418,7 +13591,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13430,7 +13603,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13443,7 +13616,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -13462,7 +13635,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13474,7 +13647,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13487,7 +13660,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -13511,7 +13684,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13523,7 +13696,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13536,7 +13709,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -13591,7 +13764,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13603,7 +13776,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13616,7 +13789,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -13635,7 +13808,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13647,7 +13820,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13660,7 +13833,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -13673,7 +13846,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13685,7 +13858,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13698,7 +13871,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -13720,7 +13893,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13732,7 +13905,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13745,7 +13918,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Enroll) GetNode() string {
@@ -13778,7 +13951,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13790,7 +13963,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13803,7 +13976,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -13816,7 +13989,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13828,7 +14001,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13841,7 +14014,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -14183,7 +14356,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"?\n" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
-	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xf6\x03\n" +
+	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\x9a\x04\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -14201,11 +14374,21 @@ const file_farm_proto_rawDesc = "" +
 	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x12\x1f\n" +
 	"\n" +
 	"parameters\x18\x8c\x04 \x03(\tR\n" +
-	"parameters\x1a8\n" +
+	"parameters\x12\"\n" +
+	"\x04here\x18\xe4\x05 \x01(\v2\r.farm.v1.HereR\x04here\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"H\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"z\n" +
+	"\x04Here\x12'\n" +
+	"\x06folder\x18\x01 \x01(\v2\x0f.farm.v1.FileIDR\x06folder\x12#\n" +
+	"\x04mark\x18\x02 \x01(\v2\x0f.farm.v1.FileIDR\x04mark\x12\x12\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\x12\x10\n" +
+	"\x03env\x18\x04 \x03(\tR\x03env\"L\n" +
+	"\x06FileID\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
+	"\x05inode\x18\x02 \x01(\x04R\x05inode\x12\x18\n" +
+	"\acreated\x18\x03 \x01(\x03R\acreated\"H\n" +
 	"\aSealJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x17\n" +
@@ -14238,7 +14421,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x90\r\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xa9\r\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -14302,7 +14485,8 @@ const file_farm_proto_rawDesc = "" +
 	"\vpeak_memory\x18\xd7\x03 \x01(\x03R\n" +
 	"peakMemory\x12(\n" +
 	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1d\n" +
-	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x13\n" +
+	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x17\n" +
+	"\x06notice\x18\xe4\x05 \x01(\tR\x06notice\x12\x13\n" +
 	"\x04took\x18\x90\x04 \x01(\x03R\x04took\"\xa7\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
@@ -14315,7 +14499,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x03(\tR\x05stack\x12\x10\n" +
-	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xed\x04\n" +
+	"\x03raw\x18\x04 \x01(\fR\x03raw\"\x86\x05\n" +
 	"\aOutcome\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -14338,7 +14522,8 @@ const file_farm_proto_rawDesc = "" +
 	"\fstderr_bytes\x18\x9c\x01 \x01(\x04R\vstderrBytes\x12.\n" +
 	"\amissing\x18\x9d\x01 \x03(\v2\x13.farm.v1.InputErrorR\amissing\x12(\n" +
 	"\x05whole\x18\x9e\x01 \x01(\v2\x11.farm.v1.ManifestR\x05whole\x12\x1d\n" +
-	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x13\n" +
+	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x17\n" +
+	"\x06notice\x18\xe4\x05 \x01(\tR\x06notice\x12\x13\n" +
 	"\x04took\x18\x90\x04 \x01(\x03R\x04took\"L\n" +
 	"\n" +
 	"InputError\x12\x14\n" +
@@ -14518,7 +14703,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xc0\x05\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xd9\x05\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -14553,7 +14738,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04spec\x18\xf7\x03 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x1d\n" +
 	"\tcancelled\x18\x8e\x04 \x01(\x04R\tcancelled\x12&\n" +
 	"\x0efold_cancelled\x18\x8f\x04 \x01(\x04R\rfoldCancelled\x12!\n" +
-	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\"+\n" +
+	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\x12\x17\n" +
+	"\x06unseen\x18\xe4\x05 \x01(\tR\x06unseen\"+\n" +
 	"\aJobList\x12 \n" +
 	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xf2\x04\n" +
 	"\x06Status\x12\x16\n" +
@@ -14840,7 +15026,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xfd\x06\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\x96\a\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -14872,7 +15058,8 @@ const file_farm_proto_rawDesc = "" +
 	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12\x0f\n" +
 	"\x02by\x18\xf5\x03 \x01(\tR\x02by\x12\x17\n" +
 	"\x06grants\x18\xf6\x03 \x03(\tR\x06grants\x12)\n" +
-	"\x10may_blame_worker\x18\xd8\x04 \x01(\bR\x0emayBlameWorker\"\xa8\x01\n" +
+	"\x10may_blame_worker\x18\xd8\x04 \x01(\bR\x0emayBlameWorker\x12\x17\n" +
+	"\x06folder\x18\xe4\x05 \x01(\tR\x06folder\"\xa8\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -15038,7 +15225,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eMISSING_CHUNKS\x10\x01\x12\x10\n" +
 	"\fUPLOADS_FULL\x10\x02\x12\x10\n" +
-	"\fUNKNOWN_CALL\x10\x03*\x9a\x01\n" +
+	"\fUNKNOWN_CALL\x10\x03*\xa9\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aSUCCESS\x10\x01\x12\v\n" +
@@ -15050,7 +15237,8 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"INCOMPLETE\x10 \x12\t\n" +
 	"\x05UNFIT\x10!\x12\r\n" +
-	"\tDISTURBED\x10\"2\xc3\x01\n" +
+	"\tDISTURBED\x10\"\x12\r\n" +
+	"\tELSEWHERE\x10#2\xc3\x01\n" +
 	"\x04Farm\x12*\n" +
 	"\x02Do\x12\x0e.farm.v1.Calls\x1a\x10.farm.v1.Replies(\x010\x01\x12$\n" +
 	"\x03One\x12\r.farm.v1.Call\x1a\x0e.farm.v1.Reply\x120\n" +
@@ -15087,7 +15275,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 166)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 168)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -15133,131 +15321,133 @@ var file_farm_proto_goTypes = []any{
 	(*ImportNamespace)(nil),   // 41: farm.v1.ImportNamespace
 	(*OpenJob)(nil),           // 42: farm.v1.OpenJob
 	(*JobSpec)(nil),           // 43: farm.v1.JobSpec
-	(*SealJob)(nil),           // 44: farm.v1.SealJob
-	(*GetJob)(nil),            // 45: farm.v1.GetJob
-	(*LimitJob)(nil),          // 46: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 47: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 48: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 49: farm.v1.RetryJob
-	(*ListJobs)(nil),          // 50: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 51: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 52: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 53: farm.v1.StopWorker
-	(*Task)(nil),              // 54: farm.v1.Task
-	(*AttemptLog)(nil),        // 55: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 56: farm.v1.TaskError
-	(*Outcome)(nil),           // 57: farm.v1.Outcome
-	(*InputError)(nil),        // 58: farm.v1.InputError
-	(*FailureList)(nil),       // 59: farm.v1.FailureList
-	(*Failure)(nil),           // 60: farm.v1.Failure
-	(*TaskList)(nil),          // 61: farm.v1.TaskList
-	(*SearchTasks)(nil),       // 62: farm.v1.SearchTasks
-	(*GetOverview)(nil),       // 63: farm.v1.GetOverview
-	(*Overview)(nil),          // 64: farm.v1.Overview
-	(*QueueActivity)(nil),     // 65: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 66: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 67: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 68: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 69: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 70: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 71: farm.v1.GetWork
-	(*TaskWork)(nil),          // 72: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 73: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 74: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 75: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 76: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 77: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 78: farm.v1.Variable
-	(*NamespaceList)(nil),     // 79: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 80: farm.v1.Namespace
-	(*History)(nil),           // 81: farm.v1.History
-	(*Version)(nil),           // 82: farm.v1.Version
-	(*VariableInfo)(nil),      // 83: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 84: farm.v1.Declaration
-	(*Job)(nil),               // 85: farm.v1.Job
-	(*JobList)(nil),           // 86: farm.v1.JobList
-	(*Status)(nil),            // 87: farm.v1.Status
-	(*Problem)(nil),           // 88: farm.v1.Problem
-	(*LimitUsage)(nil),        // 89: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 90: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 91: farm.v1.NodeInfo
-	(*Mark)(nil),              // 92: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 93: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 94: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 95: farm.v1.WatchRequest
-	(*Event)(nil),             // 96: farm.v1.Event
-	(*Output)(nil),            // 97: farm.v1.Output
-	(*Progress)(nil),          // 98: farm.v1.Progress
-	(*FromWorker)(nil),        // 99: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 100: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 101: farm.v1.CheckpointReply
-	(*Use)(nil),               // 102: farm.v1.Use
-	(*Slots)(nil),             // 103: farm.v1.Slots
-	(*Hello)(nil),             // 104: farm.v1.Hello
-	(*Resources)(nil),         // 105: farm.v1.Resources
-	(*Usage)(nil),             // 106: farm.v1.Usage
-	(*LocateRequest)(nil),     // 107: farm.v1.LocateRequest
-	(*Location)(nil),          // 108: farm.v1.Location
-	(*Piece)(nil),             // 109: farm.v1.Piece
-	(*AttemptRef)(nil),        // 110: farm.v1.AttemptRef
-	(*Complete)(nil),          // 111: farm.v1.Complete
-	(*Condition)(nil),         // 112: farm.v1.Condition
-	(*Item)(nil),              // 113: farm.v1.Item
-	(*Manifest)(nil),          // 114: farm.v1.Manifest
-	(*Attachments)(nil),       // 115: farm.v1.Attachments
-	(*Executable)(nil),        // 116: farm.v1.Executable
-	(*OfferParts)(nil),        // 117: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 118: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 119: farm.v1.PutParts
-	(*PartsKept)(nil),         // 120: farm.v1.PartsKept
-	(*GetParts)(nil),          // 121: farm.v1.GetParts
-	(*PartsFound)(nil),        // 122: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 123: farm.v1.ToWorker
-	(*Instruction)(nil),       // 124: farm.v1.Instruction
-	(*Welcome)(nil),           // 125: farm.v1.Welcome
-	(*Assign)(nil),            // 126: farm.v1.Assign
-	(*Dependency)(nil),        // 127: farm.v1.Dependency
-	(*Load)(nil),              // 128: farm.v1.Load
-	(*Shared)(nil),            // 129: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 130: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 131: farm.v1.Stamp
-	(*Access)(nil),            // 132: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 133: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 134: farm.v1.Commit
-	(*ReadVariables)(nil),     // 135: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 136: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 137: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 138: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 139: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 140: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 141: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 142: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 143: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 144: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 145: farm.v1.TrustReply
-	(*Security)(nil),          // 146: farm.v1.Security
-	(*Token)(nil),             // 147: farm.v1.Token
-	(*CreateToken)(nil),       // 148: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 149: farm.v1.ListTokens
-	(*TokenList)(nil),         // 150: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 151: farm.v1.RemoveToken
-	(*RenewToken)(nil),        // 152: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 153: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 154: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 155: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 156: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 157: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 158: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 159: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 160: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 161: farm.v1.BackupData
-	nil,                       // 162: farm.v1.Work.ArgsEntry
-	nil,                       // 163: farm.v1.Work.FilesEntry
-	nil,                       // 164: farm.v1.Submit.ResourcesEntry
-	nil,                       // 165: farm.v1.JobSpec.FilesEntry
-	nil,                       // 166: farm.v1.Overview.TasksEntry
-	nil,                       // 167: farm.v1.TaskWork.FilesEntry
-	nil,                       // 168: farm.v1.Resources.CountedEntry
+	(*Here)(nil),              // 44: farm.v1.Here
+	(*FileID)(nil),            // 45: farm.v1.FileID
+	(*SealJob)(nil),           // 46: farm.v1.SealJob
+	(*GetJob)(nil),            // 47: farm.v1.GetJob
+	(*LimitJob)(nil),          // 48: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 49: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 50: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 51: farm.v1.RetryJob
+	(*ListJobs)(nil),          // 52: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 53: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 54: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 55: farm.v1.StopWorker
+	(*Task)(nil),              // 56: farm.v1.Task
+	(*AttemptLog)(nil),        // 57: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 58: farm.v1.TaskError
+	(*Outcome)(nil),           // 59: farm.v1.Outcome
+	(*InputError)(nil),        // 60: farm.v1.InputError
+	(*FailureList)(nil),       // 61: farm.v1.FailureList
+	(*Failure)(nil),           // 62: farm.v1.Failure
+	(*TaskList)(nil),          // 63: farm.v1.TaskList
+	(*SearchTasks)(nil),       // 64: farm.v1.SearchTasks
+	(*GetOverview)(nil),       // 65: farm.v1.GetOverview
+	(*Overview)(nil),          // 66: farm.v1.Overview
+	(*QueueActivity)(nil),     // 67: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 68: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 69: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 70: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 71: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 72: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 73: farm.v1.GetWork
+	(*TaskWork)(nil),          // 74: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 75: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 76: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 77: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 78: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 79: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 80: farm.v1.Variable
+	(*NamespaceList)(nil),     // 81: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 82: farm.v1.Namespace
+	(*History)(nil),           // 83: farm.v1.History
+	(*Version)(nil),           // 84: farm.v1.Version
+	(*VariableInfo)(nil),      // 85: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 86: farm.v1.Declaration
+	(*Job)(nil),               // 87: farm.v1.Job
+	(*JobList)(nil),           // 88: farm.v1.JobList
+	(*Status)(nil),            // 89: farm.v1.Status
+	(*Problem)(nil),           // 90: farm.v1.Problem
+	(*LimitUsage)(nil),        // 91: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 92: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 93: farm.v1.NodeInfo
+	(*Mark)(nil),              // 94: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 95: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 96: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 97: farm.v1.WatchRequest
+	(*Event)(nil),             // 98: farm.v1.Event
+	(*Output)(nil),            // 99: farm.v1.Output
+	(*Progress)(nil),          // 100: farm.v1.Progress
+	(*FromWorker)(nil),        // 101: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 102: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 103: farm.v1.CheckpointReply
+	(*Use)(nil),               // 104: farm.v1.Use
+	(*Slots)(nil),             // 105: farm.v1.Slots
+	(*Hello)(nil),             // 106: farm.v1.Hello
+	(*Resources)(nil),         // 107: farm.v1.Resources
+	(*Usage)(nil),             // 108: farm.v1.Usage
+	(*LocateRequest)(nil),     // 109: farm.v1.LocateRequest
+	(*Location)(nil),          // 110: farm.v1.Location
+	(*Piece)(nil),             // 111: farm.v1.Piece
+	(*AttemptRef)(nil),        // 112: farm.v1.AttemptRef
+	(*Complete)(nil),          // 113: farm.v1.Complete
+	(*Condition)(nil),         // 114: farm.v1.Condition
+	(*Item)(nil),              // 115: farm.v1.Item
+	(*Manifest)(nil),          // 116: farm.v1.Manifest
+	(*Attachments)(nil),       // 117: farm.v1.Attachments
+	(*Executable)(nil),        // 118: farm.v1.Executable
+	(*OfferParts)(nil),        // 119: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 120: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 121: farm.v1.PutParts
+	(*PartsKept)(nil),         // 122: farm.v1.PartsKept
+	(*GetParts)(nil),          // 123: farm.v1.GetParts
+	(*PartsFound)(nil),        // 124: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 125: farm.v1.ToWorker
+	(*Instruction)(nil),       // 126: farm.v1.Instruction
+	(*Welcome)(nil),           // 127: farm.v1.Welcome
+	(*Assign)(nil),            // 128: farm.v1.Assign
+	(*Dependency)(nil),        // 129: farm.v1.Dependency
+	(*Load)(nil),              // 130: farm.v1.Load
+	(*Shared)(nil),            // 131: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 132: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 133: farm.v1.Stamp
+	(*Access)(nil),            // 134: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 135: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 136: farm.v1.Commit
+	(*ReadVariables)(nil),     // 137: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 138: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 139: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 140: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 141: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 142: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 143: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 144: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 145: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 146: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 147: farm.v1.TrustReply
+	(*Security)(nil),          // 148: farm.v1.Security
+	(*Token)(nil),             // 149: farm.v1.Token
+	(*CreateToken)(nil),       // 150: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 151: farm.v1.ListTokens
+	(*TokenList)(nil),         // 152: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 153: farm.v1.RemoveToken
+	(*RenewToken)(nil),        // 154: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 155: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 156: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 157: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 158: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 159: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 160: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 161: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 162: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 163: farm.v1.BackupData
+	nil,                       // 164: farm.v1.Work.ArgsEntry
+	nil,                       // 165: farm.v1.Work.FilesEntry
+	nil,                       // 166: farm.v1.Submit.ResourcesEntry
+	nil,                       // 167: farm.v1.JobSpec.FilesEntry
+	nil,                       // 168: farm.v1.Overview.TasksEntry
+	nil,                       // 169: farm.v1.TaskWork.FilesEntry
+	nil,                       // 170: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -15267,12 +15457,12 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	30,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	31,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	62,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	63,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	68,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	71,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	73,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	77,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	64,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	65,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	70,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	73,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	75,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	79,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	32,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	33,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	34,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -15283,17 +15473,17 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	40,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	41,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	135, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	134, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	137, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	136, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	42,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	44,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	45,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	47,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	46,  // 29: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	50,  // 30: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	48,  // 31: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	49,  // 32: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	51,  // 33: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	46,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	47,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	49,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	48,  // 29: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	52,  // 30: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	50,  // 31: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	51,  // 32: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	53,  // 33: farm.v1.Call.status:type_name -> farm.v1.GetStatus
 	22,  // 34: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
 	23,  // 35: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
 	10,  // 36: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
@@ -15302,52 +15492,52 @@ var file_farm_proto_depIdxs = []int32{
 	18,  // 39: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
 	19,  // 40: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
 	20,  // 41: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	52,  // 42: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	53,  // 43: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	54,  // 42: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	55,  // 43: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	12,  // 44: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	148, // 45: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	149, // 46: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	151, // 47: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	152, // 48: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	153, // 49: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	156, // 50: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	157, // 51: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	158, // 52: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	159, // 53: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	90,  // 54: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	150, // 45: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	151, // 46: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	153, // 47: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	154, // 48: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	155, // 49: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	158, // 50: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	159, // 51: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	160, // 52: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	161, // 53: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	92,  // 54: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	7,   // 55: farm.v1.Reply.error:type_name -> farm.v1.Error
-	54,  // 56: farm.v1.Reply.task:type_name -> farm.v1.Task
-	61,  // 57: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	64,  // 58: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	69,  // 59: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	72,  // 60: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	74,  // 61: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	78,  // 62: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	136, // 63: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	79,  // 64: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	80,  // 65: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	81,  // 66: farm.v1.Reply.history:type_name -> farm.v1.History
-	85,  // 67: farm.v1.Reply.job:type_name -> farm.v1.Job
-	86,  // 68: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	59,  // 69: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	87,  // 70: farm.v1.Reply.status:type_name -> farm.v1.Status
+	56,  // 56: farm.v1.Reply.task:type_name -> farm.v1.Task
+	63,  // 57: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	66,  // 58: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	71,  // 59: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	74,  // 60: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	76,  // 61: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	80,  // 62: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	138, // 63: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	81,  // 64: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	82,  // 65: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	83,  // 66: farm.v1.Reply.history:type_name -> farm.v1.History
+	87,  // 67: farm.v1.Reply.job:type_name -> farm.v1.Job
+	88,  // 68: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	61,  // 69: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	89,  // 70: farm.v1.Reply.status:type_name -> farm.v1.Status
 	25,  // 71: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
 	15,  // 72: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
 	16,  // 73: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	93,  // 74: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	95,  // 74: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	13,  // 75: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	146, // 76: farm.v1.Reply.security:type_name -> farm.v1.Security
-	150, // 77: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	154, // 78: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	148, // 76: farm.v1.Reply.security:type_name -> farm.v1.Security
+	152, // 77: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	156, // 78: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 79: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 80: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	162, // 81: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	164, // 81: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	33,  // 82: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	163, // 83: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	165, // 83: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	8,   // 84: farm.v1.Submit.work:type_name -> farm.v1.Work
 	21,  // 85: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	164, // 86: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	115, // 87: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	166, // 86: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	117, // 87: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	14,  // 88: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	7,   // 89: farm.v1.Refusal.error:type_name -> farm.v1.Error
 	9,   // 90: farm.v1.Schedule.task:type_name -> farm.v1.Submit
@@ -15359,171 +15549,174 @@ var file_farm_proto_depIdxs = []int32{
 	24,  // 96: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	24,  // 97: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	27,  // 98: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	114, // 99: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	113, // 100: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	116, // 99: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	115, // 100: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	43,  // 101: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	165, // 102: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	115, // 103: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	56,  // 104: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	58,  // 105: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	58,  // 106: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	114, // 107: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	114, // 108: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	98,  // 109: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	55,  // 110: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	9,   // 111: farm.v1.Task.options:type_name -> farm.v1.Submit
-	114, // 112: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	56,  // 113: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	106, // 114: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	56,  // 115: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	58,  // 116: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	58,  // 117: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	114, // 118: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	56,  // 119: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	60,  // 120: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	56,  // 121: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	54,  // 122: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	31,  // 123: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	166, // 124: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	65,  // 125: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	66,  // 126: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	67,  // 127: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	66,  // 128: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	70,  // 129: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	106, // 130: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	8,   // 131: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	167, // 132: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	115, // 133: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	75,  // 134: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	76,  // 135: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	114, // 136: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	80,  // 137: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	83,  // 138: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	84,  // 139: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	113, // 140: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	82,  // 141: farm.v1.History.versions:type_name -> farm.v1.Version
-	43,  // 142: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	85,  // 143: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	91,  // 144: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	93,  // 145: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	26,  // 146: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	146, // 147: farm.v1.Status.security:type_name -> farm.v1.Security
-	88,  // 148: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	92,  // 149: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	138, // 150: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	89,  // 151: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	105, // 152: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	105, // 153: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	94,  // 154: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	97,  // 155: farm.v1.Event.output:type_name -> farm.v1.Output
-	98,  // 156: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	54,  // 157: farm.v1.Event.task:type_name -> farm.v1.Task
-	104, // 158: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	111, // 159: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	110, // 160: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	110, // 161: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	97,  // 162: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	98,  // 163: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	103, // 164: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	100, // 165: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	102, // 166: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	7,   // 167: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	110, // 168: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	110, // 169: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	105, // 170: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	168, // 171: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 172: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	113, // 173: farm.v1.Complete.put:type_name -> farm.v1.Item
-	57,  // 174: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 175: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	132, // 176: farm.v1.Complete.access:type_name -> farm.v1.Access
-	112, // 177: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	114, // 178: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	106, // 179: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	114, // 180: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	114, // 181: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	116, // 182: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	114, // 183: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	114, // 184: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	114, // 185: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 186: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 187: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 188: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	124, // 189: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	125, // 190: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	126, // 191: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	110, // 192: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	110, // 193: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	110, // 194: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	110, // 195: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	101, // 196: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	125, // 197: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 198: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	128, // 199: farm.v1.Assign.load:type_name -> farm.v1.Load
-	129, // 200: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	114, // 201: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	127, // 202: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	105, // 203: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	115, // 204: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	114, // 205: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	113, // 206: farm.v1.Load.items:type_name -> farm.v1.Item
-	130, // 207: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	110, // 208: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	131, // 209: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	113, // 210: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	131, // 211: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	133, // 212: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 213: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	113, // 214: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	132, // 215: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 216: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	131, // 217: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	131, // 218: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	137, // 219: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	78,  // 220: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 221: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	138, // 222: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	138, // 223: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 224: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	147, // 225: farm.v1.Security.token:type_name -> farm.v1.Token
-	147, // 226: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	147, // 227: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	155, // 228: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 229: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 230: farm.v1.Farm.One:input_type -> farm.v1.Call
-	95,  // 231: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	160, // 232: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	99,  // 233: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	107, // 234: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	109, // 235: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	117, // 236: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	119, // 237: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	121, // 238: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	139, // 239: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	140, // 240: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	142, // 241: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	141, // 242: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	144, // 243: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 244: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 245: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	96,  // 246: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	161, // 247: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	123, // 248: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	108, // 249: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	109, // 250: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	118, // 251: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	120, // 252: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	122, // 253: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	91,  // 254: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	143, // 255: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	143, // 256: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	143, // 257: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	145, // 258: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	244, // [244:259] is the sub-list for method output_type
-	229, // [229:244] is the sub-list for method input_type
-	229, // [229:229] is the sub-list for extension type_name
-	229, // [229:229] is the sub-list for extension extendee
-	0,   // [0:229] is the sub-list for field type_name
+	167, // 102: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	117, // 103: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	44,  // 104: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	45,  // 105: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	45,  // 106: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	58,  // 107: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	60,  // 108: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	60,  // 109: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	116, // 110: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	116, // 111: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	100, // 112: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	57,  // 113: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	9,   // 114: farm.v1.Task.options:type_name -> farm.v1.Submit
+	116, // 115: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	58,  // 116: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	108, // 117: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	58,  // 118: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	60,  // 119: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	60,  // 120: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	116, // 121: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	58,  // 122: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	62,  // 123: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	58,  // 124: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	56,  // 125: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	31,  // 126: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	168, // 127: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	67,  // 128: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	68,  // 129: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	69,  // 130: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	68,  // 131: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	72,  // 132: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	108, // 133: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	8,   // 134: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	169, // 135: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	117, // 136: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	77,  // 137: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	78,  // 138: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	116, // 139: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	82,  // 140: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	85,  // 141: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	86,  // 142: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	115, // 143: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	84,  // 144: farm.v1.History.versions:type_name -> farm.v1.Version
+	43,  // 145: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	87,  // 146: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	93,  // 147: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	95,  // 148: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	26,  // 149: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	148, // 150: farm.v1.Status.security:type_name -> farm.v1.Security
+	90,  // 151: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	94,  // 152: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	140, // 153: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	91,  // 154: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	107, // 155: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	107, // 156: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	96,  // 157: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	99,  // 158: farm.v1.Event.output:type_name -> farm.v1.Output
+	100, // 159: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	56,  // 160: farm.v1.Event.task:type_name -> farm.v1.Task
+	106, // 161: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	113, // 162: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	112, // 163: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	112, // 164: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	99,  // 165: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	100, // 166: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	105, // 167: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	102, // 168: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	104, // 169: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	7,   // 170: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	112, // 171: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	112, // 172: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	107, // 173: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	170, // 174: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 175: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	115, // 176: farm.v1.Complete.put:type_name -> farm.v1.Item
+	59,  // 177: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 178: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	134, // 179: farm.v1.Complete.access:type_name -> farm.v1.Access
+	114, // 180: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	116, // 181: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	108, // 182: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	116, // 183: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	116, // 184: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	118, // 185: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	116, // 186: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	116, // 187: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	116, // 188: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 189: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 190: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 191: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	126, // 192: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	127, // 193: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	128, // 194: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	112, // 195: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	112, // 196: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	112, // 197: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	112, // 198: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	103, // 199: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	127, // 200: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 201: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	130, // 202: farm.v1.Assign.load:type_name -> farm.v1.Load
+	131, // 203: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	116, // 204: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	129, // 205: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	107, // 206: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	117, // 207: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	116, // 208: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	115, // 209: farm.v1.Load.items:type_name -> farm.v1.Item
+	132, // 210: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	112, // 211: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	133, // 212: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	115, // 213: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	133, // 214: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	135, // 215: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 216: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	115, // 217: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	134, // 218: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 219: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	133, // 220: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	133, // 221: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	139, // 222: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	80,  // 223: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 224: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	140, // 225: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	140, // 226: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 227: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	149, // 228: farm.v1.Security.token:type_name -> farm.v1.Token
+	149, // 229: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	149, // 230: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	157, // 231: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 232: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 233: farm.v1.Farm.One:input_type -> farm.v1.Call
+	97,  // 234: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	162, // 235: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	101, // 236: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	109, // 237: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	111, // 238: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	119, // 239: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	121, // 240: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	123, // 241: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	141, // 242: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	142, // 243: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	144, // 244: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	143, // 245: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	146, // 246: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 247: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 248: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	98,  // 249: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	163, // 250: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	125, // 251: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	110, // 252: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	111, // 253: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	120, // 254: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	122, // 255: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	124, // 256: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	93,  // 257: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	145, // 258: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	145, // 259: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	145, // 260: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	147, // 261: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	247, // [247:262] is the sub-list for method output_type
+	232, // [232:247] is the sub-list for method input_type
+	232, // [232:232] is the sub-list for extension type_name
+	232, // [232:232] is the sub-list for extension extendee
+	0,   // [0:232] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -15613,13 +15806,13 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[93].OneofWrappers = []any{
+	file_farm_proto_msgTypes[95].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[121].OneofWrappers = []any{
+	file_farm_proto_msgTypes[123].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -15631,14 +15824,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[136].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[138].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   166,
+			NumMessages:   168,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

@@ -46,14 +46,15 @@ func (c *Cluster) allow() (env []string, err error) {
 	}
 	list := strings.Join(allowed, ",")
 	env = []string{"FARM_NODE_ALLOW=" + list, "FARM_NODE_WORK_DIR=" + c.opt.WorkDir, "FARM_NODE_LOCAL_FOLDER=" + c.opt.Dir}
-	switch {
-	case c.opt.NoSandbox:
+	if c.opt.NoSandbox {
 		return append(env, "FARM_NODE_NO_SANDBOX=true"), nil
-	case c.plain():
-		owner := scheduler.TokenID(scheduler.FirstToken, c.token.Secret.Fingerprint())
-		return append(env, "FARM_NODE_HIDE="+c.opt.Dir, "FARM_NODE_SANDBOX_OPTIONAL_FOR="+owner), nil
 	}
-	return append(env, "FARM_NODE_HIDE="+c.opt.Dir, sandbox.CheckedVariable+"="+list), nil
+	owner := scheduler.TokenID(scheduler.FirstToken, c.token.Secret.Fingerprint())
+	env = append(env, "FARM_NODE_HIDE="+c.opt.Dir, "FARM_NODE_SANDBOX_OPTIONAL_FOR="+owner)
+	if c.plain() {
+		return env, nil
+	}
+	return append(env, sandbox.CheckedVariable+"="+list), nil
 }
 
 // checkOpen returns an error for options that an open farm cannot follow.

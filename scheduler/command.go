@@ -119,9 +119,14 @@ const (
 	// worker has ended the attempt. Both need the level SickWorkers, see task_fault.go.
 	Unfit     Status = 33
 	Disturbed Status = 34
+	// Elsewhere means that the worker does not see the folder that the task needs, see worker_folder.go.
+	Elsewhere Status = 35
 )
 
 func (s Status) known(level uint64) bool {
+	if s == Elsewhere {
+		return level >= ClientFolders
+	}
 	return s >= Success && s <= Stopped || s == Snoozed || level >= Transactions && (s == Blocked || s == Incomplete) || level >= SickWorkers && s.faulted()
 }
 

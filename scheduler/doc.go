@@ -100,6 +100,7 @@
 //	w/<worker>                a worker
 //	H/<worker>                the failures on a worker since its last success, for each work
 //	H                         the works for which workers have been set aside
+//	F/<worker>                the folders of clients that a worker has lately not seen
 //	Q/<queue>                 a queue that is paused or has limits
 //	K/<queue>/<key>           a key of a queue: its rate and its last attempt
 //	U                         the number of unique keys that tasks hold

@@ -125,6 +125,8 @@ const (
 	lossLimits = 4
 	// JobLimits is the level from which a job can limit its running attempts, see job_limit.go.
 	JobLimits = 4
+	// ClientFolders is the level from which commands can run in the folder of their client, see worker_folder.go.
+	ClientFolders = 4
 )
 
 // RaiseLevel raises the feature level.
@@ -160,6 +162,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	}
 	if s.Level >= exactPlacement {
 		s.placement.SetExact()
+	}
+	if s.Level >= ClientFolders {
+		s.workers.seekFolders(s.Level)
 	}
 	return Result{Code: OK}
 }

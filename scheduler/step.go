@@ -86,6 +86,7 @@ func (s *State) Advance(now int64) {
 		s.dismissWorkers()
 	}
 	s.health.review(s.workers.list, s.Clock)
+	s.workers.expireUnseen(s.Clock)
 	s.failOverdue()
 	s.expireKept()
 	s.expireFiles()
@@ -142,6 +143,9 @@ func (s *State) NextDeadline() (at int64) {
 	}
 	if due := s.health.nextReview(); due != 0 {
 		next(due)
+	}
+	if s.workers.unseenEnd != 0 {
+		next(s.workers.unseenEnd)
 	}
 	if s.access.tokens.nextExpiry != 0 {
 		next(s.access.tokens.nextExpiry)

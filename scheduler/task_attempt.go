@@ -94,6 +94,9 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 	case Unfit, Disturbed:
 		t.inputsDone = 0
 		returnFaulted(s, t, c)
+	case Elsewhere:
+		t.inputsDone = 0
+		returnElsewhere(s, t, c.Cause)
 	default:
 		t.Failures++
 		t.addCause(c.Cause)
@@ -114,6 +117,8 @@ func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
 	switch {
 	case !c.Status.known(s.Level):
 		return refuse(Invalid, "the worker reported an unknown status")
+	case c.Status == Elsewhere && s.tasks[c.Task].Options.folder() == "":
+		return refuse(Invalid, "the worker reported a missing folder, but the task needs none")
 	case c.Status == Snoozed && n != nil:
 		return refuse(Invalid, "a task in a namespace cannot be put off")
 	case c.Status == Snoozed && (c.Wait < 0 || c.Wait > maxDelay || !c.Delta.Empty() || len(c.Submits) > 0):

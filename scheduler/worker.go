@@ -130,6 +130,7 @@ func (s *State) workerUp(c *WorkerUp) Result {
 	w.Incarnation, w.Node, w.Slots = c.Incarnation, c.Node, c.Slots
 	s.workers.applyOrder(w)
 	w.equip(c.Has)
+	w.place.SeeksFolders = w.canSeekFolders(s.Level)
 	s.access.bindToToken(w, s.Level)
 	s.workers.changed(w)
 	s.workers.setOffer(w, c.Offer)
@@ -150,6 +151,7 @@ func (s *State) workerLost(c *WorkerLost) Result {
 // loseWorker takes all tasks from a lost worker.
 func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause string) {
 	s.health.forget(w)
+	s.workers.setUnseen(w, nil)
 	tasks := w.assigned()
 	s.blame(w, w.begun(tasks, began, guess), func(*TaskRecord) bool { return false }, cause)
 	for _, n := range s.namespaces.heldBy(w) {

@@ -18,6 +18,7 @@ type workerList struct {
 	dirty     []*Worker
 	running   int           // tasks of all workers
 	lost      []LostAttempt // see TakeLost
+	unseenEnd int64         // log time at which the next worker looks again for a folder; 0: never
 }
 
 func (l *workerList) index(id string) (int, bool) {
@@ -65,10 +66,10 @@ func (l *workerList) measure(w *Worker, took int64) {
 	l.changed(w)
 }
 
-// measureReport calls measure for a report, unless the worker was at fault. Such an attempt is short, and must not
-// earn the worker more tasks in advance.
+// measureReport calls measure for a report, unless the worker was at fault or lacked the folder. Such an attempt is short,
+// and must not earn the worker more tasks in advance.
 func (l *workerList) measureReport(c *Complete, worker string) {
-	if !c.Status.faulted() {
+	if !c.Status.faulted() && c.Status != Elsewhere {
 		l.measure(l.get(worker), c.Duration)
 	}
 }
@@ -186,11 +187,13 @@ func (l *workerList) load(b []byte) error {
 }
 
 // loaded passes the loaded workers to the placement.
-func (l *workerList) loaded() {
+func (l *workerList) loaded(level uint64) {
+	l.findUnseenEnd()
 	all := make([]*placement.Worker, len(l.list))
 	for i, w := range l.list {
 		l.placement.SetCapacity(&w.place, w.capacity())
 		l.placement.SetOffer(&w.place, placement.Offer(w.Offer))
+		w.place.SeeksFolders = w.canSeekFolders(level)
 		all[i] = &w.place
 	}
 	l.placement.AddWorkers(all...)

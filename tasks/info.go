@@ -346,6 +346,7 @@ type Info struct {
 	Grants       []string // as in Task
 	CreatedBytes int64    // size of the created files with their names; 0 if it has kept none. See Client.SaveFiles
 	Discarded    string   // name of one file that it has created and lost, because it lacks KeepFiles; usually empty
+	Notice       string   // a sentence of the worker that the user should read once for each job; usually empty
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.
@@ -402,7 +403,7 @@ func newInfo(t *api.Task) *Info {
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())
 	i.Grants, i.created, i.CreatedBytes = grantsIn(t.GetNeeds()), t.GetFiles(), int64(t.GetFiles().GetSize())
-	i.Discarded = t.GetDiscarded()
+	i.Discarded, i.Notice = t.GetDiscarded(), t.GetNotice()
 	i.Labels, _ = label.SplitCapabilities(t.GetNeeds())
 	i.Handler = kinds.HandlerIn(t.GetNeeds())
 	if i.Queue != "" {
@@ -490,7 +491,11 @@ type Job struct {
 	ProgramBytes, SharedBytes int64
 	// Concurrency is the number of its tasks that can run at the same time, or 0 for any number. See Client.LimitJob.
 	Concurrency int
+	// Folder is the folder in which the commands of a map with Here run. Unseen names the workers that have lately not
+	// seen it, and says why. Only Client.Job returns Unseen, and Client.Jobs neither.
+	Folder, Unseen string
 
+	here       *api.Here
 	cancelling bool // the job is cancelled, but some of its tasks have not ended
 }
 
@@ -503,6 +508,7 @@ func newJob(j *api.Job) *Job {
 	job.Concurrency = int(j.GetConcurrency())
 	if s := j.GetSpec(); s != nil {
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
+		job.here, job.Folder, job.Unseen = s.Here, s.Here.GetFolder().GetPath(), j.GetUnseen()
 		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles
 		job.ProgramBytes, job.SharedBytes = storedProgram(s.Attached.GetProgram()).Size(), int64(s.Attached.GetShared().GetSize())
 	}

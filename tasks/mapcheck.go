@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,7 +35,7 @@ func (s *Map) check() error {
 	k := s.kind()
 	parts := kinds.HandlerName.If(s.Handler != "") | kinds.Executables.If(s.Program != nil) | kinds.Argv.If(len(s.Command) > 0 || s.Shell) |
 		kinds.Env.If(len(s.Env) > 0) | kinds.Bundles.If(len(s.Shared) > 0 || s.InputFiles != nil) | kinds.KeptFiles.If(s.KeepFiles) | kinds.Grants.If(len(s.Grants) > 0)
-	if err := k.Check(parts); err != nil {
+	if err := cmp.Or(k.Check(parts), s.checkHere()); err != nil {
 		return err
 	}
 	switch {
@@ -112,6 +113,9 @@ func (m *mapper) load(ctx context.Context) error {
 	}
 	if _, err := environment(s.Env); err != nil {
 		return err
+	}
+	if s.Here {
+		return m.loadHere(ctx)
 	}
 	err := s.Program.checkCall(ctx, s.Call)
 	if err != nil {

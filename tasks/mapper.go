@@ -61,6 +61,10 @@ type mapper struct {
 	attachments attachments    // of the job
 	files       *inputFiles    // nil without Map.InputFiles
 
+	// openJob sets these fields with Map.Here.
+	here       *api.Here
+	folderNeed string
+
 	batchSize atomic.Int64 // intended number of inputs in a batch
 
 	// Only the goroutine that submits uses these fields.
@@ -135,6 +139,8 @@ func (m *mapper) execute(ctx context.Context, yield func(inputEnd) bool) error {
 	finished, err := m.run(ctx, yield)
 	if !finished {
 		m.cancel(err)
+	} else {
+		m.removeMarks(ctx)
 	}
 	return err
 }
@@ -230,12 +236,15 @@ func (m *mapper) initFold(ctx context.Context) error {
 }
 
 // openJob creates the job, or finds the existing one to continue.
-func (m *mapper) openJob(ctx context.Context) error {
-	job, err := m.c.openJob(ctx, m.ID, m.jobSpec(), m.attachments.parcels)
+func (m *mapper) openJob(ctx context.Context) (err error) {
+	if m.spec.Here {
+		m.job, err = m.openJobHere(ctx)
+	} else {
+		m.job, err = m.c.openJob(ctx, m.ID, m.jobSpec(), m.attachments.parcels)
+	}
 	if err != nil {
 		return err
 	}
-	m.job = job
 	if _, err := m.countSlots(ctx); err != nil {
 		return err
 	}

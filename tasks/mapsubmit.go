@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -218,6 +219,10 @@ func (m *mapper) request(wait bool) (*api.Submit, error) {
 	}
 	if err == nil {
 		msg.Work.Divisible = true
+	}
+	if err == nil && m.folderNeed != "" {
+		msg.Needs = append(msg.Needs, m.folderNeed)
+		slices.Sort(msg.Needs)
 	}
 	return msg, err
 }

@@ -31,6 +31,8 @@ type InputResult struct {
 	StderrCut bool
 	// Discarded is as in Info, for the task of the input.
 	Discarded string
+	// Notice is as in Info, for the task of the input.
+	Notice string
 }
 
 // maxResultPageBytes is the size of the results at which a page ends early.
@@ -99,6 +101,7 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 func (x *InputResult) setOutcome(i *Info, k int, position uint64) {
 	i.valueAsResult()
 	x.Task, x.State, x.Error, x.Discarded = i.ID, i.State, i.Error, i.Discarded
+	x.Notice = i.Notice
 	if k < len(i.Results) && i.Results[k] != nil {
 		x.State, x.Value, x.Error = Succeeded, i.Results[k], nil
 		return

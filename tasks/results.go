@@ -129,7 +129,7 @@ func (c *Client) taskResults(ctx context.Context, i *Info, known []json.RawMessa
 	if i.State == Succeeded {
 		first := firstInput(i.ID)
 		for k, j := range i.Results {
-			x := inputEnd{InputResult{Position: first + uint64(k), Task: i.ID, State: Succeeded, Value: j, Error: i.whyNotJSON(k), Discarded: i.Discarded}, i.created}
+			x := inputEnd{InputResult{Position: first + uint64(k), Task: i.ID, State: Succeeded, Value: j, Error: i.whyNotJSON(k), Discarded: i.Discarded, Notice: i.Notice}, i.created}
 			if k < len(known) {
 				x.Input = known[k]
 			}
@@ -166,7 +166,7 @@ func (c *Client) taskResults(ctx context.Context, i *Info, known []json.RawMessa
 // inputResult returns the end of input k of a failed task, from the task itself or from the newest
 // retry of the input.
 func (c *Client) inputResult(ctx context.Context, i *Info, t *api.Task, k int, rounds uint64) (inputEnd, error) {
-	x := inputEnd{InputResult: InputResult{Position: t.GetFirst() + uint64(k), Task: i.ID, State: i.State, Input: t.GetInputs()[k], Error: i.Error, Discarded: i.Discarded}}
+	x := inputEnd{InputResult: InputResult{Position: t.GetFirst() + uint64(k), Task: i.ID, State: i.State, Input: t.GetInputs()[k], Error: i.Error, Discarded: i.Discarded, Notice: i.Notice}}
 	if k < len(i.Results) && i.Results[k] != nil || i.whyNotJSON(k) != nil {
 		x.State, x.Value, x.Error = Succeeded, i.Results[k], i.whyNotJSON(k)
 		return x, nil //nolint:nilerr // the error belongs to the input
@@ -197,6 +197,7 @@ func (c *Client) inputResult(ctx context.Context, i *Info, t *api.Task, k int, r
 			x.Error = again.Error
 		}
 		x.Task, x.State, x.Discarded = again.ID, again.State, again.Discarded
+		x.Notice = again.Notice
 		break
 	}
 	return x, nil

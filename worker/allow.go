@@ -42,7 +42,8 @@ type Allowance struct {
 	// effect, and Grants cannot be read-only.
 	NoSandbox bool
 	// SandboxOptionalFor is the name or the ID of a token. If this system has no sandbox, the worker runs the programs and
-	// commands of that token as with NoSandbox, and refuses all others.
+	// commands of that token as with NoSandbox, and refuses all others. It also does without the sandbox for a command of that
+	// token that could otherwise create no files in the folder of its client, unless there are Hidden paths or read-only Grants.
 	SandboxOptionalFor string
 }
 
@@ -144,8 +145,12 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 	if slices.Contains(allowed.kinds, kinds.Command) {
 		w.commands = sandbox.NewCommands(sandbox.CommandRules{Hidden: allowed.hidden, Work: []string{allowed.root}, Plain: allowed.plain != nil,
 			Conceal: cfg.Allow.conceals(), Grants: allowed.grants})
+		owner := allowed.hereOwner(cfg.Allow)
+		if owner != nil {
+			w.ownCommands = sandbox.NewCommands(sandbox.CommandRules{Plain: true})
+		}
 		w.agent.Add(command.New(w.cells.Shared, command.Config{Worker: cfg.ID, HasGPUs: len(cfg.offer().Units["gpu"]) > 0, Dir: w.dir,
-			Passed: cfg.Allow.PassEnv, Grants: allowed.grants, Commands: w.commands, Plain: allowed.plain}))
+			Passed: cfg.Allow.PassEnv, Grants: allowed.grants, Commands: w.commands, Plain: allowed.plain, OwnCommands: w.ownCommands, Owner: owner}))
 	}
 	return nil
 }
@@ -154,6 +159,9 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 func (w *Worker) closeAllowed() {
 	if w.commands != nil {
 		w.commands.Close()
+	}
+	if w.ownCommands != nil {
+		w.ownCommands.Close()
 	}
 	if w.dir == nil {
 		return

@@ -36,6 +36,15 @@ func (c *allowance) chooseSandbox(a Allowance) error {
 	return c.grants.CheckPlain()
 }
 
+// hereOwner returns the token whose commands may leave the sandbox if they could not create files in the folder of their
+// client, or nil. There is none if the operator has asked for protection that only the sandbox gives.
+func (c *allowance) hereOwner(a Allowance) *runner.Plain {
+	if a.SandboxOptionalFor == "" || c.plain != nil || a.conceals() || c.grants.CheckPlain() != nil {
+		return nil
+	}
+	return &runner.Plain{Owner: a.SandboxOptionalFor}
+}
+
 // checkKind returns an error if this system cannot run a kind in the chosen way.
 func (c *allowance) checkKind(kind kinds.Name) error {
 	if c.plain != nil {

@@ -25,8 +25,9 @@ type Worker struct {
 	cells *cellExecutor
 
 	// These are nil unless Setup.Allow needs them.
-	dir      *workdir.Dir
-	commands *sandbox.Commands
+	dir         *workdir.Dir
+	commands    *sandbox.Commands
+	ownCommands *sandbox.Commands // see command.Config; can be nil
 }
 
 // New checks the configuration and returns a worker that runs nothing before Run. If it allows programs

@@ -23,8 +23,15 @@ type Command struct {
 	// Argv is the command line. A name without a slash is searched in the PATH of Env, and a relative
 	// path begins at the working directory.
 	Argv, Env []string
-	// Folders are the command's own. The first one is its working directory.
-	Folders        []string
+	// Folders are the command's own. The first one is its working directory, unless Dir names another one.
+	Folders []string
+	Dir     string
+	// MustCreate makes Start return a *ClosedError if the command could not create files directly in Dir.
+	MustCreate bool
+	// Lock, unless it is nil, stays open until the last process has ended. The command inherits it as descriptor 3,
+	// unless the file is read-only for commands.
+	Lock *os.File
+
 	Grants         Grants        // those that the task has asked for
 	Stdout, Stderr *os.File      // nil discards the output; standard input is empty
 	Memory         int64         // limit of Usage.Memory in bytes; 0: none

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -35,6 +36,7 @@ type Commands struct {
 	noMounts               atomic.Bool // they are not worth a user namespace, or the system has refused them
 	grants                 Grants
 	plain                  bool
+	realHidden             func() []string // the real paths of hidden and work
 
 	mu   sync.Mutex
 	idle []*pair
@@ -44,6 +46,12 @@ type Commands struct {
 func NewCommands(rules CommandRules) *Commands {
 	c := &Commands{hidden: rules.Hidden, work: rules.Work, plain: rules.Plain, grants: rules.Grants}
 	c.noMounts.Store(os.Geteuid() != 0 && !rules.Conceal && hasProjectGroup())
+	c.realHidden = sync.OnceValue(func() (paths []string) {
+		for _, path := range slices.Concat(c.hidden, c.work) {
+			paths = append(paths, realPath(path))
+		}
+		return paths
+	})
 	if binary, err := os.Executable(); err == nil {
 		c.readOnly = []string{binary}
 	}
@@ -199,6 +207,12 @@ func (c *Commands) takeIdle(folder uint64) *pair {
 	return p
 }
 
+func (c *Commands) putIdle(p *pair) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.idle = append(c.idle, p)
+}
+
 // Start starts a command with a low priority. The caller can close its copies of the files afterwards, and
 // must call Wait once.
 func (c *Commands) Start(cmd Command) (*Tree, error) {
@@ -221,15 +235,27 @@ func (c *Commands) Start(cmd Command) (*Tree, error) {
 	if err != nil {
 		return nil, err
 	}
+	if cmd.MustCreate {
+		if err := p.protected.checkOpen(cmd.Dir); err != nil {
+			c.putIdle(p)
+			return nil, err
+		}
+	}
 	p.folder = folder
 	access := c.grants.access(cmd.Folders, cmd.Grants)
-	err = p.link.send(order{Run: &run{cmd.Argv, cmd.Env, cmd.Folders, cmd.Memory, cmd.Grace, access}}, output...)
+	r := &run{Argv: cmd.Argv, Env: cmd.Env, Folders: cmd.Folders, Dir: cmp.Or(cmd.Dir, cmd.Folders[0]), Memory: cmd.Memory, Grace: cmd.Grace, Access: access}
+	if cmd.Lock != nil {
+		r.HasLock = true
+		r.PassLock = len(access.ReadOnly) == 0 || !withinAny(realPath(cmd.Lock.Name()), access.ReadOnly)
+		output = append(output, int(cmd.Lock.Fd()))
+	}
+	err = p.link.send(order{Run: r}, output...)
 	runtime.KeepAlive(cmd)
 	if err != nil {
 		p.close()
 		return nil, fmt.Errorf("%w: %w", ErrSupervisor, err)
 	}
-	t := &Tree{pair: p, sandbox: confinement{p.protected, access}, done: make(chan struct{})}
+	t := &Tree{pair: p, sandbox: confinement{p.protected, access, r.Dir}, done: make(chan struct{})}
 	go t.follow(c, cmd.Argv[0])
 	return t, nil
 }
@@ -282,9 +308,7 @@ func (t *Tree) follow(c *Commands, name string) {
 				p.close()
 				return
 			}
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.idle = append(c.idle, p)
+			c.putIdle(p)
 			return
 		}
 	}

@@ -49,6 +49,7 @@ const (
 type confinement struct {
 	protection
 	access confine.Access
+	dir    string // working directory
 }
 
 // Explain returns a sentence for each way in which the sandbox has, or may have, changed what the command does.
@@ -114,7 +115,7 @@ func (c confinement) ruleFor(line string) string {
 	words = words[1:min(len(words), maxSuspects)] // the first one names the tool
 	for _, path := range slices.Backward(words) {
 		if !filepath.IsAbs(path) {
-			path = filepath.Join(c.access.Own[0], path)
+			path = filepath.Join(c.dir, path)
 		}
 		if rule := c.ruleAt(realPath(path)); rule != "" {
 			return rule

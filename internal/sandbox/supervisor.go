@@ -19,15 +19,18 @@ import (
 
 // order is a message to a supervisor. It ignores Stop and Kill if no command runs.
 type order struct {
-	Run        *run // comes with the descriptors of standard output and standard error
+	Run        *run // comes with the descriptors of standard output, standard error and any lock
 	Stop, Kill bool
 
 	output [2]int
+	lock   int
 }
 
 // run is a Command without its files.
 type run struct {
 	Argv, Env, Folders []string
+	Dir                string // working directory
+	HasLock, PassLock  bool   // there is a Command.Lock, and the command inherits it
 	Memory             int64
 	Grace              time.Duration
 	Access             confine.Access
@@ -139,6 +142,9 @@ func (s *supervisor) receiveOrders() {
 		if o.Run != nil {
 			o.output = [2]int{s.link.take(), s.link.take()}
 		}
+		if o.Run != nil && o.Run.HasLock {
+			o.lock = s.link.take()
+		}
 		s.orders <- o
 	}
 }
@@ -148,6 +154,7 @@ type running struct {
 	*run
 	family    family
 	output    [2]int
+	lock      int           // valid with HasLock
 	started   chan struct{} // closed when the first process exists, or cannot start
 	lingering chan struct{} // closed if the first process has ended before the others
 	gone      chan struct{} // closed when all have ended, and the next two fields are valid
@@ -159,7 +166,7 @@ type running struct {
 
 // run runs a command and reports its end. It returns false if the supervisor must end.
 func (s *supervisor) run(o order) (goOn bool) {
-	r := &running{run: o.Run, family: s.family, output: o.output, started: make(chan struct{}), lingering: make(chan struct{}), gone: make(chan struct{})}
+	r := &running{run: o.Run, family: s.family, output: o.output, lock: o.lock, started: make(chan struct{}), lingering: make(chan struct{}), gone: make(chan struct{})}
 	s.begin(r)
 	var last news
 	var grace <-chan time.Time
@@ -252,6 +259,9 @@ func (s *supervisor) measure(r *running, n *news) {
 // live starts the command, and reaps its processes.
 func (r *running) live() {
 	defer close(r.gone)
+	if r.HasLock {
+		defer unix.Close(r.lock)
+	}
 	first, err := 0, r.err
 	if err == nil {
 		first, err = r.start()
@@ -276,12 +286,15 @@ func (r *running) count(used *syscall.Rusage) {
 }
 
 func (r *running) start() (pid int, err error) {
-	if min(r.output[0], r.output[1]) < 0 {
-		return 0, errors.New("the supervisor has not received the descriptors for the output")
+	if min(r.output[0], r.output[1], r.lock) < 0 {
+		return 0, errors.New("the supervisor has not received the descriptors of the command")
 	}
-	attr := &syscall.ProcAttr{Dir: r.Folders[0], Env: r.Env, Files: []uintptr{0, uintptr(r.output[0]), uintptr(r.output[1])},
+	attr := &syscall.ProcAttr{Dir: r.Dir, Env: r.Env, Files: []uintptr{0, uintptr(r.output[0]), uintptr(r.output[1])},
 		Sys: childAttr(unix.SIGKILL)}
 	attr.Sys.Setpgid = true
+	if r.PassLock {
+		attr.Files = append(attr.Files, uintptr(r.lock))
+	}
 	var denied error
 	for _, path := range r.candidates() {
 		err = whileBusy(func() (err error) { pid, err = syscall.ForkExec(path, r.Argv, attr); return err })
@@ -311,7 +324,7 @@ func (r *running) candidates() (paths []string) {
 	}
 	for _, dir := range filepath.SplitList(search) {
 		if !filepath.IsAbs(dir) {
-			dir = filepath.Join(r.Folders[0], dir)
+			dir = filepath.Join(r.Dir, dir)
 		}
 		var st unix.Stat_t
 		if path := dir + "/" + name; unix.Stat(path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {

@@ -52,6 +52,7 @@ func otherJob(j *scheduler.Job, c *scheduler.OpenJob) string {
 		difference{"function", old.Call != asked.Call},
 		difference{"fold", old.FoldNamespace != asked.FoldNamespace || old.FoldCall != asked.FoldCall},
 		difference{"command line", !slices.Equal(old.Argv, asked.Argv)},
+		difference{"place (--here)", !proto.Equal(old.Here, asked.Here)},
 		difference{"choice of keeping output files", old.KeepFiles != asked.KeepFiles},
 		difference{"files", !maps.EqualFunc(old.Files, asked.Files, bytes.Equal)}), attached...))
 }

@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/work/argv"
+	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/scheduler"
@@ -33,6 +34,8 @@ func checkKind(s *api.Submit) error {
 	switch {
 	case err != nil:
 		return err
+	case kinds.FolderIn(s.Needs) != "" && (k.Name != kinds.Command || s.Job == ""):
+		return errors.New("only the commands of a job can run in the folder of their client")
 	case w.Handler != "":
 		return names.Name.Check("handler name", w.Handler)
 	case kinds.Hosted(s.Needs):
@@ -82,6 +85,12 @@ func checkJobKind(spec *api.JobSpec, level uint64) error {
 	switch err := k.CheckLevel(level); {
 	case err != nil:
 		return err
+	case spec.Here != nil && level < scheduler.ClientFolders:
+		return here.ErrLevel
+	case spec.Here != nil && k.Name != kinds.Command:
+		return errors.New("only commands can run in the folder of their client")
+	case spec.Here != nil:
+		return cmp.Or(here.Check(spec.Here), k.Check(parts))
 	case k.Name == kinds.Cell && spec.Handler == "":
 	case level < scheduler.StatedKinds:
 		return fmt.Errorf("a job of the kind %s needs feature level %d, but the farm has level %d: upgrade all nodes", k.Name, scheduler.StatedKinds, level)

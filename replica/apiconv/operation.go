@@ -3,11 +3,13 @@ package apiconv
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
 	"farm/internal/taskopts"
+	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
@@ -172,7 +174,11 @@ func ShowJob(id string) View {
 		if j == nil {
 			return Failure(api.Code_NOT_FOUND, "there is no job %s", id)
 		}
-		return &api.Reply{Result: &api.Reply_Job{Job: JobWithWork(j)}}
+		v := JobWithWork(j)
+		if h := v.Spec.GetHere(); h != nil {
+			v.Unseen = strings.ToValidUTF8(scheduler.WhyUnseen(s, here.Need(j.ID, h)), "") // the scheduler may have cut a character
+		}
+		return &api.Reply{Result: &api.Reply_Job{Job: v}}
 	}
 }
 

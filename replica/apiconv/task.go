@@ -35,7 +35,7 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 	}
 	v.Stdout, v.Stderr, v.StdoutCut, v.StderrCut = o.Stdout, o.Stderr, o.StdoutCut, o.StderrCut
 	v.StdoutBytes, v.StderrBytes, v.Whole, v.Discarded = o.StdoutBytes, o.StderrBytes, o.Whole, o.Discarded
-	v.Error, v.Took = o.Error, o.Took
+	v.Error, v.Took, v.Notice = o.Error, o.Took, o.Notice
 	if v.Error == nil {
 		v.Error = impliedError(t)
 	}
@@ -180,7 +180,7 @@ func JobWithWork(j *scheduler.Job) *api.Job {
 	var spec api.JobSpec
 	if proto.Unmarshal(j.Body, &spec) == nil && kinds.Of(spec.Kind, spec.Handler).Name != kinds.Cell {
 		v.Spec = &api.JobSpec{Kind: spec.Kind, Call: spec.Call, Handler: spec.Handler, Argv: spec.Argv, KeepFiles: spec.KeepFiles,
-			Parameters: spec.Parameters, Attached: attachedSizes(j.Attached)}
+			Parameters: spec.Parameters, Attached: attachedSizes(j.Attached), Here: spec.Here}
 	}
 	return v
 }

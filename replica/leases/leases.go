@@ -506,6 +506,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		a.Kind = t.Options.Work
 		if a.Kind != "" {
 			a.Attached, a.By, a.Grants = apiconv.Attachments(t.Options.Attached), t.By, kinds.GrantsIn(t.Options.Needs)
+			a.Folder = kinds.FolderIn(t.Options.Needs)
 		}
 		a.Resources, a.Duration = apiconv.Required(t.Options.Requires)
 	}

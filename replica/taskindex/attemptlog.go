@@ -108,7 +108,7 @@ func (d *contents) Unassigned(t *scheduler.TaskRecord) {
 			a.outcome = blocked
 		case scheduler.Incomplete:
 			a.outcome = rerun
-		case scheduler.Unfit, scheduler.Disturbed: // the attempt is returned
+		case scheduler.Unfit, scheduler.Disturbed, scheduler.Elsewhere: // the attempt is returned
 		case scheduler.Success:
 			a.outcome = scheduler.Succeeded.String()
 			l.add(&a)

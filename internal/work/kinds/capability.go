@@ -75,6 +75,26 @@ func Hosted(capabilities []string) bool {
 // Work that a machine of an earlier level would misread must need it.
 func LevelCapability(level uint64) string { return "level:" + strconv.FormatUint(level, 10) }
 
+// folderPrefix begins the need of a task that runs in the folder of its client. No worker announces it: each one
+// counts as having it until it has looked.
+const folderPrefix = "folder:"
+
+// FolderNeed returns the need for the folder of a client.
+func FolderNeed(id string) string { return folderPrefix + id }
+
+// IsFolderNeed reports whether a need is a result of FolderNeed.
+func IsFolderNeed(need string) bool { return strings.HasPrefix(need, folderPrefix) }
+
+// FolderIn returns the first result of FolderNeed among the needs, or "".
+func FolderIn(needs []string) string {
+	for _, need := range needs {
+		if IsFolderNeed(need) {
+			return need
+		}
+	}
+	return ""
+}
+
 // noSandboxPrefix begins the capability of a worker that runs programs and commands without the sandbox. No task needs it.
 const noSandboxPrefix = "no-sandbox:"
 

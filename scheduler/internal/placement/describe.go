@@ -106,7 +106,7 @@ func (set *needsSet) missing(workers []*Worker) string {
 	needs := withoutBars(set.needs)
 	what, notAllowed := describeNeeds(needs), ""
 	if len(set.group.workers) == 0 {
-		notAllowed = missingPermission(needs, workers)
+		notAllowed = cmp.Or(missingPermission(needs, workers), missingFolder(needs, workers))
 	}
 	switch {
 	case len(workers) == 0 && notAllowed == "":

@@ -17,6 +17,10 @@ type Worker struct {
 	Exclusive bool
 	// Busy is for the choice of a worker to reserve. A change takes effect like one of Exclusive, or with Book.
 	Busy Busy
+	// SeeksFolders means that the worker satisfies the needs for all folders except the Unseen ones. A change of
+	// either takes effect like one of Has.
+	SeeksFolders bool
+	Unseen       []Unseen
 
 	in          *Placement // nil before AddWorkers and after RemoveWorker
 	capacity    Capacity
@@ -53,7 +57,7 @@ func (w *Worker) HasHandlers() bool { return w.hasHandlers }
 // process of the user: it runs calls of its handlers, and no cells.
 func (w *Worker) fits(needs []string) bool {
 	for _, n := range needs {
-		if _, has := slices.BinarySearch(w.Has, n); !has {
+		if _, has := slices.BinarySearch(w.Has, n); !has && !w.maySee(n) {
 			return false
 		}
 	}

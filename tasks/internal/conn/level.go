@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
+	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 )
 
@@ -69,6 +70,11 @@ func (c *Conn) CheckLossLimit(ctx context.Context) error {
 // CheckJobLimit returns an error unless all nodes know the limits of jobs.
 func (c *Conn) CheckJobLimit(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.ConcurrencyLevel, taskopts.ErrConcurrencyLevel)
+}
+
+// CheckHere returns an error unless all nodes know jobs that run in the folder of their client.
+func (c *Conn) CheckHere(ctx context.Context) error {
+	return c.requireLevel(ctx, here.Level, here.ErrLevel)
 }
 
 // requireLevel returns ErrInvalid with the given reason if the farm is below a feature level.

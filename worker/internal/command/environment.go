@@ -15,11 +15,15 @@ var (
 	threadVariables = []string{"FARM_CPUS", "OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "GOMAXPROCS"}
 )
 
+const (
+	defaultPath = "PATH=/usr/local/bin:/usr/bin:/bin"
+	unbuffered  = "PYTHONUNBUFFERED=1" // so that "farm logs -f" shows each line
+)
+
 // commonVariables returns the variables that all commands of a worker get. Those that they inherit replace farm's defaults.
 func commonVariables(cfg Config) []string {
 	defaults := []string{
-		"PATH=/usr/local/bin:/usr/bin:/bin", "LANG=C.UTF-8", "TZ=UTC", "FARM_WORKER=" + cfg.Worker,
-		"PYTHONUNBUFFERED=1",        // so that "farm logs -f" shows each line
+		defaultPath, "LANG=C.UTF-8", "TZ=UTC", "FARM_WORKER=" + cfg.Worker, unbuffered,
 		"PYTHONDONTWRITEBYTECODE=1", // a cache beside a shared module would be an output of every input
 	}
 	inherited := slices.DeleteFunc(inheritedVariables(cfg), func(v string) bool { return v == "PATH=" })
@@ -32,9 +36,13 @@ func commonVariables(cfg Config) []string {
 // environment returns the variables of the attempt. Those of the task replace farm's own.
 func (x *execution) environment(folder *workdir.Folder) []string {
 	a := &x.attempt
-	env := append(make([]string, 0, 32), x.common...)
-	env = append(env, "PWD="+folder.Path(), "HOME="+folder.Temp(), "TMPDIR="+folder.Temp(),
-		"FARM_TASK="+a.Task, "FARM_ATTEMPT="+strconv.Itoa(int(a.Number)))
+	env := make([]string, 0, 32)
+	if x.here == nil {
+		env = append(append(env, x.common...), "PWD="+folder.Path(), "HOME="+folder.Temp())
+	} else {
+		env = addHere(append(env, x.commonHere...), x.here)
+	}
+	env = append(env, "TMPDIR="+folder.Temp(), "FARM_TASK="+a.Task, "FARM_ATTEMPT="+strconv.Itoa(int(a.Number)))
 	if a.Assign.Job != "" {
 		env = append(env, "FARM_JOB="+a.Assign.Job)
 	}

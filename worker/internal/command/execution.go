@@ -33,6 +33,8 @@ type execution struct {
 	*Executor
 	attempt runner.Attempt
 	grants  sandbox.Grants // those that the task has asked for
+	here    *api.Here      // nil unless the command runs in the folder of its client
+	mark    *os.File       // of here, until the command has started
 	// ctx ends when the command must stop. Its cause is a runner.TaskError, runner.ErrSignalled or an error of the folder.
 	ctx  context.Context
 	stop context.CancelCauseFunc
@@ -101,6 +103,10 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	if x.grants, err = x.cfg.Grants.Select(a.Assign.Grants); err != nil {
 		return none, runner.Lasting(err)
 	}
+	if err := x.findHere(); err != nil {
+		return none, err
+	}
+	defer x.closeMark()
 	contents := workdir.Contents{Shared: a.SharedFiles(), Input: a.Assign.GetAttached().GetInput(), Links: x.grants.Links()}
 	folder, err := a.TakeFolder(x.ctx, x.cfg.Dir, contents)
 	if err != nil {
@@ -251,7 +257,11 @@ func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Ou
 	}
 	output.Observe = x.observe
 	output.Begin(subprocess.OutputOf(x.Agent, x.attempt.Attempt))
-	tree, err := x.cfg.Commands.Start(sandbox.Command{Argv: x.attempt.Work.Argv, Env: x.environment(folder),
+	start := x.cfg.Commands.Start
+	if x.here != nil {
+		start = x.startHere
+	}
+	tree, err := start(sandbox.Command{Argv: x.attempt.Work.Argv, Env: x.environment(folder),
 		Folders: []string{folder.Path(), folder.Temp()}, Stdout: theirs[0], Stderr: theirs[1], Memory: x.attempt.Grant.Memory, Grace: Grace,
 		Grants: x.grants})
 	if err != nil {
@@ -303,7 +313,7 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 	name := x.attempt.Work.Argv[0]
 	path := name
 	if !filepath.IsAbs(name) {
-		path = filepath.Join(folder.Path(), name)
+		path = filepath.Join(cmp.Or(x.here.GetFolder().GetPath(), folder.Path()), name)
 	}
 	_, missing := os.Stat(path)
 	var advice string
@@ -316,6 +326,8 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 			advice = "its interpreter or loader is missing; check the #! line of a script, also for a Windows line end"
 		case strings.ContainsAny(name, " |;<>"):
 			advice = "there is no such program: write each argument as a word of its own, or use --shell"
+		case x.here != nil:
+			advice = "there is no such program: check its name and your PATH, install it there, or choose workers with --label"
 		default:
 			advice = "there is no such program: check its name, install it there, choose workers with --label, or send it with a relative path such as ./" + filepath.Base(name)
 		}

@@ -1,10 +1,11 @@
 // Package command is the executor for commands. It gives each attempt a private folder and a small
-// environment, and makes a result of its standard output. Package sandbox supervises the processes.
+// environment, or those of its client, and makes a result of its standard output. Package sandbox supervises the processes.
 // It never interprets a command line.
 package command
 
 import (
 	"context"
+	"sync"
 
 	"farm/internal/agent"
 	"farm/internal/agent/attempts"
@@ -23,18 +24,24 @@ type Config struct {
 	Grants   sandbox.Grants // all that the worker offers
 	Commands *sandbox.Commands
 	Plain    *runner.Plain // nil if Commands has the sandbox
+	// OwnCommands has no sandbox. It runs a command that Owner admits, if the sandbox would keep that from creating
+	// files in the folder of its client. Both can be nil.
+	OwnCommands *sandbox.Commands
+	Owner       *runner.Plain
 }
 
 // Executor is the agent's executor for commands. It is an agent.Service.
 type Executor struct {
 	*runner.Base
-	cfg    Config
-	common []string // variables of all commands
+	cfg Config
+	// The variables of all commands in private folders, and of all in the folders of clients.
+	common, commonHere []string
+	warnOfOwn          sync.Once
 }
 
 // New returns an executor. The caller must add it to the agent.
 func New(shared runner.Shared, cfg Config) *Executor {
-	return &Executor{Base: runner.New(kinds.Command, shared), cfg: cfg, common: commonVariables(cfg)}
+	return &Executor{Base: runner.New(kinds.Command, shared), cfg: cfg, common: commonVariables(cfg), commonHere: hereVariables(cfg)}
 }
 
 // Capabilities implements agent.Executor.

@@ -22,6 +22,7 @@ type Attempt struct {
 	Stdout, Stderr subprocess.Capture
 	Usage          *api.Usage       // nil if nothing has run
 	LostFile       string           // a file that the code has created, if the task keeps none
+	Notice         string           // a sentence that the user should read once for each job
 	Reserved       int64            // bytes of the budget that the result uses
 	Ran            bool             // its code has begun
 	Witness        *sandbox.Witness // that of its last process; can be nil

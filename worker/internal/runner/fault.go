@@ -62,6 +62,18 @@ func Passing(err error) error { return courseError{err, passing} }
 // does not know the faults of workers.
 func Unfit(f *outcome.Failure) error { return Lasting(TaskError{f}) }
 
+// elsewhereError is the result of Elsewhere.
+type elsewhereError struct{ error }
+
+// Elsewhere marks the reason why this worker cannot use the folder of a client. That is a fault of neither the worker
+// nor the task. The reason must name the worker and the folder.
+func Elsewhere(err error) error { return elsewhereError{err} }
+
+func isElsewhere(err error) bool {
+	_, ok := errors.AsType[elsewhereError](err)
+	return ok
+}
+
 // IsFault reports whether the worker is at fault for an error, although Blame may return a failure for it.
 func IsFault(err error) bool {
 	_, known := errors.AsType[courseError](err)

@@ -23,6 +23,7 @@ func (r *Attempt) NewReport() *api.Complete {
 	c := &api.Complete{Task: r.Task, Attempt: r.Number, Epoch: r.Assign.Epoch, Base: r.Base, Took: int64(time.Since(r.Started)),
 		Usage: r.Usage, Outcome: subprocess.OutcomeOf(r.Stdout, r.Stderr)}
 	c.Outcome.Discarded = r.LostFile
+	c.Outcome.Notice = text.Clip(text.Valid(r.Notice), outcome.MaxCause)
 	return c
 }
 
@@ -83,6 +84,9 @@ func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure
 	switch {
 	case f != nil && (!mayBlame || f.Kind == outcome.Cancelled || !IsFault(err)):
 		return r.Seal(r.NewReport(), f)
+	case isElsewhere(err):
+		r.base.Log.Info("this worker does not see the folder of a job, so the task goes back to the farm", "task", r.Task, "reason", err)
+		return r.bareReport(api.Ending_ELSEWHERE, err.Error())
 	case errors.Is(err, ErrSignalled):
 		r.base.Log.Warn("a signal from outside has disturbed a "+kind+", so the task goes back to the farm", "task", r.Task)
 		r.base.awaitStop(ctx)
@@ -106,6 +110,11 @@ func (r *Attempt) disturbed(cause string) attempts.Report {
 	if !r.Assign.MayBlameWorker || r.base.Stops() {
 		return attempts.Report{}
 	}
+	return r.bareReport(api.Ending_DISTURBED, cause)
+}
+
+// bareReport returns a report without an outcome.
+func (r *Attempt) bareReport(ending api.Ending, cause string) attempts.Report {
 	return attempts.Report{Complete: &api.Complete{Task: r.Task, Attempt: r.Number, Epoch: r.Assign.Epoch, Base: r.Base,
-		Ending: api.Ending_DISTURBED, Cause: text.Clip(text.Valid(cause), outcome.MaxCause)}}
+		Ending: ending, Cause: text.Clip(text.Valid(cause), outcome.MaxCause)}}
 }

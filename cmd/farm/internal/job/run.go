@@ -42,13 +42,14 @@ func (a *actions) runCommand() *cli.Command {
 			"{/.} for its last name without the extension, {#} for its number, and {NAME} or {2} for a column. {1} is also an input without columns. {{NAME}} is the text {NAME}. " +
 			"A command without a placeholder gets the input as its last argument. Values always stay text, also with --shell.\n\n" +
 			"Without --in, --files and --grid, a command with a placeholder runs for each line of standard input, and any other command runs once.\n\n" +
-			"Each run has an empty folder of its own, with the files of --files and --file. A program with a relative path, such as ./simulate, " +
+			"With --here, each run works in the current folder, as with GNU parallel. Otherwise it has an empty folder of its own, with the files of --files and --file. A program with a relative path, such as ./simulate, " +
 			"travels there too. Other programs must be installed on the workers. --out-dir brings back the files that the runs create.\n\n" +
 			"An exit code other than 0 is a failure, and the first failure ends the job unless --max-failures allows more. A command has no " +
 			"time limit unless --timeout sets one. Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
 			"Workers need --allow commands, and tokens need that right. docs/commands.md describes the environment and the limits.",
 		Flags: o.flags(
 			&cli.BoolFlag{Name: "shell", Usage: "run the command with /bin/sh, so that it can have pipes and redirections", Destination: &o.Shell},
+			&cli.BoolFlag{Name: "here", Usage: "run each command in the current folder, with your search paths, home and locale, on the workers that see this folder. No file is copied", Destination: &o.Here},
 			work.EnvFlag(&o.Env),
 			&cli.BoolFlag{Name: "tag", Usage: "put the input and a tab before each line of its output", Destination: &o.tag},
 			&cli.StringFlag{Name: "fold-source", Usage: "with --fold: first run `FILE.go` in the namespace, to declare the function and its variables (default: the namespace already has them)", Destination: &o.foldFile},
@@ -108,6 +109,8 @@ func (o *runOptions) validate() (err error) {
 		return cmdline.UsageErrorf("run: --fold-source needs a file")
 	case o.tag && (o.json || o.withInputs):
 		return cmdline.UsageErrorf("run: --tag is for plain output; --with-inputs puts the inputs into JSON and tables")
+	case o.Here && (o.outDir != "" || o.KeepFiles):
+		return cmdline.UsageErrorf("run: with --here the files stay where the command writes them, so leave out --out-dir and --keep-files")
 	case o.tag && o.detach:
 		return cmdline.UsageErrorf("run: --detach prints no results; use \"farm job results --tag\" later")
 	}
@@ -137,7 +140,7 @@ func templateError(err error) error {
 // never the state of standard input, so a script does the same on a terminal, in cron and over ssh.
 func (a *actions) chooseInputs(o *runOptions) error {
 	in := &o.inputs
-	in.Command = o.template
+	in.Command, in.sweep.inPlace = o.template, o.Here
 	detect := in.Format == records.Auto && !in.DescribesTable() && in.Sheet == ""
 	switch {
 	case !in.named && detect && !o.template.NeedsInput():

@@ -23,6 +23,7 @@ type sweep struct {
 	patterns []string
 	axes     []*grid.Axis
 	asText   bool // the values stay as the user has typed them
+	inPlace  bool // no file travels, so the paths stay as the patterns give them
 
 	// open sets these fields if there are patterns. They are as in tasks.Map.
 	dir     string
@@ -71,7 +72,12 @@ func (s *sweep) open(streams *console.Streams, t *records.Type, missing []string
 	axes := s.axes
 	if len(s.patterns) > 0 {
 		var paths []string
-		if s.dir, paths, err = datafile.Select(streams, s.patterns); err != nil {
+		if s.inPlace {
+			paths, err = datafile.SelectInPlace(streams, s.patterns)
+		} else {
+			s.dir, paths, err = datafile.Select(streams, s.patterns)
+		}
+		if err != nil {
 			return in, err
 		}
 		for i, path := range paths {

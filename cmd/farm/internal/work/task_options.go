@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -82,7 +83,17 @@ func ArgFlag(to *map[string]string) cli.Flag {
 
 // EnvFlag returns --env, which fills a map.
 func EnvFlag(to *map[string]string) cli.Flag {
-	return &cli.GenericFlag{Name: "env", Usage: "set the environment variable `KEY=VALUE` for the command; may be repeated", Value: pairSetter(to)}
+	return &cli.GenericFlag{Name: "env", Usage: "set the environment variable `KEY=VALUE` for the command, or pass on your own value of KEY; may be repeated",
+		Value: cmdline.Setter(func(text string) error {
+			if strings.Contains(text, "=") {
+				return pairSetter(to)(text)
+			}
+			value, ok := os.LookupEnv(text)
+			if !ok {
+				return errors.New("is neither KEY=VALUE nor a variable of your environment; export it")
+			}
+			return pairSetter(to)(text + "=" + value)
+		})}
 }
 
 // pairSetter adds KEY=VALUE to a map.

@@ -105,6 +105,25 @@ func Select(streams *console.Streams, patterns []string) (base string, names []s
 	return base, names, nil
 }
 
+// SelectInPlace is like Select for files that do not travel. It returns the paths as a shell would expand them.
+func SelectInPlace(streams *console.Streams, patterns []string) ([]string, error) {
+	paths, err := expand(streams, patterns)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	seen := map[string]bool{}
+	for _, path := range paths {
+		if err := checkSelected(path); err != nil {
+			return nil, err
+		}
+		if clean := filepath.Clean(path); !seen[clean] {
+			seen[clean], names = true, append(names, path)
+		}
+	}
+	return names, nil
+}
+
 // fixedFolder returns the folders of a pattern before its first wildcard.
 func fixedFolder(pattern string) string {
 	folder := filepath.Dir(pattern)

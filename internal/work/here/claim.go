@@ -1,0 +1,123 @@
+package here
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"farm/api"
+)
+
+// This file is the worker's side: it checks the folder, and locks an input.
+
+// Open returns the open mark if this process sees the same folder as the client, and can share locks with the other
+// workers. Otherwise the error says why not, in words that can follow "worker W cannot use the folder F:".
+func Open(h *api.Here) (*os.File, error) {
+	f, err := open(h)
+	if errors.Is(err, fs.ErrNotExist) {
+		refresh(h.Folder.Path)
+		refresh(filepath.Dir(filepath.Dir(h.Mark.Path)))
+		refresh(filepath.Dir(h.Mark.Path))
+		f, err = open(h)
+	}
+	return f, err
+}
+
+// refresh makes a client of NFS forget that a folder has lacked an entry.
+func refresh(folder string) {
+	if f, err := os.OpenFile(folder+"/.", os.O_RDONLY, 0); err == nil {
+		_ = f.Close()
+	}
+}
+
+func open(h *api.Here) (*os.File, error) {
+	folder, err := identify(h.Folder.Path)
+	if err != nil {
+		return nil, err
+	}
+	mark, err := identify(h.Mark.Path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("it has another folder with that path, or the job's mark was removed (%w)", err)
+	case err != nil:
+		return nil, err
+	case !same(folder, h.Folder) || !same(mark, h.Mark):
+		return nil, errors.New("it has a copy of that folder, or its file system changes the numbers of inodes")
+	}
+	if err := checkStorage(h); err != nil {
+		return nil, err
+	}
+	f, _, err := openMark(h.Mark.Path, os.O_RDWR)
+	return f, err
+}
+
+// same reports whether two machines describe the same file. NFS often has no times of creation.
+func same(a, b *api.FileID) bool {
+	return a.Inode == b.Inode && (a.Created == b.Created || a.Created == 0 || b.Created == 0)
+}
+
+// checkStorage returns an error if the file systems of this machine do not suit a job whose mark it has found.
+func checkStorage(h *api.Here) error {
+	if h.Host != "" {
+		if host, _ := os.Hostname(); host != h.Host {
+			return fmt.Errorf("only workers on %s can, where the folder is read-only on a local disk, or has locks that no other machine sees", h.Host)
+		}
+		return nil
+	}
+	if storageOf(h.Mark.Path) == unsharedLocks {
+		return errors.New("its file system keeps locks from other machines; mount NFS without nolock and local_lock, and Lustre with flock")
+	}
+	inside := filepath.Dir(filepath.Dir(h.Mark.Path)) == filepath.Clean(h.Folder.Path)
+	if !inside && storageOf(h.Folder.Path) == localDisk {
+		return errors.New("it has a local folder with that path")
+	}
+	return nil
+}
+
+// Attempt names one attempt for an input of a job.
+type Attempt struct {
+	Input  uint64 // position in the job
+	Order  uint64 // of the task; a retry has a greater one
+	Number uint32
+}
+
+const (
+	// inputBytes is the size of the part of a mark for one input. It has the Order and the Number of the newest attempt.
+	inputBytes = 16
+	// maxInputs keeps the offsets in a mark within the limits of file systems.
+	maxInputs = 1 << 36
+)
+
+// Errors of Claim.
+var (
+	ErrBusy       = errors.New("an earlier attempt for this input still runs, perhaps on a worker that is stopped or cut off")
+	ErrSuperseded = errors.New("a later attempt for this input has already started")
+	ErrPosition   = fmt.Errorf("a job with --here can have at most %d inputs", uint64(maxInputs))
+)
+
+// Claim locks an input in a result of Open, without waiting. The lock lasts until all processes have closed that file.
+func Claim(mark *os.File, a Attempt) error {
+	if a.Input >= maxInputs {
+		return ErrPosition
+	}
+	offset := headerBytes + int64(a.Input)*inputBytes
+	switch locked, err := tryLock(mark, offset, inputBytes); {
+	case err != nil:
+		return err
+	case !locked:
+		return ErrBusy
+	}
+	var newest, own [inputBytes]byte
+	binary.BigEndian.PutUint64(own[:], a.Order)
+	binary.BigEndian.PutUint32(own[8:], a.Number)
+	_, _ = mark.ReadAt(newest[:], offset) // the file ends earlier before the first attempt
+	if bytes.Compare(newest[:], own[:]) > 0 {
+		return ErrSuperseded
+	}
+	_, _ = mark.WriteAt(own[:], offset) // the lock works without it, and a command may have to free a full disk
+	return nil
+}

@@ -1,0 +1,56 @@
+package here
+
+import (
+	"slices"
+	"strings"
+)
+
+// storage is a class of file systems.
+type storage int
+
+const (
+	localDisk     storage = iota // other machines reach it only through a server on this one, which shares its locks
+	sharedLocks                  // it is on the network, and all machines see its locks
+	unsharedLocks                // it may be on the network, but only this machine is known to see its locks
+)
+
+// classify returns the class of a mount with the type and the options of /proc/self/mountinfo.
+func classify(kind string, options []string) storage {
+	has := func(wanted ...string) bool {
+		return slices.ContainsFunc(wanted, func(o string) bool { return slices.Contains(options, o) })
+	}
+	shares := true
+	switch kind {
+	case "nfs", "nfs4":
+		shares = !has("nolock", "local_lock=all", "local_lock=posix")
+	case "cifs", "smb3":
+		shares = !has("nobrl")
+	case "lustre":
+		shares = has("flock")
+	case "gpfs", "ceph", "gfs2", "ocfs2", "panfs", "wekafs", "fuse.glusterfs", "fuse.ceph-fuse":
+	case "beegfs", "afs", "9p", "virtiofs", "vboxsf", "pvfs2", "fuse":
+		shares = false
+	default:
+		if !strings.HasPrefix(kind, "fuse.") {
+			return localDisk
+		}
+		shares = false
+	}
+	if shares {
+		return sharedLocks
+	}
+	return unsharedLocks
+}
+
+// classifyDevice returns the class of the file system with a device number such as "0:52". mounts has the form of
+// /proc/self/mountinfo. A device without a mount is a subvolume or a layer of a local file system.
+func classifyDevice(mounts, device string) storage {
+	for line := range strings.Lines(mounts) {
+		before, after, _ := strings.Cut(line, " - ")
+		mount, system := strings.Fields(before), strings.Fields(after)
+		if len(mount) > 2 && mount[2] == device && len(system) > 1 {
+			return classify(system[0], strings.Split(system[len(system)-1], ","))
+		}
+	}
+	return localDisk
+}

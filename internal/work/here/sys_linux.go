@@ -1,0 +1,67 @@
+package here
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"farm/api"
+)
+
+const setLock = unix.F_OFD_SETLK
+
+// identify describes the file to which a path leads.
+func identify(path string) (*api.FileID, error) {
+	var st unix.Statx_t
+	err := error(unix.EINTR)
+	for errors.Is(err, unix.EINTR) {
+		err = unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_INO|unix.STATX_BTIME, &st)
+	}
+	if errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EPERM) { // an old kernel, or the filter of a container
+		return identifyByInode(path)
+	}
+	if err != nil {
+		return nil, &fs.PathError{Op: "stat", Path: path, Err: err}
+	}
+	id := &api.FileID{Path: path, Inode: st.Ino}
+	if st.Mask&unix.STATX_BTIME != 0 {
+		id.Created = time.Unix(st.Btime.Sec, int64(st.Btime.Nsec)).UnixNano()
+	}
+	return id, nil
+}
+
+// keepStorage is the time for which storageOf repeats its last answer. Reading the mounts takes longer than a short command.
+const keepStorage = time.Second
+
+var lastStorage struct {
+	sync.Mutex
+	device string
+	class  storage
+	at     time.Time
+}
+
+// storageOf returns the class of the file system of a path. If it cannot find out, it assumes the worst.
+func storageOf(path string) storage {
+	var st unix.Stat_t
+	if unix.Stat(path, &st) != nil {
+		return unsharedLocks
+	}
+	device := fmt.Sprintf("%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev))
+	last := &lastStorage
+	last.Lock()
+	defer last.Unlock()
+	if last.device == device && time.Since(last.at) < keepStorage {
+		return last.class
+	}
+	mounts, err := os.ReadFile("/proc/self/mountinfo")
+	if err != nil {
+		return unsharedLocks
+	}
+	last.device, last.class, last.at = device, classifyDevice(string(mounts), device), time.Now()
+	return last.class
+}

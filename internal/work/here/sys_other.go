@@ -1,0 +1,20 @@
+//go:build !linux && !darwin
+
+package here
+
+import (
+	"errors"
+	"os"
+
+	"farm/api"
+)
+
+const openSafely = 0
+
+var errSystem = errors.New("--here needs Linux or macOS")
+
+func identify(string) (*api.FileID, error) { return nil, errSystem }
+
+func storageOf(string) storage { return unsharedLocks }
+
+func tryLock(*os.File, int64, int64) (bool, error) { return false, errSystem }

@@ -1,0 +1,43 @@
+//go:build linux || darwin
+
+package here
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"farm/api"
+)
+
+// openSafely has the flags with which a path of a stranger cannot lead through a link, or block.
+const openSafely = unix.O_NOFOLLOW | unix.O_NONBLOCK | unix.O_NOCTTY
+
+// identifyByInode is like identify, without the time of creation.
+func identifyByInode(path string) (*api.FileID, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return nil, err
+	}
+	return &api.FileID{Path: path, Inode: info.Sys().(*syscall.Stat_t).Ino}, nil
+}
+
+// tryLock locks some bytes of a file, and reports false if another open file has them. The lock belongs to the open
+// file and not to this process, so children inherit it.
+func tryLock(f *os.File, offset, length int64) (bool, error) {
+	err := error(unix.EINTR)
+	for errors.Is(err, unix.EINTR) {
+		err = unix.FcntlFlock(f.Fd(), setLock, &unix.Flock_t{Type: unix.F_WRLCK, Start: offset, Len: length})
+	}
+	switch {
+	case err == nil:
+		return true, nil
+	case errors.Is(err, unix.EAGAIN), errors.Is(err, unix.EACCES):
+		return false, nil
+	}
+	return false, fmt.Errorf("--here needs locks, which the file system of %s lacks (%w): "+
+		"mount Lustre with the option flock and NFS with its lock service, or let the files travel without --here", f.Name(), err)
+}

@@ -1,0 +1,128 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+	"time"
+
+	"farm/api"
+	"farm/internal/sandbox"
+	"farm/internal/work/here"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
+)
+
+// This file has the steps of a command that runs in the folder of its client.
+
+const (
+	// lockWait is the time for which an attempt waits for the end of an earlier one. The task then goes back to the
+	// farm, which shows it as a problem if that keeps happening.
+	lockWait = 10 * time.Second
+	// lockPause is the time between two tries.
+	lockPause = 50 * time.Millisecond
+)
+
+// findHere sets x.here and x.mark if the task runs in the folder of its client.
+func (x *execution) findHere() (err error) {
+	a := &x.attempt
+	if a.Assign.Folder == "" {
+		return nil
+	}
+	h := a.JobSpec.GetHere()
+	if a.Assign.Folder != here.Need(a.Assign.Job, h) || here.Check(h) != nil {
+		return fail(outcome.FailureOf(outcome.Invalid, errors.New("the task needs a folder that its job does not describe"), true))
+	}
+	x.here = h
+	if hidden := cmp.Or(x.cfg.Commands.Hides(h.Folder.Path), x.cfg.Commands.Hides(h.Mark.Path)); hidden != "" {
+		return x.elsewhere(fmt.Errorf("its sandbox hides %s", hidden))
+	}
+	if x.mark, err = here.Open(h); err != nil {
+		return x.elsewhere(err)
+	}
+	return nil
+}
+
+// elsewhere returns the error for a folder that this worker cannot use, unless the cause is a passing shortage.
+func (x *execution) elsewhere(err error) error {
+	if errno, _ := errors.AsType[syscall.Errno](err); runner.IsShortage(errno) {
+		return err
+	}
+	return runner.Elsewhere(fmt.Errorf("worker %s cannot use the folder %s: %w", x.cfg.Worker, x.here.Folder.Path, err))
+}
+
+// claim waits until no other attempt for the same input runs, and locks that input.
+func (x *execution) claim() error {
+	a := &x.attempt
+	for end := time.Now().Add(lockWait); ; {
+		err := here.Claim(x.mark, here.Attempt{Input: a.Work.First, Order: a.Assign.Order, Number: a.Number})
+		switch {
+		case err == nil:
+			return nil
+		case errors.Is(err, here.ErrSuperseded), errors.Is(err, here.ErrPosition): // the farm ignores the report of an old attempt
+			return fail(outcome.FailureOf(outcome.Invalid, err, true))
+		case !errors.Is(err, here.ErrBusy):
+			return x.elsewhere(err)
+		case time.Now().After(end):
+			return runner.Passing(err)
+		}
+		select {
+		case <-time.After(lockPause):
+		case <-x.ctx.Done():
+			return context.Cause(x.ctx)
+		}
+	}
+}
+
+// closeMark closes the worker's copy of the mark, so that a worker that freezes keeps no lock.
+func (x *execution) closeMark() {
+	if x.mark != nil {
+		_ = x.mark.Close() // see here.Claim for an error of its write
+		x.mark = nil
+	}
+}
+
+// startHere starts a command in the folder of its client. If the sandbox would keep it from creating files there, the
+// owner of the worker does without the sandbox.
+func (x *execution) startHere(cmd sandbox.Command) (*sandbox.Tree, error) {
+	defer x.closeMark()
+	if err := x.claim(); err != nil {
+		return nil, err
+	}
+	cmd.Dir, cmd.Lock = x.here.Folder.Path, x.mark
+	cmd.MustCreate = x.cfg.OwnCommands != nil && x.cfg.Owner.Admit(x.attempt.Assign) == nil
+	tree, err := x.cfg.Commands.Start(cmd)
+	closed, isClosed := errors.AsType[*sandbox.ClosedError](err)
+	if !isClosed {
+		return tree, err
+	}
+	x.attempt.Notice = "your commands run without the sandbox on worker " + x.cfg.Worker + ", because " + closed.Error()
+	x.warnOfOwn.Do(func() {
+		x.Log.Warn("commands with --here of one token run without the sandbox", "token", x.cfg.Owner.Owner, "reason", closed)
+	})
+	return x.cfg.OwnCommands.Start(cmd)
+}
+
+// hereVariables returns the variables that stand in for commonVariables in the folder of a client. Those of the client
+// replace the search paths and the locale of the worker altogether, so that two environments never mix.
+func hereVariables(cfg Config) []string {
+	env := []string{defaultPath, "FARM_WORKER=" + cfg.Worker, unbuffered}
+	for _, name := range append(inheritedGPUVariables(cfg), cfg.Passed...) {
+		if value, ok := os.LookupEnv(name); ok {
+			env = setVariable(env, len(env), name+"="+value)
+		}
+	}
+	return env
+}
+
+// addHere adds the variables of a client and of its folder to env.
+func addHere(env []string, h *api.Here) []string {
+	own := len(env)
+	for _, v := range h.Env {
+		env = setVariable(env, own, v)
+	}
+	return setVariable(env, len(env), "PWD="+h.Folder.Path)
+}
