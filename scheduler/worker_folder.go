@@ -20,7 +20,7 @@ const (
 	// maxUnseen is the number of such folders of one worker; the oldest gives way.
 	maxUnseen = 256
 
-	unseenPrefix = "F/"
+	unseenPrefix = "W/"
 )
 
 // folder returns the need for the folder of a client, or "". o can be nil.
