@@ -43,7 +43,7 @@ func TestExpand(t *testing.T) {
 		{"p|{}|<{}>", `["a",1e3]`, "p|a|1e3|<a 1e3>"},
 		{"p|{2}|{1/.}", `["d/a.b",12345678901234567890]`, "p|12345678901234567890|a"},
 		{"p|{2}", `{"column1":"a","column2":"b"}`, "p|b"},
-		{"p|{rate}|{path/.}|{first name}|${rate}", row, "p|0.10|x|a b|$0.10"},
+		{"p|{rate}|{path/.}|{first name}|${rate}", row, "p|0.10|x|a b|${rate}"},
 		{"p|{a}|{b}|{c}", `{"a":null,"b":[1, {"x": true}],"c":"\ud83d\ude00\\ud800\ufffd"}`, "p||[1,{\"x\":true}]|😀\\ud800\ufffd"},
 		{"p|{a}|{b}", `{"a":"{b}","b":"{} {{}}"}`, "p|{b}|{} {{}}"},
 		{"p|{{}}|{{rate}}|{{{rate}}}|{{%}}", row, "p|{}|{rate}|{0.10}|{%}"},

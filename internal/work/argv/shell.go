@@ -220,7 +220,7 @@ func (s *scanner) substitution(at place) bool {
 		s.push(inParameter)
 	case s.take("$"):
 	case s.rest[0] == valueMark:
-		s.lost = `after $ (write \$ for a dollar sign, and double the braces for a variable)`
+		s.lost = `after $ (write \$ for a dollar sign)`
 	case s.rest[0] == '[' || s.rest[0] == '\'' && at != inDouble: // shells differ in these
 		s.lost = "after $" + s.rest[:1]
 	}

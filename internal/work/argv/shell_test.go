@@ -88,7 +88,7 @@ func TestQuotedLinesGiveTheSameArguments(t *testing.T) {
 
 func TestShellRefusesUncertainPlaces(t *testing.T) {
 	for script, where := range map[string]string{
-		"echo `echo {}`": "backquotes", "cat <<E\n{}\nE": "here-document", `echo ${a:-{}x}`: "inside ${", `echo \{}`: "backslash", `echo "${v}"`: "after $",
+		"echo `echo {}`": "backquotes", "cat <<E\n{}\nE": "here-document", `echo ${a:-{}x}`: "inside ${", `echo \{}`: "backslash", `echo "${}"`: "after $",
 		"echo # {}": "comment", "echo #": "comment", `echo $(({} + 1))`: "arithmetic", `(( {} ))`: "arithmetic", `echo $'a{}'`: "after $'",
 		`echo "$(case a in a) echo {};; esac)"`: "case", `echo $(( $(echo {}) ))`: "arithmetic",
 	} {

@@ -18,10 +18,11 @@ import (
 //	{NAME} {NAME.} …       a column; those of an array are called 1, 2 and so on, and a single value is 1
 //	{{}} {{NAME}} …        the text {} or {NAME}
 //
-// Other braces are text. A line without a placeholder gets {} as its last argument.
+// Other braces are text, and so is ${NAME}. A line without a placeholder gets {} as its last argument.
 type Template struct {
 	args  [][]piece // for a shell, one element with the whole script
 	shell bool
+	language Language // of the shell; nil for /bin/sh
 }
 
 // piece is text, or a pair of braces that an input may replace.
@@ -40,7 +41,7 @@ const (
 	named         // a word in braces. An input with columns must have it
 	numbered      // a number in braces. The input must have this column
 	attached      // a number in braces after a letter, a digit or a point. It can also be a count, as in the regular expression a{3}
-	doubtful      // other braces, as in {print $1}, ${HOME} or [0-9]{3}. They are text unless a column has this name
+	doubtful      // other braces, as in {print $1}, @{u} or [0-9]{3}. They are text unless a column has this name
 )
 
 func (p piece) inner() string { return p.text[1 : len(p.text)-1] }
@@ -51,21 +52,25 @@ var awkWords = []string{"print", "printf", "next", "nextfile", "exit", "getline"
 // Parse returns the template of a command line. With shell, the arguments are joined with spaces
 // to a script for /bin/sh.
 func Parse(args []string, shell bool) (*Template, error) {
-	if shell {
-		args = []string{strings.TrimSpace(strings.Join(args, " "))}
+	return parse(args, &Template{shell: shell})
+}
+
+// parse adds the arguments to t.
+func parse(args []string, t *Template) (*Template, error) {
+	if t.shell {
+		args = []string{Script(args)}
 	}
 	if err := Check(args); err != nil {
 		return nil, err
 	}
-	t := &Template{shell: shell}
 	for _, arg := range args {
-		pieces := split(arg)
+		pieces := split(arg, t.shell)
 		if slices.Contains(pieces, piece{"{%}", named}) {
 			return nil, errors.New("farm has no placeholder {%} for a slot: {#} is the number of the input, and {{%}} is the text {%}")
 		}
 		t.args = append(t.args, pieces)
 	}
-	if shell { // the places of columns are checked with each input
+	if t.shell && t.language == nil { // the places of columns are checked with each input
 		var script []word
 		for _, p := range t.args[0] {
 			script = append(script, word{text: p.text, isValue: p.form == whole || p.form == sequence})
@@ -78,7 +83,7 @@ func Parse(args []string, shell bool) (*Template, error) {
 }
 
 // split returns the pieces of one argument.
-func split(arg string) (pieces []piece) {
+func split(arg string, shell bool) (pieces []piece) {
 	add := func(text string, f form) {
 		if text != "" {
 			pieces = append(pieces, piece{text, f})
@@ -90,6 +95,12 @@ func split(arg string) (pieces []piece) {
 			open = i
 		}
 		if arg[i] != '}' || open < done {
+			continue
+		}
+		if isVariableAt(arg[:i+1], open, shell) {
+			add(arg[done:open-1], literal)
+			add(arg[open-1:i+1], literal)
+			done = i + 1
 			continue
 		}
 		f, pairs := formOf(arg[open+1:i]), 1
@@ -114,6 +125,17 @@ func split(arg string) (pieces []piece) {
 	add(arg[done:], literal)
 	return pieces
 }
+
+// isVariableAt reports whether the braces from open to the end of text belong to a variable, as in ${HOME}. In a script,
+// a backslash makes the dollar sign text.
+func isVariableAt(text string, open int, shell bool) bool {
+	before, dollar := strings.CutSuffix(text[:open], "$")
+	f := formOf(text[open+1 : len(text)-1])
+	return dollar && f != whole && f != sequence && (!shell || !EndsInEscape(before))
+}
+
+// EndsInEscape reports whether a backslash at the end of a script would escape the next character.
+func EndsInEscape(script string) bool { return (len(script)-len(strings.TrimRight(script, `\`)))%2 == 1 }
 
 // formOfNumberAfter returns the form of a number in braces, which can also count repetitions in a regular expression.
 func formOfNumberAfter(before string) form {
@@ -223,9 +245,14 @@ func (t *Template) Expand(input json.RawMessage, number int64) ([]string, error)
 		return nil, err
 	}
 	var args []string
-	if t.shell {
+	switch {
+	case t.language != nil:
+		if args, err = t.language.Args(divide(line[0])); err != nil {
+			return nil, err
+		}
+	case t.shell:
 		args = shellArgs(line[0])
-	} else {
+	default:
 		args = plainArgs(line)
 	}
 	return args, Check(args)
@@ -240,6 +267,9 @@ func (t *Template) Preview(input json.RawMessage, number int64) (string, error) 
 	line, err := t.fill(input, number)
 	if err != nil {
 		return "", err
+	}
+	if t.language != nil {
+		return t.language.Preview(divide(line[0]))
 	}
 	return scriptWithValues(line[0]), nil
 }
@@ -298,7 +328,7 @@ func (t *Template) fill(raw json.RawMessage, number int64) ([][]word, error) {
 			line = append(line, []word{last}) //nolint:makezero // the other arguments are filled
 		}
 	}
-	if t.shell {
+	if t.shell && t.language == nil {
 		err = locate(line[0])
 	}
 	return line, err

@@ -1,0 +1,98 @@
+package shell
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+// The option pipefail alone would fail "seq 1000000 | head", and a test of the status of the whole pipe would hide the first
+// stage of "false | yes | head". So each stage but the last runs in a subshell that still has the pipe when the stage has
+// ended. This subshell turns the status of SIGPIPE into 0 if the pipe has no reader, which "read -t 0" shows for its writing end.
+const (
+	stageFunction = `farm_stage() { local s=$?; trap '[ $? != 141 ] || ! read -t 0 <&1 || exit 0' EXIT; return $s; }; `
+	stageStart    = ` (farm_stage && :; ( ` // this keeps $? for the stage
+	stageEnd      = ` ) ) |`
+)
+
+// edit replaces a part of a script.
+type edit struct {
+	from, to uint
+	text     string
+}
+
+// apply returns a script with edits that do not overlap.
+func apply(script string, edits []edit) string {
+	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Compare(a.from, b.from) })
+	var b strings.Builder
+	done := uint(0)
+	for _, e := range edits {
+		b.WriteString(script[done:e.from])
+		b.WriteString(e.text)
+		done = e.to
+	}
+	return b.String() + script[done:]
+}
+
+// guardPipes returns the script with the subshells around the stages of its pipes.
+func guardPipes(script string, file *syntax.File) string {
+	var edits []edit
+	for node := range syntax.Preorder(file) {
+		pipe := pipeOf(node)
+		if pipe == nil {
+			continue
+		}
+		stage := pipe.X
+		for pipeOf(stage.Cmd) != nil {
+			stage = pipeOf(stage.Cmd).Y
+		}
+		start, at, operator := startOf(stage), pipe.OpPos.Offset(), pipe.Op.String()
+		if readsLastCommand(stage) || !strings.HasPrefix(script[at:], operator) {
+			continue // without the subshell, SIGPIPE is a failure
+		}
+		end := stageEnd
+		if pipe.Op == syntax.PipeAll {
+			end = " 2>&1" + end
+		}
+		edits = append(edits, edit{start, start, stageStart}, edit{at, at + uint(len(operator)), end})
+	}
+	if len(edits) == 0 {
+		return script
+	}
+	return stageFunction + apply(script, edits)
+}
+
+// pipeOf returns nil unless the node is a pipe.
+func pipeOf(node syntax.Node) *syntax.BinaryCmd {
+	if c, ok := node.(*syntax.BinaryCmd); ok && (c.Op == syntax.Pipe || c.Op == syntax.PipeAll) {
+		return c
+	}
+	return nil
+}
+
+// startOf returns the offset of a stage. The position of its statement can be that of a "!" before the pipe.
+func startOf(stage *syntax.Stmt) uint {
+	var starts []uint
+	if stage.Cmd != nil {
+		starts = append(starts, stage.Cmd.Pos().Offset())
+	}
+	for _, r := range stage.Redirs {
+		starts = append(starts, r.Pos().Offset())
+	}
+	return slices.Min(starts)
+}
+
+// readsLastCommand reports whether a stage is a simple command with a variable that the start of the subshell would change.
+func readsLastCommand(stage *syntax.Stmt) bool {
+	if _, simple := stage.Cmd.(*syntax.CallExpr); !simple {
+		return false
+	}
+	for node := range syntax.Preorder(stage) {
+		if p, ok := node.(*syntax.ParamExp); ok && p.Param != nil && (p.Param.Value == "PIPESTATUS" || p.Param.Value == "_") {
+			return true
+		}
+	}
+	return false
+}

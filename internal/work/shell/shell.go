@@ -1,0 +1,74 @@
+// Package shell reads the scripts of --shell and --bash. It makes the command lines for bash, finds what /bin/sh would
+// misread, and finds the programs that a script starts. It never starts a process or reads a file.
+package shell
+
+import (
+	"regexp"
+	"strings"
+	"sync"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+func parse(script string) (*syntax.File, error) {
+	return syntax.NewParser(syntax.Variant(syntax.LangBash)).Parse(strings.NewReader(script), "")
+}
+
+// masked replaces each byte of a placeholder.
+const masked = "\x01"
+
+var placeholders = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$?\{[\pL\d_]*[./#]{0,3}\}`) })
+
+// parseTemplate parses a script that can have placeholders. It returns an empty script for one that bash cannot read.
+func parseTemplate(script string) *syntax.File {
+	file, err := parse(placeholders().ReplaceAllStringFunc(script, func(braces string) string {
+		if braces[0] == '$' {
+			return braces
+		}
+		return strings.Repeat(masked, len(braces))
+	}))
+	if err != nil {
+		return &syntax.File{}
+	}
+	return file
+}
+
+// constant returns the text of a word, or "" if an input or the shell may change it.
+func constant(w *syntax.Word) string {
+	var text strings.Builder
+	for _, part := range w.Parts {
+		switch p := part.(type) {
+		case *syntax.Lit:
+			if strings.ContainsAny(p.Value, `\*?{~`) || p.Value != "[" && strings.Contains(p.Value, "[") {
+				return ""
+			}
+			text.WriteString(p.Value)
+		case *syntax.SglQuoted:
+			if p.Dollar {
+				return ""
+			}
+			text.WriteString(p.Value)
+		case *syntax.DblQuoted:
+			inner := (&syntax.Word{Parts: p.Parts}).Lit()
+			if inner == "" || strings.Contains(inner, `\`) {
+				return ""
+			}
+			text.WriteString(inner)
+		default:
+			return ""
+		}
+	}
+	if strings.Contains(text.String(), masked) {
+		return ""
+	}
+	return text.String()
+}
+
+// constants returns the constant of each word.
+func constants(words []*syntax.Word) []string {
+	texts := make([]string, len(words))
+	for i, w := range words {
+		texts[i] = constant(w)
+	}
+	return texts
+}
