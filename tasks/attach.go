@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -22,17 +23,20 @@ const MaxBundle = bundle.MaxBytes
 
 // folderContent has the fields of a task or map that decide what travels to its workers.
 type folderContent struct {
-	program *Program
-	command string // first word of the command line
-	shared  map[string]string
-	files   map[string][]byte
-	grants  []string
-	stored  *api.Manifest // see Task.shared
+	program  *Program
+	command  string   // first word of the command line
+	scripted []string // see scriptPrograms
+	shared   map[string]string
+	files    map[string][]byte
+	grants   []string
+	stored   *api.Manifest // see Task.shared
 }
 
 func (t *Task) content() folderContent {
 	f := folderContent{program: t.Program, shared: t.Shared, files: t.Files, grants: t.Grants, stored: t.shared}
-	if len(t.Command) > 0 && travels(t.Command[0]) {
+	if t.Shell || t.Bash {
+		f.scripted, _ = scriptPrograms(t.Command)
+	} else if len(t.Command) > 0 && travels(t.Command[0]) {
 		f.command = t.Command[0]
 	}
 	return f
@@ -90,7 +94,7 @@ func (f folderContent) sharedParcel(ctx context.Context) (*parcel, error) {
 	return p, p.describeBundle(ctx)
 }
 
-// sources returns the shared files, with the executable of a command if that must travel.
+// sources returns the shared files, with the programs of a command that must travel.
 func (f folderContent) sources() ([]bundle.Source, error) {
 	var sources []bundle.Source
 	for _, name := range slices.Sorted(maps.Keys(f.shared)) {
@@ -102,20 +106,36 @@ func (f folderContent) sources() ([]bundle.Source, error) {
 	for _, name := range slices.Sorted(maps.Keys(f.files)) {
 		sources = append(sources, bundle.Source{Name: path.Clean(name), Content: f.files[name]})
 	}
-	executable, name := f.command, nameInFolder(f.command)
-	inside := func(folder string) bool { return name == folder || strings.HasPrefix(name, folder+"/") }
-	if !travels(executable) || slices.ContainsFunc(f.grantedFolders(), inside) {
-		return sources, nil
-	}
-	for _, s := range sources {
-		if name == path.Clean(executable) && (inside(s.Name) || s.Name == "." && checkExecutable(path.Join(s.Path, name)) == nil) {
-			return sources, nil
+	for _, program := range append([]string{f.command}, f.scripted...) {
+		if !travels(program) || f.provides(sources, program) {
+			continue
 		}
+		err := checkEnvironment(program)
+		if err == nil && program == f.command {
+			err = checkExecutable(program)
+		}
+		if err != nil {
+			return nil, invalid(err)
+		}
+		sources = append(sources, bundle.Source{Name: nameInFolder(program), Path: program})
 	}
-	if err := checkExecutable(executable); err != nil {
-		return nil, invalid(err)
+	return sources, nil
+}
+
+// provides reports whether a granted folder or one of the sources contains a program.
+func (f folderContent) provides(sources []bundle.Source, program string) bool {
+	name := nameInFolder(program)
+	inside := func(folder string) bool { return name == folder || strings.HasPrefix(name, folder+"/") }
+	if slices.ContainsFunc(f.grantedFolders(), inside) {
+		return true
 	}
-	return append(sources, bundle.Source{Name: name, Path: executable}), nil
+	return name == path.Clean(program) && slices.ContainsFunc(sources, func(s bundle.Source) bool {
+		if s.Name == "." {
+			_, err := os.Stat(path.Join(s.Path, name))
+			return err == nil
+		}
+		return inside(s.Name) && (s.Name != name || s.Path == "" || environmentOf(s.Path) == "")
+	})
 }
 
 func (f folderContent) grantedFolders() (names []string) {
@@ -141,7 +161,7 @@ func (f folderContent) checkGrants(entries []bundle.Entry) error {
 
 // same reports whether two tasks have the same attachments, without a look at the files.
 func (f folderContent) same(g folderContent) bool {
-	return f.program == g.program && f.command == g.command && f.stored == g.stored &&
+	return f.program == g.program && f.command == g.command && slices.Equal(f.scripted, g.scripted) && f.stored == g.stored &&
 		maps.Equal(f.shared, g.shared) && maps.EqualFunc(f.files, g.files, bytes.Equal) && slices.Equal(f.grants, g.grants)
 }
 

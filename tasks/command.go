@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"farm/internal/chunk/bundle"
 	"farm/internal/work/argv"
 	"farm/internal/work/kinds"
+	"farm/internal/work/shell"
 )
 
 // CommandOutput returns the standard output of a command from its result. That result is a JSON string if
@@ -36,7 +38,7 @@ func invalid(err error) error {
 
 // addProcess adds to a submission the fields that only programs and commands have, except the attachments.
 func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
-	if err := t.checkProcess(); err != nil {
+	if err := cmp.Or(t.checkProcess(), checkShell(t.Command, t.Shell, t.Bash)); err != nil {
 		return invalid(err)
 	}
 	grants, err := kinds.GrantNeeds(t.Grants)
@@ -48,7 +50,9 @@ func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 	w := s.Work
 	w.Files, w.KeepFiles, w.Argv = nil, t.KeepFiles, t.Argv
 	if t.Program == nil {
-		w.Argv = t.Command
+		if w.Argv, err = t.commandArgs(); err != nil {
+			return invalid(err)
+		}
 	}
 	w.Env, err = environment(t.Env)
 	return err
@@ -139,7 +143,7 @@ func allowedIn(capabilities []string) (names []string) {
 }
 
 // travels reports whether the first word of a command line names a file that travels with the task.
-func travels(name string) bool { return strings.Contains(name, "/") && !path.IsAbs(name) }
+func travels(name string) bool { return shell.IsRelative(name) }
 
 // nameInFolder returns the name that a command's own executable has in the private folder. A file outside the
 // current folder gets its last name.
@@ -152,23 +156,28 @@ func nameInFolder(executable string) string {
 
 // commandLine returns a command line that begins with name as the worker needs it.
 func commandLine(command []string, name string) []string {
-	if !travels(name) || filepath.IsLocal(name) {
+	if !travels(name) || filepath.IsLocal(name) || !strings.HasPrefix(strings.TrimSpace(command[0]), name) {
 		return command
 	}
 	return append([]string{strings.Replace(command[0], name, "./"+nameInFolder(name), 1)}, command[1:]...)
 }
 
-// parseTemplate returns the template of a map's command line. name is its first word on this machine, or empty
-// if that depends on the input.
-func parseTemplate(command []string, shell bool) (t *argv.Template, name string, err error) {
-	if t, err = argv.Parse(command, shell); err == nil {
-		name = t.Program()
-		t, err = argv.Parse(commandLine(command, name), shell)
-	}
+// parseTemplate returns the template of a map's command line. It adds the programs of the line to content.
+func (s *Map) parseTemplate(content *folderContent) (*argv.Template, error) {
+	t, err := shell.Template(s.Command, s.Shell, s.Bash)
 	if err != nil {
-		return nil, "", invalid(err)
+		return nil, invalid(err)
 	}
-	return t, name, nil
+	content.command = t.Program()
+	command := s.Command
+	if s.Shell || s.Bash {
+		command = make([]string, 1)
+		content.scripted, command[0] = scriptPrograms(s.Command)
+	}
+	if t, err = shell.Template(commandLine(command, content.command), s.Shell, s.Bash); err != nil {
+		return nil, invalid(err)
+	}
+	return t, nil
 }
 
 // checkExecutable returns an error unless a command's own executable can travel.

@@ -67,11 +67,14 @@ type Task struct {
 	// a task has no namespace. Programs and commands need feature level 3.
 	Program *Program
 	Argv    []string
-	// Command is the name of an executable and its arguments, instead of Source. No shell is involved. If
+	// Command is the name of an executable and its arguments, instead of Source. If
 	// the name is a relative path, such as ./simulate, that file travels with the task. Env has further
 	// environment variables. The result is the standard output: see CommandOutput.
 	Command []string
 	Env     map[string]string
+	// With Shell or Bash, Command is a script for /bin/sh or bash, whose programs with relative paths travel too.
+	// Bash stops at the first command or stage of a pipe that fails; docs/commands.md has the rules.
+	Shell, Bash bool
 	// Shared names files and folders of this machine that a program or command finds in its private
 	// folder, beside Files. Each key is a relative path there, and its value is the path here. The
 	// limit is MaxBundle bytes together.
@@ -186,7 +189,7 @@ func (t *Task) parts(k *kinds.Kind) kinds.Parts {
 	}
 	return kinds.Code.If(t.Source != "") | kinds.Function.If(t.Call != "") | kinds.Namespace.If(t.Namespace != "") |
 		files.If(len(t.Files) > 0) | kinds.Batch.If(len(t.Inputs) > 0) | kinds.HandlerName.If(t.Handler != "") | kinds.Input.If(t.Input != nil) |
-		kinds.Executables.If(t.Program != nil) | kinds.Argv.If(len(t.Argv)+len(t.Command) > 0) | kinds.Env.If(len(t.Env) > 0) |
+		kinds.Executables.If(t.Program != nil) | kinds.Argv.If(len(t.Argv)+len(t.Command) > 0 || t.Shell || t.Bash) | kinds.Env.If(len(t.Env) > 0) |
 		kinds.Bundles.If(len(t.Shared) > 0) | kinds.KeptFiles.If(t.KeepFiles) | kinds.Grants.If(len(t.Grants) > 0)
 }
 

@@ -39,10 +39,11 @@ type Map struct {
 	Program *Program
 	// Command, instead of Call, is a command line to run for each input, each time in a task of its own. {} stands
 	// for the input, and {NAME} for a member of an input that is an object; docs/commands.md lists all
-	// placeholders. With Shell, a shell runs the line, and inputs still stay text. Source and Strict are only
+	// placeholders. With Shell or Bash, a shell runs the line, and inputs still stay text. Source and Strict are only
 	// for the fold; without Source, FoldNamespace must have the function. Task describes Env and the results.
 	Command []string
 	Shell   bool
+	Bash    bool
 	Env     map[string]string
 	// Shared, KeepFiles and Grants are as in Task. The job stores the shared files once for all tasks. See
 	// ResultOptions for the kept files.

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"farm/internal/work/argv"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
+	"farm/internal/work/shell"
 )
 
 // kind returns the kind of work of the map's tasks.
@@ -32,9 +34,9 @@ func (s *Map) cellFiles() map[string][]byte {
 // check returns an error if the fields contradict each other.
 func (s *Map) check() error {
 	k := s.kind()
-	parts := kinds.HandlerName.If(s.Handler != "") | kinds.Executables.If(s.Program != nil) | kinds.Argv.If(len(s.Command) > 0 || s.Shell) |
+	parts := kinds.HandlerName.If(s.Handler != "") | kinds.Executables.If(s.Program != nil) | kinds.Argv.If(len(s.Command) > 0 || s.Shell || s.Bash) |
 		kinds.Env.If(len(s.Env) > 0) | kinds.Bundles.If(len(s.Shared) > 0 || s.InputFiles != nil) | kinds.KeptFiles.If(s.KeepFiles) | kinds.Grants.If(len(s.Grants) > 0)
-	if err := k.Check(parts); err != nil {
+	if err := cmp.Or(k.Check(parts), checkShell(s.Command, s.Shell, s.Bash)); err != nil {
 		return err
 	}
 	switch {
@@ -56,7 +58,7 @@ func (s *Map) check() error {
 
 func (s *Map) checkProgram() error {
 	switch {
-	case len(s.Command) > 0 || s.Shell:
+	case len(s.Command) > 0:
 		return errors.New("a map has either a Program or a Command")
 	case s.Call == "":
 		return errors.New("a map of a program needs Call, the function to call for each input")
@@ -124,7 +126,7 @@ func (m *mapper) load(ctx context.Context) error {
 	}
 	content := folderContent{program: s.Program, shared: s.Shared, files: s.Files, grants: s.Grants}
 	if s.Program == nil {
-		if m.template, content.command, err = parseTemplate(s.Command, s.Shell); err != nil {
+		if m.template, err = s.parseTemplate(&content); err != nil {
 			return err
 		}
 	}
@@ -158,6 +160,9 @@ func (m *mapper) jobSpec() *api.JobSpec {
 	spec.Argv = s.Command
 	if s.Shell {
 		spec.Argv = []string{argv.Shell, "-c", strings.Join(s.Command, " ")}
+	}
+	if s.Bash {
+		spec.Argv = shell.BashLine(strings.Join(s.Command, " "))
 	}
 	return spec
 }

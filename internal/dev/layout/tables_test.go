@@ -133,6 +133,7 @@ var outside = map[string][]string{
 	"github.com/andybalholm/brotli":       {"cmd/farm/internal/data/tablefile"},
 	"github.com/pierrec/lz4":              {"cmd/farm/internal/data/tablefile"},
 	"github.com/bmatcuk/doublestar":       {"cmd/farm/internal/data/glob"},
+	"mvdan.cc/sh":                         {"internal/work/shell"},
 	"github.com/BurntSushi/toml":          {"cmd/..."},
 	"github.com/coreos/go-systemd":        {"cmd/..."},
 	"filippo.io/age":                      {"backup"},

@@ -20,8 +20,8 @@ import (
 //
 // Other braces are text, and so is ${NAME}. A line without a placeholder gets {} as its last argument.
 type Template struct {
-	args  [][]piece // for a shell, one element with the whole script
-	shell bool
+	args     [][]piece // for a shell, one element with the whole script
+	shell    bool
 	language Language // of the shell; nil for /bin/sh
 }
 
@@ -135,7 +135,9 @@ func isVariableAt(text string, open int, shell bool) bool {
 }
 
 // EndsInEscape reports whether a backslash at the end of a script would escape the next character.
-func EndsInEscape(script string) bool { return (len(script)-len(strings.TrimRight(script, `\`)))%2 == 1 }
+func EndsInEscape(script string) bool {
+	return (len(script)-len(strings.TrimRight(script, `\`)))%2 == 1
+}
 
 // formOfNumberAfter returns the form of a number in braces, which can also count repetitions in a regular expression.
 func formOfNumberAfter(before string) form {

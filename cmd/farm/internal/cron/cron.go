@@ -17,7 +17,6 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/taskopts"
-	"farm/internal/work/argv"
 	"farm/internal/work/cron"
 	"farm/internal/work/label"
 	"farm/namespace"
@@ -96,7 +95,6 @@ func (a *actions) warnTokenExpires(i *tasks.ScheduleInfo) {
 type cronOptions struct {
 	work.TaskOptions
 	schedule tasks.Schedule
-	shell    bool // a shell runs the command
 	addr     string
 	json     bool
 }
@@ -115,7 +113,8 @@ func (a *actions) cronAddCommand() *cli.Command {
 			"skip it.",
 		Flags: cmdline.ClientFlags(append(o.Flags(),
 			work.EnvFlag(&o.Task.Env),
-			&cli.BoolFlag{Name: "shell", Usage: "run the command with " + argv.Shell + ", which allows pipes and redirections", Destination: &o.shell},
+			work.ShellFlag(&o.Task.Shell),
+			work.BashFlag(&o.Task.Bash),
 			&cli.StringFlag{Name: "tz", Usage: "read the times in `ZONE`, such as Europe/Berlin (default: UTC)", Destination: &o.schedule.Zone},
 			&cli.StringFlag{Name: "catch-up", Usage: "after an interruption, submit tasks for `WHICH` of the missed times: none, one (the newest) or all. A time counts as missed after a minute", Value: "none", Destination: (*string)(&o.schedule.CatchUp)},
 			&cli.BoolFlag{Name: "replace", Usage: "replace an existing schedule", Destination: &o.schedule.Replace},
@@ -125,12 +124,9 @@ func (a *actions) cronAddCommand() *cli.Command {
 			if err := cmdline.CountArgs(c, args, 2, 3); err != nil {
 				return err
 			}
-			switch {
-			case len(args) == 3:
+			if len(args) == 3 {
 				o.Task.Argv = after
-			case o.shell && len(after) > 0:
-				o.Task.Command = []string{argv.Shell, "-c", strings.Join(after, " ")}
-			default:
+			} else {
 				o.Task.Command = after
 			}
 			o.schedule.Name, o.schedule.Spec, o.File = args[0], args[1], strings.Join(args[2:], "")
@@ -154,8 +150,11 @@ func (o *cronOptions) validate() error {
 	if _, err := cron.Zone(o.schedule.Zone); err != nil {
 		return cmdline.UsageErrorf("cron add: --tz: %v", err)
 	}
-	if len(o.Task.Command) == 0 && (o.shell || o.Task.Env != nil) {
-		return cmdline.UsageErrorf("cron add: --shell and --env are for a command: farm cron add NAME SPEC -- COMMAND")
+	if o.Task.Shell && o.Task.Bash {
+		return cmdline.UsageErrorf("cron add: use either --shell or --bash")
+	}
+	if len(o.Task.Command) == 0 && (o.Task.Shell || o.Task.Bash || o.Task.Env != nil) {
+		return cmdline.UsageErrorf("cron add: --bash, --shell and --env are for a command: farm cron add NAME SPEC -- COMMAND")
 	}
 	return o.TaskOptions.Validate("cron add")
 }
@@ -165,6 +164,10 @@ func (o *cronOptions) validate() error {
 func (a *actions) runCronAdd(ctx context.Context, o *cronOptions) error {
 	if _, err := work.LoadTask(ctx, a.io, &o.TaskOptions); err != nil {
 		return err
+	}
+	if o.Task.Shell {
+		work.WarnOfMisreading(a.io, o.Task.Command)
+		work.WarnOfMissingPrograms(a.io, o.Task.Command, o.Task.Shared, o.Task.Grants)
 	}
 	conn, err := a.farm.Connect(ctx, o.addr)
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 	"farm/cmd/farm/internal/work"
 	"farm/internal/text"
 	"farm/internal/work/argv"
+	"farm/internal/work/shell"
 	"farm/namespace"
 	"farm/tasks"
 )
@@ -40,7 +41,7 @@ func (a *actions) runCommand() *cli.Command {
 		UsageText: "farm run [--in FILE | --files PATTERN | --grid NAME=VALUES] [flags] -- COMMAND [ARG...]",
 		Description: "In the command, {} stands for the input, {.} for the input without its extension, {/} for its last name, {//} for its folder, " +
 			"{/.} for its last name without the extension, {#} for its number, and {NAME} or {2} for a column. {1} is also an input without columns. {{NAME}} is the text {NAME}. " +
-			"A command without a placeholder gets the input as its last argument. Values always stay text, also with --shell.\n\n" +
+			"A command without a placeholder gets the input as its last argument. Values always stay text, also with --shell and --bash. ${NAME} is never a placeholder.\n\n" +
 			"Without --in, --files and --grid, a command with a placeholder runs for each line of standard input, and any other command runs once.\n\n" +
 			"Each run has an empty folder of its own, with the files of --files and --file. A program with a relative path, such as ./simulate, " +
 			"travels there too. Other programs must be installed on the workers. --out-dir brings back the files that the runs create.\n\n" +
@@ -48,7 +49,8 @@ func (a *actions) runCommand() *cli.Command {
 			"time limit unless --timeout sets one. Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
 			"Workers need --allow commands, and tokens need that right. docs/commands.md describes the environment and the limits.",
 		Flags: o.flags(
-			&cli.BoolFlag{Name: "shell", Usage: "run the command with /bin/sh, so that it can have pipes and redirections", Destination: &o.Shell},
+			work.ShellFlag(&o.Shell),
+			work.BashFlag(&o.Bash),
 			work.EnvFlag(&o.Env),
 			&cli.BoolFlag{Name: "tag", Usage: "put the input and a tab before each line of its output", Destination: &o.tag},
 			&cli.StringFlag{Name: "fold-source", Usage: "with --fold: first run `FILE.go` in the namespace, to declare the function and its variables (default: the namespace already has them)", Destination: &o.foldFile},
@@ -68,6 +70,9 @@ func (a *actions) runCommand() *cli.Command {
 			if err := a.chooseInputs(&o); err != nil {
 				return err
 			}
+			if o.Shell {
+				work.WarnOfMisreading(a.io, o.Command)
+			}
 			if o.inputs.Preview {
 				return a.previewRun(c.Context, &o)
 			}
@@ -75,7 +80,13 @@ func (a *actions) runCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			o.display, o.checkInput = a.commandDisplay(o.tag), o.checkLine
+			o.display = a.commandDisplay(o.tag)
+			o.checkInput = func(position int64, input json.RawMessage) error {
+				if position == 0 {
+					a.warnOfLine(&o, input)
+				}
+				return o.checkLine(position, input)
+			}
 			return asJobError(a.launch(c.Context, &o.jobOptions, src))
 		},
 	}
@@ -104,6 +115,8 @@ func (o *runOptions) validate() (err error) {
 		return cmdline.UsageErrorf("run: farm has no :::; name the inputs before the command, with --files PATTERN, --grid NAME=a,b,c or --in FILE")
 	case o.FoldCall == "" && (o.foldFile != "" || o.Strict):
 		return cmdline.UsageErrorf("run: --fold-source and --strict are only for --fold NS:FUNC")
+	case o.Shell && o.Bash:
+		return cmdline.UsageErrorf("run: use either --shell or --bash")
 	case o.foldFile == "-":
 		return cmdline.UsageErrorf("run: --fold-source needs a file")
 	case o.tag && (o.json || o.withInputs):
@@ -111,7 +124,7 @@ func (o *runOptions) validate() (err error) {
 	case o.tag && o.detach:
 		return cmdline.UsageErrorf("run: --detach prints no results; use \"farm job results --tag\" later")
 	}
-	if o.template, err = argv.Parse(o.Command, o.Shell); err != nil {
+	if o.template, err = shell.Template(o.Command, o.Shell, o.Bash); err != nil {
 		return templateError(err)
 	}
 	return o.jobOptions.validate()
@@ -123,6 +136,16 @@ func (o *runOptions) checkLine(position int64, input json.RawMessage) error {
 		return templateError(fmt.Errorf("%s: %w", text.Input(uint64(position)), err))
 	}
 	return nil
+}
+
+// warnOfLine tells the user of the parts of the command that will probably not work for the first input.
+func (a *actions) warnOfLine(o *runOptions, input json.RawMessage) {
+	if name := o.template.UnsetVariable(input); name != "" {
+		a.io.Message("warning: ${%s} is a variable and stays as it is; write {%[1]s} for the column", name)
+	}
+	if shared, err := work.SharedFiles(o.shared); err == nil && o.Shell {
+		work.WarnOfMissingPrograms(a.io, o.Command, shared, o.Grants)
+	}
 }
 
 // templateError gives an error of a command line the right exit code.
