@@ -22,7 +22,7 @@ func (f commandFarm) testShells(t *testing.T) {
 	}
 
 	f.run(t, "it's $HOME\n", "run --bash --", "yes {} | head -1 >$TMPDIR/x; cat <(cat $TMPDIR/x) | "+upper).check(t, 0, "IT'S $HOME\n", "")
-	f.run(t, "", "run --bash --", "(exit 3) | yes | head -1; echo next").has(t, exitFailure, "exit code 3")
+	f.run(t, "", "run --bash --", "(exit 3) | yes | head -1; echo next").has(t, 1, "exit code 3")
 	f.run(t, "a\n", "run --bash --", "echo $(({}))").has(t, exitUsage, "not a whole number")
 	f.run(t, "", "run --bash --shell -- true").has(t, exitUsage, "either")
 	f.run(t, "", "run --shell --", "true &> /dev/null").has(t, 0, "uses &>", "--bash")
