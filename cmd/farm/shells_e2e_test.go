@@ -29,7 +29,7 @@ func (f commandFarm) testShells(t *testing.T) {
 
 	f.run(t, "100\n", "run --shell --", "seq {} | tools/filter | wc -l").check(t, 0, "19\n", "")
 	f.run(t, "", "run --shell --", "seq 9 | ./absent | wc -l").has(t, 0, "this machine lacks the program ./absent")
-	f.run(t, "", "run --shell --", "cp /bin/echo $TMPDIR/say && cd $TMPDIR && ./say made").check(t, 0, "made\n", "")
+	f.run(t, "", "run --shell --", "cp /bin/echo $TMPDIR/say && cd $TMPDIR && ./say made").prints(t, "made\n")
 	f.run(t, "", "run -- venv/bin/python fit.py").has(t, exitUsage, "virtual environment venv", "--here")
 	f.run(t, "", "run --bash --", "source venv/bin/activate; python fit.py").has(t, exitUsage, "virtual environment venv")
 
