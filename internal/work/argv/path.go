@@ -12,7 +12,7 @@ type Path struct{ line Template }
 
 // ParsePath returns the path for a text.
 func ParsePath(text string) (*Path, error) {
-	p := &Path{Template{args: [][]piece{split(text)}}}
+	p := &Path{Template{args: [][]piece{split(text, false)}}}
 	switch {
 	case text == "":
 		return nil, errors.New("is empty")
