@@ -14,6 +14,7 @@ import (
 	"farm/api"
 	"farm/internal/work/argv"
 	"farm/internal/work/here"
+	"farm/internal/work/shell"
 )
 
 // The parts of a map with Here. Package here explains the mark.
@@ -43,7 +44,7 @@ func (m *mapper) loadHere(ctx context.Context) (err error) {
 	if err := m.c.conn.CheckHere(ctx); err != nil {
 		return err
 	}
-	if m.template, err = argv.Parse(m.spec.Command, m.spec.Shell); err != nil {
+	if m.template, err = shell.Template(m.spec.Command, m.spec.Shell, m.spec.Bash); err != nil {
 		return invalid(err)
 	}
 	if err := argv.CheckEnv(here.Environment()); err != nil {
