@@ -33,6 +33,8 @@ type InputResult struct {
 	StderrEnd string
 	// Discarded is as in Info, for the task of the input.
 	Discarded string
+	// Notice is as in Info, for the task of the input.
+	Notice string
 	// Conflicts are the created files that have not got their own names, see ResultOptions.OutDir.
 	Conflicts []FileConflict
 	// FailedFiles is the folder in ResultOptions.OutDir that has got the files of a failed input, or empty.
@@ -107,6 +109,7 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 func (x *InputResult) setOutcome(i *Info, k int, position uint64) {
 	i.valueAsResult()
 	x.Task, x.State, x.Error, x.Discarded = i.ID, i.State, i.Error, i.Discarded
+	x.Notice = i.Notice
 	if k < len(i.Results) && i.Results[k] != nil {
 		x.State, x.Value, x.Error = Succeeded, i.Results[k], nil
 		return

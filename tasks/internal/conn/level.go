@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
+	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 )
 
@@ -79,6 +80,11 @@ func (c *Conn) CheckFailedFiles(ctx context.Context) error {
 // CheckRetryTimeout returns an error unless all nodes know the timeout of a retry.
 func (c *Conn) CheckRetryTimeout(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.RetryTimeoutLevel, taskopts.ErrRetryTimeoutLevel)
+}
+
+// CheckHere returns an error unless all nodes know jobs that run in the folder of their client.
+func (c *Conn) CheckHere(ctx context.Context) error {
+	return c.requireLevel(ctx, here.Level, here.ErrLevel)
 }
 
 // requireLevel returns ErrInvalid with the given reason if the farm is below a feature level.
