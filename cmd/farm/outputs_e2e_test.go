@@ -39,7 +39,7 @@ func (f commandFarm) testConflicts(t *testing.T) {
 
 func (f commandFarm) testDiscarded(t *testing.T) {
 	// Each attempt of the second input creates files, but only that of the job's retry has a result.
-	const script = `mkdir d; touch a d/b; test $FARM_TASK != waste.1`
+	const script = `mkdir d; touch a d/b; test $FARM_TASK != waste.1 -a {n}`
 	f.run(t, "", "run --id waste --detach --retries 1 --backoff 1ms --max-failures -1 --grid n=1..3 --shell --", script).has(t, 0, "discards", "--keep-files")
 	f.run(t, "", "job wait waste").has(t, exitFailed, "has discarded 4 created files")
 	f.run(t, "", "job retry waste").has(t, 0)
@@ -61,21 +61,21 @@ func (f commandFarm) testFailedRuns(t *testing.T) {
 	f.run(t, "", "job results --stderr --max-failures -1 --out-dir solver-later solver").has(t, exitFailed, "note bad\n1\n", "40000\nlast words\n", "note good\n")
 	f.wantTree(t, "solver-later", want)
 
-	f.run(t, "", "submit --id half --keep-failed-files --out-dir half -- sh -c", "printf x >part; exit 1").has(t, exitFailed, "half/farm-failed")
-	f.wantTree(t, "half", map[string]string{"farm-failed/task-half/part": "x"})
+	f.run(t, "", "task wait --out-dir half solver.0").has(t, exitFailed, "half/farm-failed")
+	f.wantTree(t, "half", map[string]string{"farm-failed/task-solver.0/part": "bad"})
 }
 
 func (f commandFarm) testRetry(t *testing.T) {
-	f.run(t, "", "run --id slow --timeout 200ms --keep-failed-files --out-dir slow --shell --", `test $FARM_TASK != slow.0 || sleep 600; echo done`).has(t, exitFailed, "timed out")
-	f.run(t, "", "job wait slow").has(t, exitFailed)
-	f.run(t, "", "job retry --timeout 1h slow").has(t, 0)
-	f.run(t, "", "job results slow").prints(t, "done\n")
-	f.run(t, "", "task show -o {{.timeout}} slow.0/r1").prints(t, "1h0m0s\n")
+	f.run(t, "", "run --id tardy --timeout 200ms --keep-failed-files --out-dir tardy --shell --", `test $FARM_TASK != tardy.0 || sleep 600; echo done`).has(t, exitFailed, "timed out")
+	f.run(t, "", "job wait tardy").has(t, exitFailed)
+	f.run(t, "", "job retry --timeout 1h tardy").has(t, 0)
+	f.run(t, "", "job results tardy").prints(t, "done\n")
+	f.run(t, "", "task show -o {{.timeout}} tardy.0/r1").prints(t, "1h0m0s\n")
 
-	f.run(t, "", "run --id gone --max-failures -1 --grid n=1,2 -- false {n}").has(t, exitFailed)
-	f.run(t, "", "task remove gone.0").has(t, 0)
-	f.run(t, "", "job retry gone").has(t, exitFailed, "only some inputs run again")
-	f.run(t, "", "job wait gone").has(t, exitFailed)
-	f.run(t, "", "task remove gone.1/r1").has(t, 0)
-	f.run(t, "", "job retry gone").has(t, exitFailed, "nothing runs again")
+	f.run(t, "", "run --id expired --max-failures -1 --grid n=1,2 -- false {n}").has(t, exitFailed)
+	f.run(t, "", "task remove expired.0").has(t, 0)
+	f.run(t, "", "job retry expired").has(t, exitFailed, "only some inputs run again")
+	f.run(t, "", "job wait expired").has(t, exitFailed)
+	f.run(t, "", "task remove expired.1/r1").has(t, 0)
+	f.run(t, "", "job retry expired").has(t, exitFailed, "nothing runs again")
 }

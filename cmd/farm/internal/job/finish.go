@@ -33,7 +33,7 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 		submitted, console.Plural(int(submitted), "input"), job.Total, console.Plural(int(job.Total), "task"), job.ID)
 	if o.KeepFiles {
 		a.tellKept(job.ID)
-	} else if kind := o.kind(); kind == kinds.Command || kind == kinds.Program {
+	} else if kind := o.kind(); kind == kinds.Command && !o.Here || kind == kinds.Program {
 		a.io.Message("farm discards any files that the inputs create in their private folders; --keep-files keeps them")
 	}
 	a.farm.WarnLocalFarmStops(conn)
