@@ -9816,8 +9816,10 @@ type CheckpointRequest struct {
 	Base    uint64                 `protobuf:"varint,6,opt,name=base,proto3" json:"base,omitempty"`   // as in Complete
 	// Hash of the stamps of Assign.shared and of the results in Assign.after, or empty if there are none. An
 	// attempt loads only a checkpoint that was saved with the same basis.
-	Basis         []byte `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`
-	Data          []byte `protobuf:"bytes,8,opt,name=data,proto3" json:"data,omitempty"` // the checkpoint to save; empty: load it
+	Basis         []byte    `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`
+	Data          []byte    `protobuf:"bytes,8,opt,name=data,proto3" json:"data,omitempty"`                                 // the checkpoint to save; empty: load it
+	Files         *Manifest `protobuf:"bytes,9,opt,name=files,proto3" json:"files,omitempty"`                               // bundle of the files that a program saves with it; needs Assign.may_checkpoint_files
+	KnowsFiles    bool      `protobuf:"varint,10,opt,name=knows_files,json=knowsFiles,proto3" json:"knows_files,omitempty"` // the worker saves and restores such files
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9908,13 +9910,29 @@ func (x *CheckpointRequest) GetData() []byte {
 	return nil
 }
 
+func (x *CheckpointRequest) GetFiles() *Manifest {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *CheckpointRequest) GetKnowsFiles() bool {
+	if x != nil {
+		return x.KnowsFiles
+	}
+	return false
+}
+
 // CheckpointReply answers a CheckpointRequest.
 type CheckpointReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Error         *Error                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"` // CONFLICT if the attempt is not the current one
-	Wait          int64                  `protobuf:"varint,3,opt,name=wait,proto3" json:"wait,omitempty"`  // if not 0: nothing has happened; send a new request after this time
-	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`   // the loaded checkpoint; empty if there is none
+	Error         *Error                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`      // CONFLICT if the attempt is not the current one
+	Wait          int64                  `protobuf:"varint,3,opt,name=wait,proto3" json:"wait,omitempty"`       // if not 0: nothing has happened; send a new request after this time
+	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`        // the loaded checkpoint; empty if there is none
+	Files         *Manifest              `protobuf:"bytes,5,opt,name=files,proto3" json:"files,omitempty"`      // those of the loaded checkpoint
+	Missing       bool                   `protobuf:"varint,6,opt,name=missing,proto3" json:"missing,omitempty"` // with error: the farm lacks chunks of the files, so the worker must upload them again
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9975,6 +9993,20 @@ func (x *CheckpointReply) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *CheckpointReply) GetFiles() *Manifest {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *CheckpointReply) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
 }
 
 // Use is what the running attempts of a worker use at present.
@@ -11697,39 +11729,40 @@ func (x *Welcome) GetBeat() int64 {
 }
 
 type Assign struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Task           string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
-	Attempt        uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Namespace      string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Epoch          uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Work           []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
-	Timeout        int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	Job            string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
-	Spec           *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
-	Fold           bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
-	Results        [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
-	Load           *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
-	Shared         *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
-	Order          uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
-	Encoded        [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
-	ResultType     string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
-	LargeResult    *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`             // instead of results, encoded and result_type: as in Complete
-	Last           bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                              // if this attempt fails, the task has failed for good
-	Left           int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                              // time from the assignment to the task's deadline; 0: no deadline
-	After          []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                            // results of the tasks that a cell depends on
-	Trace          string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                            // W3C traceparent of the attempt's span; empty without tracing
-	Kind           string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                              // as in Submit
-	MayCheckpoint  bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`      // the farm has feature level 3, so every leader answers a CheckpointRequest
-	HasCheckpoint  bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`      // the task has a checkpoint
-	Resources      *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                    // what the task has asked for; nil if nothing
-	Duration       int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                     // as in Submit
-	Attached       *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                      // as in Submit
-	By             string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                  // for programs and commands: token whose rights the task has; empty in an open farm
-	Grants         []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                          // those of the task's needs that begin with "grant:"
-	MayBlameWorker bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"` // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
-	Folder         string                 `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`                                          // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Task               string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Attempt            uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Namespace          string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Epoch              uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Work               []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
+	Timeout            int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Job                string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
+	Spec               *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
+	Fold               bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
+	Results            [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
+	Load               *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
+	Shared             *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
+	Order              uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
+	Encoded            [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
+	ResultType         string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
+	LargeResult        *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`                         // instead of results, encoded and result_type: as in Complete
+	Last               bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                                          // if this attempt fails, the task has failed for good
+	Left               int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                                          // time from the assignment to the task's deadline; 0: no deadline
+	After              []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                                        // results of the tasks that a cell depends on
+	Trace              string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                                        // W3C traceparent of the attempt's span; empty without tracing
+	Kind               string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                                          // as in Submit
+	MayCheckpoint      bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`                  // the farm has feature level 3, so every leader answers a CheckpointRequest
+	HasCheckpoint      bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`                  // the task has a checkpoint
+	Resources          *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                                // what the task has asked for; nil if nothing
+	Duration           int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                                 // as in Submit
+	Attached           *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                  // as in Submit
+	By                 string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                              // for programs and commands: token whose rights the task has; empty in an open farm
+	Grants             []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                                      // those of the task's needs that begin with "grant:"
+	MayBlameWorker     bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"`             // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
+	MayCheckpointFiles bool                   `protobuf:"varint,690,opt,name=may_checkpoint_files,json=mayCheckpointFiles,proto3" json:"may_checkpoint_files,omitempty"` // for programs: the farm has feature level 4, so every leader stores CheckpointRequest.files
+	Folder             string                 `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`                                                      // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
@@ -11961,6 +11994,13 @@ func (x *Assign) GetGrants() []string {
 func (x *Assign) GetMayBlameWorker() bool {
 	if x != nil {
 		return x.MayBlameWorker
+	}
+	return false
+}
+
+func (x *Assign) GetMayCheckpointFiles() bool {
+	if x != nil {
+		return x.MayCheckpointFiles
 	}
 	return false
 }
@@ -14883,7 +14923,7 @@ const file_farm_proto_rawDesc = "" +
 	"unanswered\x18\xae\x03 \x01(\bR\n" +
 	"unanswered\x12=\n" +
 	"\vcheckpoints\x18\xb8\x03 \x03(\v2\x1a.farm.v1.CheckpointRequestR\vcheckpoints\x12\x1f\n" +
-	"\x03use\x18\xd6\x03 \x01(\v2\f.farm.v1.UseR\x03use\"\xc3\x01\n" +
+	"\x03use\x18\xd6\x03 \x01(\v2\f.farm.v1.UseR\x03use\"\x8d\x02\n" +
 	"\x11CheckpointRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12\x18\n" +
@@ -14892,12 +14932,18 @@ const file_farm_proto_rawDesc = "" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x12\n" +
 	"\x04base\x18\x06 \x01(\x04R\x04base\x12\x14\n" +
 	"\x05basis\x18\a \x01(\fR\x05basis\x12\x12\n" +
-	"\x04data\x18\b \x01(\fR\x04data\"w\n" +
+	"\x04data\x18\b \x01(\fR\x04data\x12'\n" +
+	"\x05files\x18\t \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1f\n" +
+	"\vknows_files\x18\n" +
+	" \x01(\bR\n" +
+	"knowsFiles\"\xba\x01\n" +
 	"\x0fCheckpointReply\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x12\n" +
 	"\x04wait\x18\x03 \x01(\x03R\x04wait\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\";\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\x12'\n" +
+	"\x05files\x18\x05 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x18\n" +
+	"\amissing\x18\x06 \x01(\bR\amissing\";\n" +
 	"\x03Use\x12\x1c\n" +
 	"\tmillicpus\x18\x01 \x01(\rR\tmillicpus\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\x03R\x06memory\"\x1d\n" +
@@ -15026,7 +15072,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\x96\a\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xc9\a\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -15058,7 +15104,8 @@ const file_farm_proto_rawDesc = "" +
 	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12\x0f\n" +
 	"\x02by\x18\xf5\x03 \x01(\tR\x02by\x12\x17\n" +
 	"\x06grants\x18\xf6\x03 \x03(\tR\x06grants\x12)\n" +
-	"\x10may_blame_worker\x18\xd8\x04 \x01(\bR\x0emayBlameWorker\x12\x17\n" +
+	"\x10may_blame_worker\x18\xd8\x04 \x01(\bR\x0emayBlameWorker\x121\n" +
+	"\x14may_checkpoint_files\x18\xb2\x05 \x01(\bR\x12mayCheckpointFiles\x12\x17\n" +
 	"\x06folder\x18\xe4\x05 \x01(\tR\x06folder\"\xa8\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
@@ -15620,103 +15667,105 @@ var file_farm_proto_depIdxs = []int32{
 	105, // 167: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
 	102, // 168: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
 	104, // 169: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	7,   // 170: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	112, // 171: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	112, // 172: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	107, // 173: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	170, // 174: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 175: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	115, // 176: farm.v1.Complete.put:type_name -> farm.v1.Item
-	59,  // 177: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 178: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	134, // 179: farm.v1.Complete.access:type_name -> farm.v1.Access
-	114, // 180: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	116, // 181: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	108, // 182: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	116, // 183: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	116, // 184: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	118, // 185: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	116, // 186: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	116, // 187: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	116, // 188: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 189: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 190: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 191: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	126, // 192: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	127, // 193: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	128, // 194: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	112, // 195: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	112, // 196: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	112, // 197: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	112, // 198: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	103, // 199: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	127, // 200: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 201: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	130, // 202: farm.v1.Assign.load:type_name -> farm.v1.Load
-	131, // 203: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	116, // 204: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	129, // 205: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	107, // 206: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	117, // 207: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	116, // 208: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	115, // 209: farm.v1.Load.items:type_name -> farm.v1.Item
-	132, // 210: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	112, // 211: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	133, // 212: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	115, // 213: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	133, // 214: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	135, // 215: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 216: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	115, // 217: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	134, // 218: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 219: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	133, // 220: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	133, // 221: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	139, // 222: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	80,  // 223: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 224: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	140, // 225: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	140, // 226: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 227: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	149, // 228: farm.v1.Security.token:type_name -> farm.v1.Token
-	149, // 229: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	149, // 230: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	157, // 231: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 232: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 233: farm.v1.Farm.One:input_type -> farm.v1.Call
-	97,  // 234: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	162, // 235: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	101, // 236: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	109, // 237: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	111, // 238: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	119, // 239: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	121, // 240: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	123, // 241: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	141, // 242: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	142, // 243: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	144, // 244: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	143, // 245: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	146, // 246: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 247: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 248: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	98,  // 249: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	163, // 250: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	125, // 251: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	110, // 252: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	111, // 253: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	120, // 254: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	122, // 255: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	124, // 256: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	93,  // 257: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	145, // 258: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	145, // 259: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	145, // 260: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	147, // 261: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	247, // [247:262] is the sub-list for method output_type
-	232, // [232:247] is the sub-list for method input_type
-	232, // [232:232] is the sub-list for extension type_name
-	232, // [232:232] is the sub-list for extension extendee
-	0,   // [0:232] is the sub-list for field type_name
+	116, // 170: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	7,   // 171: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	116, // 172: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	112, // 173: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	112, // 174: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	107, // 175: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	170, // 176: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 177: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	115, // 178: farm.v1.Complete.put:type_name -> farm.v1.Item
+	59,  // 179: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 180: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	134, // 181: farm.v1.Complete.access:type_name -> farm.v1.Access
+	114, // 182: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	116, // 183: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	108, // 184: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	116, // 185: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	116, // 186: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	118, // 187: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	116, // 188: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	116, // 189: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	116, // 190: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 191: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 192: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 193: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	126, // 194: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	127, // 195: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	128, // 196: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	112, // 197: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	112, // 198: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	112, // 199: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	112, // 200: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	103, // 201: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	127, // 202: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 203: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	130, // 204: farm.v1.Assign.load:type_name -> farm.v1.Load
+	131, // 205: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	116, // 206: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	129, // 207: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	107, // 208: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	117, // 209: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	116, // 210: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	115, // 211: farm.v1.Load.items:type_name -> farm.v1.Item
+	132, // 212: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	112, // 213: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	133, // 214: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	115, // 215: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	133, // 216: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	135, // 217: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 218: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	115, // 219: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	134, // 220: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 221: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	133, // 222: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	133, // 223: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	139, // 224: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	80,  // 225: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 226: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	140, // 227: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	140, // 228: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 229: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	149, // 230: farm.v1.Security.token:type_name -> farm.v1.Token
+	149, // 231: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	149, // 232: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	157, // 233: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 234: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 235: farm.v1.Farm.One:input_type -> farm.v1.Call
+	97,  // 236: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	162, // 237: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	101, // 238: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	109, // 239: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	111, // 240: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	119, // 241: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	121, // 242: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	123, // 243: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	141, // 244: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	142, // 245: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	144, // 246: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	143, // 247: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	146, // 248: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 249: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 250: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	98,  // 251: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	163, // 252: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	125, // 253: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	110, // 254: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	111, // 255: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	120, // 256: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	122, // 257: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	124, // 258: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	93,  // 259: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	145, // 260: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	145, // 261: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	145, // 262: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	147, // 263: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	249, // [249:264] is the sub-list for method output_type
+	234, // [234:249] is the sub-list for method input_type
+	234, // [234:234] is the sub-list for extension type_name
+	234, // [234:234] is the sub-list for extension extendee
+	0,   // [0:234] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }

@@ -8,6 +8,7 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/wire"
+	"farm/internal/work/kinds"
 )
 
 // A checkpoint is the progress that an attempt saves for the later attempts of its task. A task has one
@@ -16,6 +17,8 @@ import (
 // A checkpoint outlives the attempt, but the changes of that attempt do not. It therefore has a basis,
 // which identifies everything that the attempt has read from the farm. Attempts with another basis do not
 // get it.
+//
+// The checkpoint of a program can hold a bundle of files, which counts for MaxFileBytes.
 //
 // The checkpoints of a task are removed when it succeeds, is divided, is replaced by a retry of its job,
 // is removed or expires. A Retry keeps them.
@@ -52,20 +55,35 @@ type SaveCheckpoint struct {
 	// higher one, the code is Duplicate.
 	Number uint64
 	Data   []byte
+	// Files is the bundle that a program saves with Data, or nil. It needs the level CheckpointFiles. The code is
+	// Missing if the state lacks one of its chunks.
+	Files *chunk.Manifest
 }
 
 // AppendTo implements Command.
 func (c *SaveCheckpoint) AppendTo(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendString(append(b, cmdSaveCheckpoint), c.Task), uint64(c.Attempt))
+	t := byte(cmdSaveCheckpoint)
+	if c.Files != nil {
+		t = cmdSaveWithFiles
+	}
+	b = wire.AppendUint(wire.AppendString(append(b, t), c.Task), uint64(c.Attempt))
 	b = wire.AppendUint(wire.AppendString(b, c.Worker), c.Incarnation)
 	b = wire.AppendUint(wire.AppendUint(b, c.Epoch), c.BaseVersion)
 	b = wire.AppendBytes(wire.AppendUint(b, uint64(c.Input)), c.Basis)
-	return wire.AppendBytes(wire.AppendUint(b, c.Number), c.Data)
+	b = wire.AppendBytes(wire.AppendUint(b, c.Number), c.Data)
+	if c.Files != nil {
+		b = c.Files.AppendTo(b)
+	}
+	return b
 }
 
-func readSaveCheckpoint(r *wire.Reader) *SaveCheckpoint {
+func readSaveCheckpoint(r *wire.Reader, t byte) *SaveCheckpoint {
 	a := CheckpointAccess{r.String(), uint32(r.Uint()), r.String(), r.Uint(), r.Uint(), r.Uint(), uint32(r.Uint()), r.Bytes()}
-	return &SaveCheckpoint{a, r.Uint(), r.Bytes()}
+	c := &SaveCheckpoint{CheckpointAccess: a, Number: r.Uint(), Data: r.Bytes()}
+	if t == cmdSaveWithFiles {
+		c.Files = new(chunk.ReadManifest(r))
+	}
+	return c
 }
 
 // HasCheckpoint reports whether a task has a checkpoint.
@@ -88,6 +106,24 @@ func (s *State) LoadCheckpoint(a *CheckpointAccess) ([]byte, Result) {
 		return s.rec.Get(x.key(checkpointDataPrefix))[1:], r
 	}
 	return nil, r
+}
+
+// FilesOfCheckpoint returns the bundle in the checkpoint of an input, or nil. The caller must not change it.
+func FilesOfCheckpoint(s *State, task string, input uint32) *chunk.Manifest {
+	if x := s.checkpoints.get(task, input); x != nil {
+		return x.files
+	}
+	return nil
+}
+
+// FilesOfCheckpoints returns the bundles in all checkpoints of a task.
+func FilesOfCheckpoints(s *State, task string) (list []*chunk.Manifest) {
+	for _, x := range s.checkpoints.byTask[task] {
+		if x.files != nil {
+			list = append(list, x.files)
+		}
+	}
+	return list
 }
 
 // checkpointBasis checks that an attempt may use checkpoints, and returns its basis.
@@ -148,15 +184,19 @@ func (s *State) CheckpointAllowed(c *SaveCheckpoint, now int64) Result {
 		return refuse(Limit, "the farm has %d checkpoints, which is the limit: %s", l.count, remedy)
 	case others+size > MaxTotalCheckpointBytes:
 		return refuse(Limit, "the checkpoints in the farm would have %d bytes, and the limit is %d: %s", others+size, MaxTotalCheckpointBytes, remedy)
+	case c.Files != nil && s.Level < CheckpointFiles:
+		return refuse(Invalid, "a checkpoint with files needs feature level %d", CheckpointFiles)
+	case c.Files != nil && !s.tasks[c.Task].Options.workKind().Has(kinds.KeptFiles):
+		return refuse(Invalid, "a task of this kind cannot save files")
 	}
-	return Result{Code: OK}
+	return s.blobs.files.admit(c.Files, "the files of the checkpoint", &newFiles{})
 }
 
 func (s *State) saveCheckpoint(c *SaveCheckpoint) Result {
 	if r := s.CheckpointAllowed(c, s.Clock); r.Code != OK {
 		return r
 	}
-	x := &checkpoint{task: c.Task, input: c.Input, attempt: c.Attempt, number: c.Number, saved: s.Clock, paidUntil: s.Clock, size: uint64(len(c.Data))}
+	x := &checkpoint{task: c.Task, input: c.Input, attempt: c.Attempt, number: c.Number, saved: s.Clock, paidUntil: s.Clock, size: uint64(len(c.Data)), files: c.Files}
 	x.basis, _ = s.checkpointBasis(&c.CheckpointAccess)
 	if old := s.checkpoints.get(c.Task, c.Input); old != nil && old.attempt == c.Attempt {
 		x.paidUntil = max(old.paidUntil, s.Clock)
@@ -182,6 +222,7 @@ type checkpoint struct {
 	paidUntil int64  // log time from which that attempt has its whole CheckpointBurst again
 	size      uint64
 	basis     chunk.Hash
+	files     *chunk.Manifest // can be nil
 }
 
 // key returns the key of one of its records. The input has a fixed length, so no two checkpoints share a key.
@@ -192,6 +233,7 @@ func (x *checkpoint) key(prefix string) string {
 // checkpointList has the checkpoints of all tasks.
 type checkpointList struct {
 	rec    Records
+	files  *fileStore
 	byTask map[string][]*checkpoint // sorted by input
 	count  int
 	bytes  uint64
@@ -225,11 +267,19 @@ func (l *checkpointList) add(x *checkpoint) {
 
 // put stores a checkpoint.
 func (l *checkpointList) put(x *checkpoint, data []byte) {
+	l.files.hold(x.files)
+	if old := l.get(x.task, x.input); old != nil {
+		l.files.release(old.files, 0)
+	}
 	l.add(x)
 	b := wire.AppendUint(wire.AppendString([]byte{recordVersion}, x.task), uint64(x.input))
 	b = wire.AppendUint(wire.AppendUint(b, uint64(x.attempt)), x.number)
 	b = wire.AppendUint(wire.AppendInt(wire.AppendInt(b, x.saved), x.paidUntil), x.size)
-	l.rec.Put(x.key(checkpointPrefix), append(b, x.basis[:]...))
+	b = append(b, x.basis[:]...)
+	if x.files != nil {
+		b = x.files.AppendTo(b)
+	}
+	l.rec.Put(x.key(checkpointPrefix), b)
 	l.rec.Put(x.key(checkpointDataPrefix), slices.Concat([]byte{recordVersion}, data))
 }
 
@@ -240,6 +290,9 @@ func (l *checkpointList) load(b []byte) error {
 	}
 	x := &checkpoint{task: r.String(), input: uint32(r.Uint()), attempt: uint32(r.Uint()), number: r.Uint(), saved: r.Int(), paidUntil: r.Int(), size: r.Uint()}
 	copy(x.basis[:], r.Fixed(chunk.HashBytes))
+	if len(r.Rest()) > 0 {
+		x.files = new(chunk.ReadManifest(r))
+	}
 	l.add(x)
 	return r.Done()
 }
@@ -263,6 +316,7 @@ func (l *checkpointList) remove(task string) {
 	for _, x := range l.byTask[task] {
 		l.rec.Delete(x.key(checkpointPrefix))
 		l.rec.Delete(x.key(checkpointDataPrefix))
+		l.files.release(x.files, 0)
 		l.count, l.bytes = l.count-1, l.bytes-x.size
 	}
 	delete(l.byTask, task)

@@ -26,7 +26,7 @@ func (s *scene) access(id string) CheckpointAccess {
 }
 
 func (s *scene) saving(id string, number uint64, data string) *SaveCheckpoint {
-	return &SaveCheckpoint{s.access(id), number, []byte(data)}
+	return &SaveCheckpoint{s.access(id), number, []byte(data), nil}
 }
 
 func (s *scene) wantCheckpoint(a CheckpointAccess, want string) {
@@ -69,7 +69,7 @@ func TestOnlyTheCurrentAttemptSaves(t *testing.T) {
 }
 
 func TestCheckpointCommandBytes(t *testing.T) {
-	c := &SaveCheckpoint{CheckpointAccess{"t", 1, "w", 2, 3, 4, 5, []byte("b")}, 6, []byte("d")}
+	c := &SaveCheckpoint{CheckpointAccess{"t", 1, "w", 2, 3, 4, 5, []byte("b")}, 6, []byte("d"), nil}
 	b := c.AppendTo(nil)
 	got, err := DecodeCommand(wire.NewReader(b))
 	if string(b) != "\x4b\x01t\x01\x01w\x02\x03\x04\x05\x01b\x06\x01d" || err != nil || !reflect.DeepEqual(got, c) {
@@ -248,7 +248,7 @@ func TestTokensForCheckpoints(t *testing.T) {
 	submitter := s.create(Grant{Name: "s", Role: RoleRun, Namespaces: all, Queues: all, Handlers: all}, 0)
 	s.want(OK, worker, &WorkerUp{Worker: "v", Incarnation: 1, Slots: 1, Has: []string{"handler:h"}})
 	s.want(OK, submitter, &Submit{ID: "a", Kind: Run, Options: &TaskOptions{Needs: []string{"handler:h"}}})
-	c := &SaveCheckpoint{CheckpointAccess{Task: "a", Attempt: 1, Worker: "v", Incarnation: 1}, 1, []byte("x")}
+	c := &SaveCheckpoint{CheckpointAccess{Task: "a", Attempt: 1, Worker: "v", Incarnation: 1}, 1, []byte("x"), nil}
 	s.want(Denied, submitter, c)
 	s.want(OK, worker, c)
 	s.Advance(s.Clock + hour)

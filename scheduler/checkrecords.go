@@ -100,11 +100,14 @@ func (h holds) addJob(j *Job) {
 	}
 }
 
-// liveHolds returns the values of live tasks, open jobs and schedules.
+// liveHolds returns the values of live tasks, checkpoints, open jobs and schedules.
 func (s *State) liveHolds() holds {
 	h := holds{}
 	for _, t := range s.live.where((*TaskRecord).holds) {
 		h.addTask(t)
+	}
+	for task := range s.checkpoints.byTask { // only counts
+		h.add(FilesOfCheckpoints(s, task)...)
 	}
 	for _, j := range s.OpenJobs() {
 		h.addJob(j)

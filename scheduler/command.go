@@ -73,7 +73,8 @@ const (
 	cmdOrderWorker     = 84
 	cmdLimitJob        = 85
 	cmdRenewToken      = 86
-	cmdNewest          = cmdRenewToken
+	cmdSaveWithFiles   = 96 // SaveCheckpoint with Files
+	cmdNewest          = cmdSaveWithFiles
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -611,8 +612,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &ConfirmBackup{Taken: r.Int()}
 	case cmdNodeStarted:
 		return readNodeStarted(r)
-	case cmdSaveCheckpoint:
-		return readSaveCheckpoint(r)
+	case cmdSaveCheckpoint, cmdSaveWithFiles:
+		return readSaveCheckpoint(r, t)
 	}
 	return readSecurity(t, r)
 }

@@ -119,6 +119,8 @@ const (
 	// SickWorkers is the level from which an attempt can end with a fault of its worker, and from which tasks
 	// avoid the workers on which they fail, see worker_health.go.
 	SickWorkers = 4
+	// CheckpointFiles is the level from which the checkpoints of programs can have files.
+	CheckpointFiles = 4
 	// RenewedTokens is the level from which short-lived tokens for workers can be renewed, see access_renewal.go.
 	RenewedTokens = 4
 	// lossLimits is the level from which tasks can have the option FailAfterLosses, see task_losses.go.

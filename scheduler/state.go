@@ -148,6 +148,7 @@ func Load(rec Records) (*State, error) {
 		unfolded:     map[string]bool{},
 		folding:      map[string]bool{},
 	}
+	s.checkpoints.files = &s.blobs.files
 	s.Level = FirstLevel
 	var err error
 	each := func(prefix string, fn func([]byte) error) {

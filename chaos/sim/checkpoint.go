@@ -89,7 +89,7 @@ func (k *worker) save(x *execution, seen []byte, n int, previous *api.Checkpoint
 
 // ask saves or loads a checkpoint, and calls done in a later step if that succeeds.
 func (k *worker) ask(x *execution, data []byte, done func(loaded []byte)) *attempts.CheckpointCall {
-	return k.tracker.AskCheckpoint(x.Attempt, 0, data, func(r *api.CheckpointReply) {
+	return k.tracker.AskCheckpoint(x.Attempt, 0, data, nil, func(r *api.CheckpointReply) {
 		switch {
 		case r.Error != nil:
 		case r.Wait > 0:

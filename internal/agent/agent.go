@@ -67,6 +67,7 @@ type Agent struct {
 	stopping     chan struct{}  // closed when the agent begins to drain
 	// uploadSignals has a channel for each lane. It contains a token if uploads wait there.
 	uploadSignals [attempts.Lanes]chan struct{}
+	largeUpload   chan struct{} // contains a token during an upload of the large lane, also of a checkpoint
 
 	mu        sync.Mutex // guards the fields below, and the state of the executors
 	tracker   *attempts.Tracker
@@ -91,7 +92,7 @@ type Agent struct {
 // New returns an agent without executors. It does nothing before Run.
 func New(cfg Config) *Agent {
 	g := &Agent{cfg: cfg, executors: map[kinds.Name]Executor{}, uses: map[kinds.Name]kindUse{}, outbox: leaderstream.NewOutbox(),
-		drainSignal: make(chan struct{}, 1), stopping: make(chan struct{})}
+		drainSignal: make(chan struct{}, 1), stopping: make(chan struct{}), largeUpload: make(chan struct{}, 1)}
 	for lane := range g.uploadSignals {
 		g.uploadSignals[lane] = make(chan struct{}, 1)
 	}

@@ -36,7 +36,7 @@ func (g *Agent) runUploads(ctx context.Context, lane attempts.Lane) {
 		g.signalUploads() // the rest is for another goroutine
 		g.mu.Unlock()
 		if len(group) > 0 {
-			g.upload(ctx, group)
+			g.inLane(ctx, lane, func() { g.upload(ctx, group) })
 			continue
 		}
 		select {
@@ -46,9 +46,24 @@ func (g *Agent) runUploads(ctx context.Context, lane attempts.Lane) {
 	}
 }
 
+// inLane calls upload unless ctx ends first. Large uploads take turns.
+func (g *Agent) inLane(ctx context.Context, lane attempts.Lane, upload func()) {
+	if lane == attempts.Large {
+		select {
+		case g.largeUpload <- struct{}{}:
+			defer func() { <-g.largeUpload }()
+		case <-ctx.Done():
+			return
+		}
+	}
+	upload()
+}
+
 // upload uploads what the reports of some attempts refer to, and then sends them.
 func (g *Agent) upload(ctx context.Context, group []*attempts.Attempt) {
-	u := transfer.NewUploader(ctx, func(ctx context.Context, chunks []chunk.Chunk) error { return g.putPatiently(ctx, group, chunks) })
+	u := transfer.NewUploader(ctx, func(ctx context.Context, chunks []chunk.Chunk) error {
+		return g.putPatiently(ctx, group, attempts.Reported, chunks)
+	})
 	files, errs := make([]*api.Manifest, len(group)), make([]error, len(group))
 	for i, a := range group {
 		g.mu.Lock()
@@ -75,11 +90,11 @@ func (g *Agent) upload(ctx context.Context, group []*attempts.Attempt) {
 	g.signalDrain()
 }
 
-// putPatiently uploads chunks for a group of attempts. It fails only if ctx ends, or with errUnwanted.
-func (g *Agent) putPatiently(ctx context.Context, group []*attempts.Attempt, chunks []chunk.Chunk) error {
+// putPatiently uploads chunks for a group of attempts, as long as one of them has the state. It fails only if ctx ends, or with errUnwanted.
+func (g *Agent) putPatiently(ctx context.Context, group []*attempts.Attempt, state attempts.State, chunks []chunk.Chunk) error {
 	for delay := TransferDelayMin; ; {
 		g.mu.Lock()
-		wanted := slices.IndexFunc(group, func(a *attempts.Attempt) bool { return a.State == attempts.Reported })
+		wanted := slices.IndexFunc(group, func(a *attempts.Attempt) bool { return a.State == state })
 		g.mu.Unlock()
 		if wanted < 0 {
 			return errUnwanted

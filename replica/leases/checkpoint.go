@@ -3,7 +3,12 @@ package leases
 import (
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -19,15 +24,42 @@ func (x *Session) Checkpoint(s *scheduler.State, q *api.CheckpointRequest, now i
 		Input: q.Input, Basis: q.Basis}
 	if len(q.Data) == 0 {
 		data, r := s.LoadCheckpoint(&a)
+		var files *chunk.Manifest
+		if data != nil {
+			files = scheduler.FilesOfCheckpoint(s, q.Task, q.Input)
+		}
+		if files != nil && !q.KnowsFiles {
+			return CheckpointReply(q.Number, oldWorker), nil
+		}
 		reply := CheckpointReply(q.Number, r)
-		reply.Data = data
+		reply.Data, reply.Files = data, transfer.EncodeManifest(files)
 		return reply, nil
 	}
-	c := &scheduler.SaveCheckpoint{CheckpointAccess: a, Number: q.Number, Data: q.Data}
+	files, err := transfer.DecodeManifest(q.Files)
+	if err != nil {
+		return CheckpointReply(q.Number, scheduler.Result{Code: scheduler.Invalid, Detail: err.Error()}), nil
+	}
+	if !q.KnowsFiles && s.Level >= scheduler.CheckpointFiles && keepsFiles(s.Task(q.Task)) {
+		return CheckpointReply(q.Number, oldWorker), nil
+	}
+	c := &scheduler.SaveCheckpoint{CheckpointAccess: a, Number: q.Number, Data: q.Data, Files: files}
 	if r := s.CheckpointAllowed(c, now); r.Code != scheduler.OK {
 		return CheckpointReply(q.Number, r), nil
 	}
 	return nil, c
+}
+
+// oldWorker is the result for a worker that would lose the files of a checkpoint.
+var oldWorker = scheduler.Result{Code: scheduler.Invalid, Detail: "the version of this worker cannot save or restore the files of a checkpoint: upgrade it"}
+
+func isProgram(t *scheduler.TaskRecord) bool {
+	return t.Options != nil && t.Options.Work == string(kinds.Program)
+}
+
+// keepsFiles reports whether a task, which can be nil, is a program whose files are a part of its result.
+func keepsFiles(t *scheduler.TaskRecord) bool {
+	var work api.Work
+	return t != nil && isProgram(t) && proto.Unmarshal(t.Body, &work) == nil && work.KeepFiles
 }
 
 // CheckpointReply returns the reply to the request with the given number.
@@ -39,6 +71,7 @@ func CheckpointReply(number uint64, r scheduler.Result) *api.CheckpointReply {
 		reply.Wait = int64(turnWait)
 	default:
 		reply.Error = &api.Error{Code: apiconv.Code(r.Code), Message: r.Detail}
+		reply.Missing = r.Code == scheduler.Missing
 	}
 	return reply
 }

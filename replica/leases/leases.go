@@ -502,6 +502,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.Last = t.Failures >= t.Retries
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
 	a.MayBlameWorker = s.Level >= scheduler.SickWorkers
+	a.MayCheckpointFiles = s.Level >= scheduler.CheckpointFiles && isProgram(t)
 	if t.Options != nil {
 		a.Kind = t.Options.Work
 		if a.Kind != "" {

@@ -16,9 +16,9 @@ type CheckpointCall struct {
 	answer  func(*api.CheckpointReply)
 }
 
-// AskCheckpoint saves data as the checkpoint of an input, or loads that checkpoint if data is empty. It
-// calls answer once, at once or in a later step, unless the caller withdraws the call before.
-func (t *Tracker) AskCheckpoint(a *Attempt, input uint32, data []byte, answer func(*api.CheckpointReply)) *CheckpointCall {
+// AskCheckpoint saves data and files, which can be nil, as the checkpoint of an input, or loads that checkpoint if data is
+// empty. It calls answer once, at once or in a later step, unless the caller withdraws the call before.
+func (t *Tracker) AskCheckpoint(a *Attempt, input uint32, data []byte, files *api.Manifest, answer func(*api.CheckpointReply)) *CheckpointCall {
 	c := &CheckpointCall{attempt: a, answer: answer}
 	switch {
 	case a.State != Running:
@@ -34,7 +34,7 @@ func (t *Tracker) AskCheckpoint(a *Attempt, input uint32, data []byte, answer fu
 	a.saves = a.saves || len(data) > 0
 	t.lastCall++ // not a number of the attempt, because the worker can return an attempt and get it again
 	c.Request = &api.CheckpointRequest{Number: t.lastCall, Task: a.Task, Attempt: a.Number, Input: input, Epoch: a.Assign.Epoch, Base: a.Base,
-		Basis: basisOf(a.Assign), Data: data}
+		Basis: basisOf(a.Assign), Data: data, Files: files, KnowsFiles: true}
 	t.calls = append(t.calls, c)
 	t.out.Checkpoint(c.Request)
 	return c

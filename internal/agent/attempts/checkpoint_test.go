@@ -21,7 +21,7 @@ func TestCheckpointCalls(t *testing.T) {
 	}
 	var answers []string
 	ask := func(a *Attempt, data string) *CheckpointCall {
-		return tr.AskCheckpoint(a, 0, []byte(data), func(r *api.CheckpointReply) { answers = append(answers, data+":"+string(r.Data)+r.Error.GetMessage()) })
+		return tr.AskCheckpoint(a, 0, []byte(data), nil, func(r *api.CheckpointReply) { answers = append(answers, data+":"+string(r.Data)+r.Error.GetMessage()) })
 	}
 	reply := func(number uint64) {
 		tr.Handle(&api.Instruction{Do: &api.Instruction_Checkpoint{Checkpoint: &api.CheckpointReply{Number: number, Data: []byte("ok")}}}, time.Time{})

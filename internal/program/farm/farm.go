@@ -87,8 +87,8 @@ func Progress(done, total int) { host.Progress(done, total) }
 // SaveCheckpoint stores v, or the variable to which it points, as the progress of the task. It returns when the
 // checkpoint is durable. In a function that is called for inputs, each input has its own checkpoint.
 //
-// A later attempt skips the code before the checkpoint. So SaveCheckpoint returns an error after Submit. A checkpoint
-// does not contain files: each attempt starts in a new private folder.
+// A later attempt skips the code before the checkpoint. So SaveCheckpoint returns an error after Submit. The checkpoint
+// contains the files that the call has written into its private folder, so flush them first. LoadCheckpoint restores them.
 func SaveCheckpoint(v any) error {
 	if err := host.Current("SaveCheckpoint").SaveCheckpoint(v); err != nil {
 		return fmt.Errorf("farm.SaveCheckpoint: %w", err)

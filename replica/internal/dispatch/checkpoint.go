@@ -82,7 +82,7 @@ func (x *session) admitCheckpoint(q *api.CheckpointRequest) (reply *api.Checkpoi
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if wait := d.pace.admit(len(q.Data)+len(reply.GetData()), time.Now()); wait > 0 {
+	if wait := d.pace.admit(len(q.Data)+len(q.Files.GetHashes())+len(reply.GetData())+len(reply.GetFiles().GetHashes()), time.Now()); wait > 0 {
 		return &api.CheckpointReply{Number: q.Number, Wait: int64(wait)}, nil
 	}
 	return reply, c

@@ -20,6 +20,9 @@ func (n *Values) OfWorker(worker string, hashes []chunk.Hash) map[chunk.Hash]boo
 			}
 			f.inAttachments(s, t)
 			f.inResults(s, t)
+			for _, m := range scheduler.FilesOfCheckpoints(s, t.ID) {
+				f.in(m)
+			}
 			if index := apiconv.ReadAt(t); index == 0 {
 				f.inNamespaces(s, t.Namespaces(), f.scanned)
 			} else if past := n.store.FSM.Pinned(index, t.Namespaces()); past != nil {

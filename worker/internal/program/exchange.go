@@ -38,6 +38,7 @@ type exchange struct {
 	*execution
 	*process
 	checkpoints subprocess.Relay
+	files       checkpointFiles
 }
 
 // refusal is an error for which the worker ends an exchange, although the process has kept to the protocol.
@@ -52,6 +53,7 @@ func (r *refusal) Error() string { return "the worker has ended the exchange" }
 // whole has failed, or an error of the worker's own steps. spent reports whether the process must end.
 func (x *execution) exchange(p *process) (f *outcome.Failure, spent bool, err error) {
 	c := &exchange{execution: x, process: p, checkpoints: subprocess.Relay{Agent: x.Agent, Attempt: x.attempt.Attempt}}
+	c.checkpoints.Store = c
 	c.watch()
 	spent, err = c.converse()
 	f, err = c.ending(err)
@@ -60,6 +62,9 @@ func (x *execution) exchange(p *process) (f *outcome.Failure, spent bool, err er
 	}
 	spent = !c.checkpoints.Stop() || spent
 	p.link.End()
+	if c.files.lost != nil && x.ctx.Err() == nil {
+		return nil, true, x.attempt.CheckFolder(p.folder, c.files.lost)
+	}
 	if e := c.exceeded.Load(); e != nil && x.ctx.Err() == nil {
 		if runner.IsFault(*e) {
 			return nil, true, *e
@@ -173,6 +178,10 @@ func (c *exchange) handle(t byte, body []byte) error {
 		}
 		return c.link.Reply(protocol.FrameReply, []byte(id), nil)
 	case protocol.FrameClean:
+		if !c.files.mu.TryLock() { // the process has not waited for the reply to its checkpoint
+			return frame.ErrInvalid
+		}
+		defer c.files.mu.Unlock()
 		c.findLostFile()
 		err := c.attempt.CheckFolder(c.folder, nil)
 		if err == nil {

@@ -64,6 +64,8 @@ func (v *storedValue) Get(_ context.Context, _ []chunk.Hash, have func(chunk.Has
 	return nil
 }
 
+func (*storedValue) Put(context.Context, string, []chunk.Chunk) error { return nil }
+
 // leader is a stream to a fake leader, whose messages the test writes.
 type leader struct {
 	ctx  context.Context

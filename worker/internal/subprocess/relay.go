@@ -1,6 +1,7 @@
 package subprocess
 
 import (
+	"cmp"
 	"context"
 
 	"farm/internal/agent"
@@ -13,6 +14,12 @@ import (
 // maxCheckpointFrame is the greatest size of the body of a child's frame, in bytes.
 const maxCheckpointFrame = checkpoint.MaxBytes + 32
 
+// CheckpointStore has the methods of agent.Agent for checkpoints.
+type CheckpointStore interface {
+	SaveCheckpoint(ctx context.Context, a *attempts.Attempt, input uint32, data []byte) error
+	LoadCheckpoint(ctx context.Context, a *attempts.Attempt, input uint32) ([]byte, error)
+}
+
 // Relay passes the checkpoints of one exchange to the agent, in a goroutine of its own, so that the exchange still
 // notices its timeout and the death of the child.
 //
@@ -21,6 +28,7 @@ const maxCheckpointFrame = checkpoint.MaxBytes + 32
 type Relay struct {
 	Agent   *agent.Agent
 	Attempt *attempts.Attempt
+	Store   CheckpointStore // nil: the agent
 
 	frames chan []byte // nil before the first call
 	cancel context.CancelFunc
@@ -77,13 +85,14 @@ func (l *Link) Reply(t byte, data []byte, refusal error) error {
 func (r *Relay) call(ctx context.Context, body []byte) ([]byte, error) {
 	in := wire.NewReader(body)
 	input, data := in.Uint(), in.Bytes()
+	store := cmp.Or[CheckpointStore](r.Store, r.Agent)
 	switch {
 	case in.Done() != nil || input >= uint64(max(len(r.Attempt.Work.GetInputs()), 1)):
 		return nil, frame.ErrInvalid
 	case len(data) == 0:
-		return r.Agent.LoadCheckpoint(ctx, r.Attempt, uint32(input))
+		return store.LoadCheckpoint(ctx, r.Attempt, uint32(input))
 	}
-	return nil, r.Agent.SaveCheckpoint(ctx, r.Attempt, uint32(input), data)
+	return nil, store.SaveCheckpoint(ctx, r.Attempt, uint32(input), data)
 }
 
 // Stop ends the relay after an exchange. It returns false if the child has got only a part of a frame.

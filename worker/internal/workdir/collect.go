@@ -152,7 +152,7 @@ func changedWhileRead(name string, err error) error {
 	if errno, ok := errors.AsType[unix.Errno](err); ok && !slices.Contains([]unix.Errno{unix.ENOENT, unix.ENOTDIR, unix.ELOOP, unix.EACCES, unix.ENXIO}, errno) {
 		return err
 	}
-	return advisedError(fmt.Errorf("%q changed after the end of the call", name), "finish all writing before the call returns")
+	return advisedError(fmt.Errorf("%q changed while farm read it", name), "finish all writing before the call returns or saves a checkpoint")
 }
 
 // spool writes the bundle into a file without a name, which the report keeps open.

@@ -258,7 +258,7 @@ func TestCollectNoticesChangesAfterItsListing(t *testing.T) {
 		c := collector{Folder: f, ctx: t.Context()}
 		must(t, c.list(), change(f.Path()))
 		var written strings.Builder
-		expectTaskError(t, c.write(&written), false, `"d/f" changed after the end of the call`)
+		expectTaskError(t, c.write(&written), false, `"d/f" changed while farm read it`)
 		if strings.Contains(written.String(), "not for") {
 			t.Errorf("%s: the bundle has a file from outside", name)
 		}

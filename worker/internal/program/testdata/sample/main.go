@@ -226,3 +226,40 @@ func Spin(steps int) (x uint64) {
 	}
 	return x
 }
+
+// Render writes a file and a line of its log for each frame, and crashes in the middle of every third one.
+func Render(frames int) (string, error) {
+	journal, err := os.OpenFile("log", os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o666)
+	if err != nil {
+		return "", err
+	}
+	defer journal.Close()
+	next := 0
+	if _, err := farm.LoadCheckpoint(&next); err != nil {
+		return "", err
+	}
+	for first := next; next < frames; next++ {
+		fmt.Fprint(journal, next)
+		if _, err := farm.LoadCheckpoint(new(int)); err != nil { // this must not undo the line
+			return "", err
+		}
+		if next == first+2 {
+			os.Exit(1)
+		}
+		_ = os.Mkdir("frames", 0o777)
+		if err := os.WriteFile(fmt.Sprint("frames/", next), []byte(strings.Repeat(fmt.Sprint(next), 100_000)), 0o666); err != nil {
+			return "", err
+		}
+		if err := farm.SaveCheckpoint(next + 1); err != nil {
+			return "", err
+		}
+	}
+	lines, err := os.ReadFile("log")
+	return string(lines), err
+}
+
+// WriteAndSave returns the error of a checkpoint after a file.
+func WriteAndSave() string {
+	_ = os.WriteFile("file", nil, 0o666)
+	return fmt.Sprint(farm.SaveCheckpoint(1))
+}
