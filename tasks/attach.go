@@ -101,7 +101,7 @@ func (f folderContent) sources() ([]bundle.Source, error) {
 		if f.shared[name] == "" {
 			return nil, fmt.Errorf("%w: the shared file %q has no path", ErrInvalid, name)
 		}
-		sources = append(sources, bundle.Source{Name: path.Clean(name), Path: f.shared[name]})
+		sources = append(sources, bundle.Source{Name: path.Clean(name), Path: f.shared[name], Project: true})
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.files)) {
 		sources = append(sources, bundle.Source{Name: path.Clean(name), Content: f.files[name]})

@@ -93,7 +93,7 @@ func TestRun(t *testing.T) {
 		"Inputs": f.testInputs, "Files": f.testFiles, "Environment": f.testEnvironment, "Output": f.testOutput, "Failures": f.testFailures,
 		"Folds": f.testFolds, "FollowAndCancel": f.testFollowAndCancel, "OutputLimit": f.testOutputLimit, "LikeParallel": f.testLikeParallel,
 		"Tables": f.testTables, "Advice": f.testAdvice, "Limit": f.testLimit, "Timers": f.testTimers,
-		"Shells": f.testShells,
+		"Shells": f.testShells, "RemainingProcesses": f.testRemainingProcesses, "SilentLosses": f.testSilentLosses,
 		"Attach": f.testAttach,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })

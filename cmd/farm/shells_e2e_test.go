@@ -1,6 +1,8 @@
 package main
 
 import (
+	"compress/gzip"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -22,7 +24,7 @@ func (f commandFarm) testShells(t *testing.T) {
 	}
 
 	f.run(t, "it's $HOME\n", "run --bash --", "yes {} | head -1 >$TMPDIR/x; cat <(cat $TMPDIR/x) | "+upper).check(t, 0, "IT'S $HOME\n", "")
-	f.run(t, "", "run --bash --", "(exit 3) | yes | head -1; echo next").has(t, 1, "exit code 3")
+	f.run(t, "", "run --bash --", "(exit 3) | yes | head -1; echo next").has(t, exitFailed, "exit code 3")
 	f.run(t, "a\n", "run --bash --", "echo $(({}))").has(t, exitUsage, "not a whole number")
 	f.run(t, "", "run --bash --shell -- true").has(t, exitUsage, "either")
 	f.run(t, "", "run --shell --", "true &> /dev/null").has(t, 0, "uses &>", "--bash")
@@ -38,4 +40,43 @@ func (f commandFarm) testShells(t *testing.T) {
 
 	f.run(t, "", "cron add --bash pipes @yearly --", "seq 9 | tools/filter").has(t, 0)
 	f.run(t, "", "cron show pipes").printsPart(t, "pipefail", "shared")
+}
+
+func (f commandFarm) testRemainingProcesses(t *testing.T) {
+	// The writer begins only when the first process is gone.
+	f.run(t, "late\n", "run --shell --", "(while kill -0 $$ 2>&-; do sleep 0.05; done; sleep 0.2; echo {}) &").check(t, 0, "late\n", "")
+	server := f.run(t, "up\n", "run --timeout 3s --shell --", "sleep 1000 & echo {}")
+	server.prints(t, "up\n")
+	server.has(t, 0, "farm has ended them", "can be incomplete")
+}
+
+func (f commandFarm) testSilentLosses(t *testing.T) {
+	needTools(t, "gzip")
+	writeTree(t, f.dir, map[string]string{"project/a": "", "project/.git/HEAD": "", "project/sub/.farm/secret": "", "project/sub/.git/HEAD": "",
+		"stars/a.txt": "", "stars/*.txt": ""})
+	const list = "find project -type f | sort | xargs"
+	sent := f.run(t, "", "run --file project --shell --", list)
+	sent.prints(t, "project/a project/sub/.git/HEAD\n")
+	sent.has(t, 0, "leaves out project/.git and project/sub/.farm;")
+	sent = f.run(t, "", "run --file project --file project/.git=project/.git --shell --", list)
+	sent.prints(t, "project/.git/HEAD project/a project/sub/.git/HEAD\n")
+	sent.has(t, 0, "leaves out project/sub/.farm;")
+
+	f.run(t, "", "run --preview --files stars/*.txt -- cat").has(t, 0, "not others such as stars/a.txt")
+	f.run(t, "", "run --preview --grid i=0-20:5 -- echo").has(t, 0, "write 0..20..5 for a range")
+	f.run(t, "", `run --preview --grid i=2024-01,"1-10" -- echo`).check(t, 0, "echo 2024-01\necho 1-10\n", "farm: the job has 2 inputs\n")
+
+	f.run(t, "", "run --grid filter=gzip,cat,gzip,gzip --out all.gz --shell --", "echo {#} | {filter}").has(t, 0)
+	file, err := os.Open(filepath.Join(f.dir, "all.gz"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	r, err := gzip.NewReader(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := io.ReadAll(r); err != nil || string(got) != "1\n2\n3\n4\n" {
+		t.Errorf("the file has %q: %v", got, err)
+	}
 }

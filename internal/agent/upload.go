@@ -91,7 +91,7 @@ func (g *Agent) upload(ctx context.Context, group []*attempts.Attempt) {
 }
 
 // putPatiently uploads chunks for a group of attempts, as long as one of them has the state. It fails only if ctx ends, or with errUnwanted.
-func (g *Agent) putPatiently(ctx context.Context, group []*attempts.Attempt, state attempts.State, chunks []chunk.Chunk) error {
+func (g *Agent) putPatiently(ctx context.Context, group []*attempts.Attempt, state attempts.Phase, chunks []chunk.Chunk) error {
 	for delay := TransferDelayMin; ; {
 		g.mu.Lock()
 		wanted := slices.IndexFunc(group, func(a *attempts.Attempt) bool { return a.State == state })

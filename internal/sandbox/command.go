@@ -36,4 +36,12 @@ type Command struct {
 	Stdout, Stderr *os.File      // nil discards the output; standard input is empty
 	Memory         int64         // limit of Usage.Memory in bytes; 0: none
 	Grace          time.Duration // time between SIGTERM and SIGKILL
+	Linger         Linger
+}
+
+// Linger is the time that the other processes of a command get when the first one has ended. They can still be writing its
+// output, as a compressor does. The zero value stops them at once.
+type Linger struct {
+	Idle time.Duration // they are stopped after this time without much use of the processor
+	Most time.Duration // and at the latest after this one
 }

@@ -243,7 +243,7 @@ func (c *Commands) Start(cmd Command) (*Tree, error) {
 	}
 	p.folder = folder
 	access := c.grants.access(cmd.Folders, cmd.Grants)
-	r := &run{Argv: cmd.Argv, Env: cmd.Env, Folders: cmd.Folders, Dir: cmp.Or(cmd.Dir, cmd.Folders[0]), Memory: cmd.Memory, Grace: cmd.Grace, Access: access}
+	r := &run{Argv: cmd.Argv, Env: cmd.Env, Folders: cmd.Folders, Dir: cmp.Or(cmd.Dir, cmd.Folders[0]), Memory: cmd.Memory, Grace: cmd.Grace, Linger: cmd.Linger, Access: access}
 	if cmd.Lock != nil {
 		r.HasLock = true
 		r.PassLock = len(access.ReadOnly) == 0 || !withinAny(realPath(cmd.Lock.Name()), access.ReadOnly)
@@ -303,6 +303,7 @@ func (t *Tree) follow(c *Commands, name string) {
 		if n.Ended {
 			t.exit, t.err = exitOf(n.Status), n.Fault.err(name)
 			t.exit.Usage, t.exit.Exceeded = n.Usage, limitErrors[n.Exceeded]
+			t.exit.CutShort = n.CutShort
 			if n.Exceeded == killLimit { // the pair would take the survivor for a part of the next command
 				_ = p.guard.Process.Kill()
 				p.close()
@@ -337,6 +338,13 @@ func (t *Tree) Usage() Usage {
 	return t.last.Usage
 }
 
+// Lingers reports whether the first process had ended before the others, at the newest measurement.
+func (t *Tree) Lingers() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.last.Lingers
+}
+
 // HiddenBytes returns the size of the deleted files in its folders that the command keeps open, as last measured.
 func (t *Tree) HiddenBytes() int64 {
 	t.mu.Lock()
@@ -347,7 +355,7 @@ func (t *Tree) HiddenBytes() int64 {
 // Done returns a channel that is closed when Wait would return at once.
 func (t *Tree) Done() <-chan struct{} { return t.done }
 
-// Wait waits until the first process has ended, stops the others like Stop, and returns when none is left.
+// Wait waits until the first process has ended, stops the others like Stop after Command.Linger, and returns when none is left.
 // The error is a *StartError, ErrSupervisor, or another fault of the worker.
 func (t *Tree) Wait() (Exit, error) {
 	<-t.done

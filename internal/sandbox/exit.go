@@ -48,6 +48,8 @@ type Exit struct {
 	Signal syscall.Signal // 0 if the process has ended by itself
 	// Exceeded is ErrMemory, ErrThreads, ErrProcesses or ErrSurvivor if a limit has caused the end, and otherwise nil.
 	Exceeded error
+	// CutShort reports that other processes of a command had not ended by themselves after the first one, and were stopped.
+	CutShort bool
 	Usage
 }
 

@@ -33,6 +33,7 @@ type run struct {
 	HasLock, PassLock  bool   // there is a Command.Lock, and the command inherits it
 	Memory             int64
 	Grace              time.Duration
+	Linger             Linger
 	Access             confine.Access
 }
 
@@ -40,8 +41,10 @@ type run struct {
 type news struct {
 	Usage       Usage
 	HiddenBytes int64
+	Lingers     bool // the first process has ended before the others
 	Ended       bool // no process is left, and the next fields are valid
 	Status      syscall.WaitStatus
+	CutShort    bool
 	Exceeded    limit
 	Fault       fault
 	Effects     confine.Effects
@@ -169,10 +172,12 @@ func (s *supervisor) run(o order) (goOn bool) {
 	r := &running{run: o.Run, family: s.family, output: o.output, lock: o.lock, started: make(chan struct{}), lingering: make(chan struct{}), gone: make(chan struct{})}
 	s.begin(r)
 	var last news
-	var grace <-chan time.Time
+	var grace, patience <-chan time.Time
+	var rest remainder
 	stop := func(limit time.Duration) {
 		<-r.started
 		if grace == nil {
+			last.CutShort = last.Lingers
 			s.terminate()
 		} else if limit >= r.Grace {
 			return
@@ -193,8 +198,13 @@ func (s *supervisor) run(o order) (goOn bool) {
 		case <-r.gone:
 			last.Ended = true
 		case <-lingering:
-			lingering = nil
-			stop(r.Grace)
+			lingering, last.Lingers = nil, true
+			rest = remainder{Linger: r.Linger, since: time.Now(), cpu: last.Usage.CPU}
+			patience = time.After(r.Linger.Idle)
+		case <-patience:
+			if patience = rest.extend(last.Usage.CPU); patience == nil {
+				stop(r.Grace)
+			}
 		case <-grace:
 			kill()
 		case <-s.orphaned:
@@ -225,6 +235,24 @@ func (s *supervisor) run(o order) (goOn bool) {
 	last.Status, last.Fault = r.status, faultOf(r.err)
 	s.finish(&last)
 	return goOn && s.link.send(last) == nil
+}
+
+// remainder has the times of the processes that a command has left.
+type remainder struct {
+	Linger
+	since time.Time
+	cpu   time.Duration // of the command, at the start of the present period
+}
+
+// extend returns the end of a further period for processes that have worked in the last one, and otherwise nil.
+func (m *remainder) extend(cpu time.Duration) <-chan time.Time {
+	const workShare = 20 // a server that only polls uses less than this part of the time
+	worked, left := cpu-m.cpu > m.Idle/workShare, m.Most-time.Since(m.since)
+	m.cpu = cpu
+	if !worked || left <= 0 {
+		return nil
+	}
+	return time.After(min(m.Idle, left))
 }
 
 // beyondOwnPeak returns the peak memory that the kernel reports for a child. A child inherits the peak of this process,

@@ -20,12 +20,15 @@ type Source struct {
 	Path    string
 	Content []byte // of the file, if Path is empty
 	Name    string // in the bundle; "." puts the content of a folder at the top
+	// Project leaves out .git at the top of a folder, and the data of local farms, which has keys, at any depth.
+	Project bool
 }
 
 // List is a bundle whose files are still on disk.
 type List struct {
-	index Index
-	files []scanned // for each entry
+	index   Index
+	files   []scanned // for each entry
+	omitted []string
 }
 
 // scanned is a file or an empty folder as Scan has found it.
@@ -42,6 +45,7 @@ func Scan(sources ...Source) (*List, error) {
 	s := scanner{found: map[string]scanned{}, folders: map[string]bool{}}
 	for _, source := range sources {
 		var err error
+		s.project = source.Project
 		if source.Path == "" {
 			err = s.add(scanned{Entry: Entry{source.Name, File, int64(len(source.Content))}, content: source.Content})
 		} else {
@@ -57,6 +61,7 @@ func Scan(sources ...Source) (*List, error) {
 	}
 	slices.SortFunc(all, func(a, b scanned) int { return Compare(a.Name, b.Name) })
 	l := &List{files: all[:0]}
+	l.omitted = slices.DeleteFunc(s.omitted, func(name string) bool { return s.folders[name] || s.found[name].Name != "" })
 	for i, f := range all {
 		if f.Kind == Folder && i+1 < len(all) && inside(all[i+1].Name, f.Name) {
 			continue // another source fills it
@@ -72,6 +77,8 @@ func Scan(sources ...Source) (*List, error) {
 type scanner struct {
 	found   map[string]scanned // by name
 	folders map[string]bool    // names of those that are not empty
+	project bool               // of the present source
+	omitted []string
 }
 
 // scan adds a file or a folder. above lists the folders through which the scan has come.
@@ -99,6 +106,13 @@ func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.F
 		return fmt.Errorf("%q is a link to a folder that contains it; remove the link", folder)
 	}
 	children, err := os.ReadDir(folder)
+	children = slices.DeleteFunc(children, func(c fs.DirEntry) bool {
+		omit := s.project && (c.Name() == ".farm" || c.Name() == ".git" && len(above) == 0)
+		if omit {
+			s.omitted = append(s.omitted, path.Join(name, c.Name()))
+		}
+		return omit
+	})
 	switch {
 	case err != nil:
 		return err
@@ -159,6 +173,9 @@ func Describe(mode fs.FileMode) string {
 
 // Entries returns the entries in the order of the bundle.
 func (l *List) Entries() []Entry { return l.index.Entries() }
+
+// Omitted returns the names that the bundle lacks because of Source.Project.
+func (l *List) Omitted() []string { return l.omitted }
 
 // Size returns the number of bytes that WriteTo writes.
 func (l *List) Size() int64 { return l.index.Size() }

@@ -24,6 +24,10 @@ import (
 const (
 	// Grace is the time between SIGTERM and SIGKILL.
 	Grace = 5 * time.Second
+	// LingerIdle is the time for which the processes that a command leaves can go on without much use of the processor.
+	LingerIdle = 5 * time.Second
+	// LingerMost is the time for which they can go on at most.
+	LingerMost = time.Minute
 	// discardGrace replaces Grace when the worker stops, or when another worker may already have the task.
 	discardGrace = time.Second
 )
@@ -171,6 +175,9 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	x.tree = nil
 	x.attempt.Unwatch(exit.CPU)
 	x.Agent.Unlock()
+	if exit.CutShort {
+		x.noteCutShort(output)
+	}
 	outdated := x.noteSandbox(tree, output)
 	x.attempt.Stdout, x.attempt.Stderr = output.End(false)
 	x.attempt.Usage = &api.Usage{Cpu: int64(exit.CPU), PeakMemory: exit.Peak}
@@ -194,6 +201,12 @@ func (x *execution) noteSandbox(tree *sandbox.Tree, output *subprocess.Output) e
 	return tree.Outdated(messages)
 }
 
+// noteCutShort tells the user that farm has ended processes of the command. The notice also arrives if standard error does not.
+func (x *execution) noteCutShort(output *subprocess.Output) {
+	output.Append("farm: the command has left processes in the background, and farm has ended them")
+	x.attempt.Notice = "warning: farm has ended processes that a command had left, so their output can be incomplete; let the command wait for them or end them"
+}
+
 // wait waits for the end of a command. It stops the command after its timeout, or when it can have no result any more.
 func (x *execution) wait(tree *sandbox.Tree, witness *sandbox.Witness) (sandbox.Exit, error) {
 	var late <-chan time.Time
@@ -213,9 +226,12 @@ func (x *execution) wait(tree *sandbox.Tree, witness *sandbox.Witness) (sandbox.
 				x.stop(runner.ErrSignalled)
 			}
 		case <-late:
-			if witness.Signalled() {
+			switch {
+			case witness.Signalled():
 				x.stop(runner.ErrSignalled)
-			} else {
+			case tree.Lingers(): // the command itself has ended in time
+				tree.Stop()
+			default:
 				x.stop(fail(outcome.TimedOut(timeout)))
 			}
 		}
@@ -263,6 +279,7 @@ func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Ou
 	}
 	tree, err := start(sandbox.Command{Argv: x.attempt.Work.Argv, Env: x.environment(folder),
 		Folders: []string{folder.Path(), folder.Temp()}, Stdout: theirs[0], Stderr: theirs[1], Memory: x.attempt.Grant.Memory, Grace: Grace,
+		Linger: sandbox.Linger{Idle: LingerIdle, Most: LingerMost},
 		Grants: x.grants})
 	if err != nil {
 		output.Close()

@@ -140,6 +140,7 @@ func (o *jobOptions) openInputs(ctx context.Context) (in datafile.Inputs, err er
 	if o.Shared, err = work.SharedFiles(o.shared); err != nil {
 		return in, err
 	}
+	work.TellOmitted(o.inputs.Streams, o.Shared)
 	return in, work.CheckOutDir(o.outDir)
 }
 

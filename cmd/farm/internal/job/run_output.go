@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 
+	"farm/cmd/farm/internal/data/datafile"
 	"farm/cmd/farm/internal/data/records"
 	"farm/internal/text"
 	"farm/internal/work/argv"
@@ -55,7 +56,11 @@ func writeOutput(w io.Writer, r tasks.InputResult, data []byte, tag bool) error 
 	if tag && !r.Joined {
 		return writeTagged(w, r.Input, data)
 	}
-	_, err := w.Write(data)
+	write := w.Write
+	if file, ok := w.(*datafile.Output); ok {
+		write = file.WritePart
+	}
+	_, err := write(data)
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
+	"farm/internal/chunk/bundle"
 	"farm/internal/resources"
 	"farm/internal/work/kinds"
 	"farm/tasks"
@@ -82,6 +84,18 @@ func SharedFiles(flags []string) (shared map[string]string, err error) {
 		shared[name] = path
 	}
 	return shared, nil
+}
+
+// TellOmitted tells the user what does not travel with the folders of SharedFiles.
+func TellOmitted(streams *console.Streams, shared map[string]string) {
+	var sources []bundle.Source
+	for _, name := range slices.Sorted(maps.Keys(shared)) {
+		sources = append(sources, bundle.Source{Name: name, Path: shared[name], Project: true})
+	}
+	list, err := bundle.Scan(sources...)
+	if err == nil && len(list.Omitted()) > 0 { // the submission reports an error
+		streams.Message("--file leaves out %.200s; --file NAME=FOLDER sends such a folder too", strings.Join(list.Omitted(), " and "))
+	}
 }
 
 // CheckOutDir returns an error if the value of --out-dir, which can be "", cannot be a folder.

@@ -212,6 +212,7 @@ func LoadTask(ctx context.Context, streams *console.Streams, o *TaskOptions) (sr
 		if t.Shared, err = SharedFiles(o.files); err == nil && kind == kinds.Program {
 			o.folder, err = LoadFolder(ctx, streams, o.File, "", o.build)
 		}
+		TellOmitted(streams, t.Shared)
 		return Source{Name: string(kind)}, err
 	default:
 	}

@@ -15,9 +15,9 @@ import (
 // of the old file. The caller must call Discard.
 type Output struct {
 	*atomicfile.File
-	format     records.Format
+	content    records.Output
 	buffered   *bufio.Writer
-	compressor io.WriteCloser // nil if the file is not compressed
+	compressor io.WriteCloser // nil if the file is not compressed, and after a part that was
 }
 
 // CreateOutput begins a file with the content that its name promises.
@@ -26,7 +26,7 @@ func CreateOutput(path string, content records.Output) (*Output, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := &Output{File: file, format: content.Format, buffered: bufio.NewWriter(file)}
+	o := &Output{File: file, content: content, buffered: bufio.NewWriter(file)}
 	if o.compressor, err = content.Compress(o.buffered); err != nil {
 		o.Discard()
 		return nil, err
@@ -35,9 +35,29 @@ func CreateOutput(path string, content records.Output) (*Output, error) {
 }
 
 // Write adds bytes to the content.
-func (o *Output) Write(b []byte) (int, error) {
+func (o *Output) Write(b []byte) (n int, err error) {
+	if o.content.Compression == "" {
+		return o.buffered.Write(b)
+	}
+	if o.compressor == nil {
+		if o.compressor, err = o.content.Compress(o.buffered); err != nil {
+			return 0, err
+		}
+	}
+	return o.compressor.Write(b)
+}
+
+// WritePart is like Write for the whole output of a command. If that has the compression of the file, it is not compressed
+// again, because such parts can follow each other.
+func (o *Output) WritePart(b []byte) (int, error) {
+	if !o.content.HasCompression(b) {
+		return o.Write(b)
+	}
 	if o.compressor != nil {
-		return o.compressor.Write(b)
+		if err := o.compressor.Close(); err != nil {
+			return 0, err
+		}
+		o.compressor = nil
 	}
 	return o.buffered.Write(b)
 }
@@ -55,7 +75,7 @@ func (o *Output) Finish() error {
 // WriteTable writes a table as the content. The notes tell the user about the values that it changed. With rawCSV,
 // texts that look like formulas stay as they are.
 func (o *Output) WriteTable(t *records.Table, rawCSV bool) (notes []string, err error) {
-	switch o.format {
+	switch o.content.Format {
 	case records.Parquet:
 		changes, err := tablefile.WriteParquet(o, t)
 		return changeNotes(changes, "microseconds"), err
@@ -63,7 +83,7 @@ func (o *Output) WriteTable(t *records.Table, rawCSV bool) (notes []string, err 
 		changes, err := tablefile.WriteXLSX(o, t)
 		return changeNotes(changes, "milliseconds"), err
 	default:
-		n, err := t.WriteText(o, o.format, rawCSV)
+		n, err := t.WriteText(o, o.content.Format, rawCSV)
 		return countNote(nil, n, "text", "farm put ' before %s that a spreadsheet would evaluate as a formula; --raw-csv and .xlsx keep texts unchanged"), err
 	}
 }

@@ -20,6 +20,7 @@ import (
 func expand(streams *console.Streams, patterns []string) (out []string, err error) {
 	for _, pattern := range patterns {
 		if !isPattern(pattern) {
+			tellOfOtherMatches(streams, pattern)
 			out = append(out, pattern)
 			continue
 		}
@@ -47,6 +48,17 @@ func expand(streams *console.Streams, patterns []string) (out []string, err erro
 		}
 	}
 	return out, nil
+}
+
+// tellOfOtherMatches warns if the name of a file would select further files as a pattern.
+func tellOfOtherMatches(streams *console.Streams, name string) {
+	if !glob.IsPattern(name) {
+		return
+	}
+	found, _ := glob.Expand(name, func(error) {}) // an invalid pattern is only a name
+	if i := slices.IndexFunc(found, func(path string) bool { return filepath.Clean(path) != filepath.Clean(name) }); i >= 0 {
+		streams.Message("warning: a file has the name %s, so farm takes only that one, and not others such as %s; remove it if you mean the pattern", name, found[i])
+	}
 }
 
 // isLockFile reports whether a path is that of the hidden file that Excel, Word and PowerPoint

@@ -70,6 +70,7 @@ func Parse(text string) (*Axis, error) {
 				return nil, err
 			}
 		default:
+			a.noteDashRange(value)
 			a.add(span{text: value}, 1, kindOf(value))
 		}
 	}
@@ -119,6 +120,19 @@ func cutValue(list string) (value string, quoted bool, rest string, err error) {
 func isRange(value string) bool {
 	before, _, dots := strings.Cut(value, "..")
 	return dots && (decimal().MatchString(before) || !strings.Contains(value, "/") && value != "..")
+}
+
+// dashRange matches a range of Slurm, such as 1-10, 0-20:5 or 1-100%4.
+var dashRange = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(\d+)-(\d+)(?::(\d+))?(?:%\d+)?$`) })
+
+// noteDashRange adds a note for the first value that looks like a range of Slurm. A month such as 2024-01 does not.
+func (a *Axis) noteDashRange(value string) {
+	m := dashRange().FindStringSubmatch(value)
+	if m == nil || len(a.Notes) > 0 || len(m[1]) > len(m[2]) || len(m[1]) == len(m[2]) && m[1] >= m[2] {
+		return
+	}
+	meant := strings.TrimSuffix(strings.Join(m[1:], ".."), "..")
+	a.Notes = append(a.Notes, fmt.Sprintf(`%s is one value; write %s for a range, or "%[1]s" in double quotes for the text`, value, meant))
 }
 
 // kindOf returns the kind of a value that is not in quotes. A number with leading zeros is text.

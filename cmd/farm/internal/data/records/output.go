@@ -1,6 +1,7 @@
 package records
 
 import (
+	"bytes"
 	"compress/gzip"
 	"fmt"
 	"io"
@@ -65,6 +66,12 @@ func OutputOf(path string) (Output, error) {
 // IsTable reports whether the file has rows and columns.
 func (o Output) IsTable() bool {
 	return slices.Contains([]Format{CSV, TSV, XLSX, Parquet}, o.Format)
+}
+
+// HasCompression reports whether data already has the compression of the file.
+func (o Output) HasCompression(data []byte) bool {
+	return o.Compression == "gzip" && bytes.HasPrefix(data, []byte("\x1f\x8b\x08")) ||
+		o.Compression == "zstd" && bytes.HasPrefix(data, []byte("\x28\xb5\x2f\xfd"))
 }
 
 // Compress returns a writer for the compression of the file, or nil if it has none.

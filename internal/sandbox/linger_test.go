@@ -1,0 +1,43 @@
+//go:build linux && (amd64 || arm64)
+
+package sandbox
+
+import (
+	"testing"
+	"time"
+)
+
+func TestRemainingProcesses(t *testing.T) {
+	m := newMachine(t)
+	c := m.commands(t, true)
+	for _, k := range []struct {
+		script   string
+		linger   Linger
+		cutShort bool
+	}{
+		{"true", Linger{time.Hour, time.Hour}, false},
+		{"sleep 0.2 &", Linger{time.Hour, time.Hour}, false},
+		{"sleep 3600 &", Linger{100 * time.Millisecond, time.Hour}, true},
+		{"while :; do :; done &", Linger{100 * time.Millisecond, 300 * time.Millisecond}, true},
+	} {
+		cmd := m.script(newOutput(t), k.script)
+		cmd.Linger = k.linger
+		if exit := must(must(c.Start(cmd)).Wait()); exit.Code != 0 || exit.CutShort != k.cutShort {
+			t.Errorf("%s: %v, cut short: %t", k.script, exit, exit.CutShort)
+		}
+	}
+}
+
+func TestWorkExtendsTheTimeOfRemainingProcesses(t *testing.T) {
+	m := remainder{Linger: Linger{Idle: time.Second, Most: time.Hour}, since: time.Now(), cpu: time.Minute}
+	if m.extend(time.Minute+time.Second/2) == nil {
+		t.Error("working processes get no further time")
+	}
+	if m.extend(m.cpu+10*time.Millisecond) != nil {
+		t.Error("polling processes get further time")
+	}
+	m.since = m.since.Add(-m.Most)
+	if m.extend(m.cpu+time.Second) != nil {
+		t.Error("working processes get time beyond the limit")
+	}
+}
