@@ -352,6 +352,7 @@ type Call struct {
 	//	*Call_GetJob
 	//	*Call_CancelJob
 	//	*Call_LimitJob
+	//	*Call_RemoveJob
 	//	*Call_ListJobs
 	//	*Call_ListFailures
 	//	*Call_RetryJob
@@ -706,6 +707,15 @@ func (x *Call) GetLimitJob() *LimitJob {
 	return nil
 }
 
+func (x *Call) GetRemoveJob() *RemoveJob {
+	if x != nil {
+		if x, ok := x.Op.(*Call_RemoveJob); ok {
+			return x.RemoveJob
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetListJobs() *ListJobs {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ListJobs); ok {
@@ -1047,6 +1057,10 @@ type Call_LimitJob struct {
 	LimitJob *LimitJob `protobuf:"bytes,650,opt,name=limit_job,json=limitJob,proto3,oneof"`
 }
 
+type Call_RemoveJob struct {
+	RemoveJob *RemoveJob `protobuf:"bytes,910,opt,name=remove_job,json=removeJob,proto3,oneof"`
+}
+
 type Call_ListJobs struct {
 	ListJobs *ListJobs `protobuf:"bytes,34,opt,name=list_jobs,json=listJobs,proto3,oneof"`
 }
@@ -1202,6 +1216,8 @@ func (*Call_GetJob) isCall_Op() {}
 func (*Call_CancelJob) isCall_Op() {}
 
 func (*Call_LimitJob) isCall_Op() {}
+
+func (*Call_RemoveJob) isCall_Op() {}
 
 func (*Call_ListJobs) isCall_Op() {}
 
@@ -4551,7 +4567,8 @@ func (x *SealJob) GetInputs() uint64 {
 type GetJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Wait          bool                   `protobuf:"varint,2,opt,name=wait,proto3" json:"wait,omitempty"` // reply when the job is finished
+	Wait          bool                   `protobuf:"varint,2,opt,name=wait,proto3" json:"wait,omitempty"`         // reply when the job is finished
+	Inspect       bool                   `protobuf:"varint,910,opt,name=inspect,proto3" json:"inspect,omitempty"` // without wait: fill stored_bytes, running and waiting, as in a list
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4596,6 +4613,13 @@ func (x *GetJob) GetId() string {
 func (x *GetJob) GetWait() bool {
 	if x != nil {
 		return x.Wait
+	}
+	return false
+}
+
+func (x *GetJob) GetInspect() bool {
+	if x != nil {
+		return x.Inspect
 	}
 	return false
 }
@@ -7939,12 +7963,18 @@ type Job struct {
 	Cancelling bool                   `protobuf:"varint,321,opt,name=cancelling,proto3" json:"cancelling,omitempty"`                   // the job is cancelled, but some of its tasks have not ended
 	CpuMicros  int64                  `protobuf:"varint,470,opt,name=cpu_micros,json=cpuMicros,proto3" json:"cpu_micros,omitempty"`    // processor time of all its attempts, in microseconds; nanoseconds could overflow
 	PeakMemory int64                  `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"` // greatest peak of its attempts, without those of folds
-	// Only in the replies about one job whose tasks are no cells: its kind, call, handler, argv and keep_files,
-	// and its attachments without hashes.
+	// Its kind, call, handler, argv and keep_files, and its attachments without hashes. A job of cells has it only in lists
+	// and with GetJob.inspect. Lists have only the beginning of a long argv.
 	Spec          *JobSpec `protobuf:"bytes,503,opt,name=spec,proto3" json:"spec,omitempty"`
 	Cancelled     uint64   `protobuf:"varint,526,opt,name=cancelled,proto3" json:"cancelled,omitempty"`                              // cancelled tasks among failed; counted from feature level 3
 	FoldCancelled uint64   `protobuf:"varint,527,opt,name=fold_cancelled,json=foldCancelled,proto3" json:"fold_cancelled,omitempty"` // the same for fold_failed
 	Concurrency   uint32   `protobuf:"varint,650,opt,name=concurrency,proto3" json:"concurrency,omitempty"`                          // see LimitJob
+	Rate          float64  `protobuf:"fixed64,910,opt,name=rate,proto3" json:"rate,omitempty"`                                       // recent inputs per second of the time in which attempts ran; from feature level 4
+	Resuming      bool     `protobuf:"varint,911,opt,name=resuming,proto3" json:"resuming,omitempty"`                                // a retry has not handled all its cancelled tasks yet
+	// Only in lists and with GetJob.inspect:
+	StoredBytes   uint64   `protobuf:"varint,912,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"` // of the job and its tasks, with their results and files
+	Running       uint64   `protobuf:"varint,913,opt,name=running,proto3" json:"running,omitempty"`                            // tasks that workers have
+	Waiting       *JobWait `protobuf:"bytes,914,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8154,6 +8184,188 @@ func (x *Job) GetConcurrency() uint32 {
 	return 0
 }
 
+func (x *Job) GetRate() float64 {
+	if x != nil {
+		return x.Rate
+	}
+	return 0
+}
+
+func (x *Job) GetResuming() bool {
+	if x != nil {
+		return x.Resuming
+	}
+	return false
+}
+
+func (x *Job) GetStoredBytes() uint64 {
+	if x != nil {
+		return x.StoredBytes
+	}
+	return 0
+}
+
+func (x *Job) GetRunning() uint64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *Job) GetWaiting() *JobWait {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+// JobWait is the reason why a job waits.
+type JobWait struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cause         string                 `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"` // a code, such as label, cpus or paused
+	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`   // for people; it continues "waits for"
+	Remedy        string                 `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	Stuck         bool                   `protobuf:"varint,4,opt,name=stuck,proto3" json:"stuck,omitempty"` // the tasks do not start until somebody acts
+	Fold          bool                   `protobuf:"varint,5,opt,name=fold,proto3" json:"fold,omitempty"`   // they belong to the fold
+	Tasks         uint64                 `protobuf:"varint,6,opt,name=tasks,proto3" json:"tasks,omitempty"` // their number
+	Task          string                 `protobuf:"bytes,7,opt,name=task,proto3" json:"task,omitempty"`    // the first one
+	Queue         string                 `protobuf:"bytes,8,opt,name=queue,proto3" json:"queue,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobWait) Reset() {
+	*x = JobWait{}
+	mi := &file_farm_proto_msgTypes[83]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobWait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobWait) ProtoMessage() {}
+
+func (x *JobWait) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[83]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
+func (*JobWait) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{83}
+}
+
+func (x *JobWait) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *JobWait) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *JobWait) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *JobWait) GetStuck() bool {
+	if x != nil {
+		return x.Stuck
+	}
+	return false
+}
+
+func (x *JobWait) GetFold() bool {
+	if x != nil {
+		return x.Fold
+	}
+	return false
+}
+
+func (x *JobWait) GetTasks() uint64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *JobWait) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *JobWait) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+// RemoveJob removes a finished job with its tasks. The reply is a Job with only the ID, and comes when all of it is gone. It needs
+// feature level 4.
+type RemoveJob struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveJob) Reset() {
+	*x = RemoveJob{}
+	mi := &file_farm_proto_msgTypes[84]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveJob) ProtoMessage() {}
+
+func (x *RemoveJob) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[84]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
+func (*RemoveJob) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{84}
+}
+
+func (x *RemoveJob) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 type JobList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // the newest first
@@ -8163,7 +8375,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8175,7 +8387,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8188,7 +8400,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -8227,7 +8439,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8239,7 +8451,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8252,7 +8464,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Status) GetLeader() string {
@@ -8410,7 +8622,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8422,7 +8634,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8435,7 +8647,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Problem) GetKind() string {
@@ -8492,7 +8704,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8504,7 +8716,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8517,7 +8729,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -8558,7 +8770,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8570,7 +8782,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8583,7 +8795,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -8634,7 +8846,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8646,7 +8858,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8659,7 +8871,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -8877,7 +9089,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8889,7 +9101,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8902,7 +9114,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -8947,7 +9159,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8959,7 +9171,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8972,7 +9184,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -9108,7 +9320,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9120,7 +9332,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9133,7 +9345,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SetAside) GetWork() string {
@@ -9182,7 +9394,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9194,7 +9406,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9207,7 +9419,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -9246,7 +9458,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9258,7 +9470,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9271,7 +9483,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -9358,7 +9570,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9370,7 +9582,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9383,7 +9595,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Output) GetTask() string {
@@ -9434,7 +9646,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9446,7 +9658,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9459,7 +9671,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Progress) GetTask() string {
@@ -9520,7 +9732,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9532,7 +9744,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9545,7 +9757,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -9659,7 +9871,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9671,7 +9883,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9684,7 +9896,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -9756,7 +9968,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9768,7 +9980,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9781,7 +9993,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -9823,7 +10035,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9835,7 +10047,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9848,7 +10060,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -9874,7 +10086,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9886,7 +10098,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9899,7 +10111,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -9938,7 +10150,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9950,7 +10162,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9963,7 +10175,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Hello) GetWorker() string {
@@ -10083,7 +10295,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10095,7 +10307,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10108,7 +10320,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -10143,7 +10355,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10155,7 +10367,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10168,7 +10380,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -10193,7 +10405,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10205,7 +10417,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10218,7 +10430,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 type Location struct {
@@ -10234,7 +10446,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10246,7 +10458,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10259,7 +10471,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Location) GetCluster() string {
@@ -10307,7 +10519,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10319,7 +10531,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10332,7 +10544,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Piece) GetData() []byte {
@@ -10356,7 +10568,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10368,7 +10580,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10381,7 +10593,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -10434,7 +10646,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10446,7 +10658,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10459,7 +10671,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Complete) GetTask() string {
@@ -10603,7 +10815,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10615,7 +10827,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10628,7 +10840,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -10685,7 +10897,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10697,7 +10909,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10710,7 +10922,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Item) GetKey() string {
@@ -10752,7 +10964,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10764,7 +10976,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10777,7 +10989,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -10808,7 +11020,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10820,7 +11032,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10833,7 +11045,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -10868,7 +11080,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10880,7 +11092,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10893,7 +11105,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Executable) GetArch() string {
@@ -10920,7 +11132,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10932,7 +11144,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10945,7 +11157,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -10972,7 +11184,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10984,7 +11196,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10997,7 +11209,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -11025,7 +11237,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11037,7 +11249,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11050,7 +11262,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -11083,7 +11295,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11095,7 +11307,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11108,7 +11320,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -11128,7 +11340,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11140,7 +11352,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11153,7 +11365,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -11180,7 +11392,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11192,7 +11404,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11205,7 +11417,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -11232,7 +11444,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11244,7 +11456,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11257,7 +11469,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -11288,7 +11500,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11300,7 +11512,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11313,7 +11525,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -11489,7 +11701,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11501,7 +11713,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11514,7 +11726,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -11568,7 +11780,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11580,7 +11792,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11593,7 +11805,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Assign) GetTask() string {
@@ -11813,7 +12025,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11825,7 +12037,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11838,7 +12050,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Dependency) GetTask() string {
@@ -11890,7 +12102,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11902,7 +12114,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11915,7 +12127,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -11955,7 +12167,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11967,7 +12179,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11980,7 +12192,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Shared) GetOwn() string {
@@ -12029,7 +12241,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12041,7 +12253,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12054,7 +12266,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -12083,7 +12295,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12095,7 +12307,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12108,7 +12320,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -12144,7 +12356,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12156,7 +12368,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12169,7 +12381,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -12205,7 +12417,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12217,7 +12429,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12230,7 +12442,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -12270,7 +12482,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12282,7 +12494,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12295,7 +12507,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Commit) GetId() string {
@@ -12336,7 +12548,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12348,7 +12560,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12361,7 +12573,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -12405,7 +12617,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12417,7 +12629,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12430,7 +12642,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -12472,7 +12684,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12484,7 +12696,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12497,7 +12709,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -12525,7 +12737,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12537,7 +12749,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12550,7 +12762,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -12583,7 +12795,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12595,7 +12807,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12608,7 +12820,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -12667,7 +12879,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12679,7 +12891,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12692,7 +12904,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -12746,7 +12958,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12758,7 +12970,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12771,7 +12983,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 type RemoveRequest struct {
@@ -12783,7 +12995,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12795,7 +13007,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12808,7 +13020,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -12829,7 +13041,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12841,7 +13053,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12854,7 +13066,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -12886,7 +13098,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12898,7 +13110,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12911,7 +13123,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 type TrustReply struct {
@@ -12923,7 +13135,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12935,7 +13147,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12948,7 +13160,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -12972,7 +13184,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12984,7 +13196,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12997,7 +13209,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Security) GetMode() string {
@@ -13050,7 +13262,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13062,7 +13274,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13075,7 +13287,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Token) GetId() string {
@@ -13181,7 +13393,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13193,7 +13405,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13206,7 +13418,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -13240,7 +13452,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13252,7 +13464,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13265,7 +13477,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -13284,7 +13496,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13296,7 +13508,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13309,7 +13521,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -13328,7 +13540,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13340,7 +13552,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13353,7 +13565,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -13373,7 +13585,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13385,7 +13597,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13398,7 +13610,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *RenewToken) GetId() string {
@@ -13418,7 +13630,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13430,7 +13642,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13443,7 +13655,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -13462,7 +13674,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13474,7 +13686,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13487,7 +13699,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -13511,7 +13723,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13523,7 +13735,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13536,7 +13748,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -13591,7 +13803,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13603,7 +13815,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13616,7 +13828,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -13635,7 +13847,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13647,7 +13859,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13660,7 +13872,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -13673,7 +13885,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13685,7 +13897,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13698,7 +13910,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -13720,7 +13932,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13732,7 +13944,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13745,7 +13957,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Enroll) GetNode() string {
@@ -13778,7 +13990,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13790,7 +14002,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13803,7 +14015,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -13816,7 +14028,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13828,7 +14040,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13841,7 +14053,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -13860,7 +14072,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xb8\x17\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xee\x17\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -13898,7 +14110,9 @@ const file_farm_proto_rawDesc = "" +
 	"\aget_job\x18  \x01(\v2\x0f.farm.v1.GetJobH\x00R\x06getJob\x123\n" +
 	"\n" +
 	"cancel_job\x18! \x01(\v2\x12.farm.v1.CancelJobH\x00R\tcancelJob\x121\n" +
-	"\tlimit_job\x18\x8a\x05 \x01(\v2\x11.farm.v1.LimitJobH\x00R\blimitJob\x120\n" +
+	"\tlimit_job\x18\x8a\x05 \x01(\v2\x11.farm.v1.LimitJobH\x00R\blimitJob\x124\n" +
+	"\n" +
+	"remove_job\x18\x8e\a \x01(\v2\x12.farm.v1.RemoveJobH\x00R\tremoveJob\x120\n" +
 	"\tlist_jobs\x18\" \x01(\v2\x11.farm.v1.ListJobsH\x00R\blistJobs\x12=\n" +
 	"\rlist_failures\x18\x8c\x01 \x01(\v2\x15.farm.v1.ListFailuresH\x00R\flistFailures\x121\n" +
 	"\tretry_job\x18\x8d\x01 \x01(\v2\x11.farm.v1.RetryJobH\x00R\bretryJob\x12,\n" +
@@ -14209,10 +14423,11 @@ const file_farm_proto_rawDesc = "" +
 	"\aSealJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x17\n" +
-	"\x06inputs\x18\xc0\x02 \x01(\x04R\x06inputs\",\n" +
+	"\x06inputs\x18\xc0\x02 \x01(\x04R\x06inputs\"G\n" +
 	"\x06GetJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04wait\x18\x02 \x01(\bR\x04wait\"<\n" +
+	"\x04wait\x18\x02 \x01(\bR\x04wait\x12\x19\n" +
+	"\ainspect\x18\x8e\a \x01(\bR\ainspect\"<\n" +
 	"\bLimitJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vconcurrency\x18\x02 \x01(\rR\vconcurrency\"\x1b\n" +
@@ -14518,7 +14733,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xc0\x05\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xde\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -14553,7 +14768,23 @@ const file_farm_proto_rawDesc = "" +
 	"\x04spec\x18\xf7\x03 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x1d\n" +
 	"\tcancelled\x18\x8e\x04 \x01(\x04R\tcancelled\x12&\n" +
 	"\x0efold_cancelled\x18\x8f\x04 \x01(\x04R\rfoldCancelled\x12!\n" +
-	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\"+\n" +
+	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\x12\x13\n" +
+	"\x04rate\x18\x8e\a \x01(\x01R\x04rate\x12\x1b\n" +
+	"\bresuming\x18\x8f\a \x01(\bR\bresuming\x12\"\n" +
+	"\fstored_bytes\x18\x90\a \x01(\x04R\vstoredBytes\x12\x19\n" +
+	"\arunning\x18\x91\a \x01(\x04R\arunning\x12+\n" +
+	"\awaiting\x18\x92\a \x01(\v2\x10.farm.v1.JobWaitR\awaiting\"\xb5\x01\n" +
+	"\aJobWait\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12\x16\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\x12\x14\n" +
+	"\x05stuck\x18\x04 \x01(\bR\x05stuck\x12\x12\n" +
+	"\x04fold\x18\x05 \x01(\bR\x04fold\x12\x14\n" +
+	"\x05tasks\x18\x06 \x01(\x04R\x05tasks\x12\x12\n" +
+	"\x04task\x18\a \x01(\tR\x04task\x12\x14\n" +
+	"\x05queue\x18\b \x01(\tR\x05queue\"\x1b\n" +
+	"\tRemoveJob\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"+\n" +
 	"\aJobList\x12 \n" +
 	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xf2\x04\n" +
 	"\x06Status\x12\x16\n" +
@@ -15087,7 +15318,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 166)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 168)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -15175,89 +15406,91 @@ var file_farm_proto_goTypes = []any{
 	(*VariableInfo)(nil),      // 83: farm.v1.VariableInfo
 	(*Declaration)(nil),       // 84: farm.v1.Declaration
 	(*Job)(nil),               // 85: farm.v1.Job
-	(*JobList)(nil),           // 86: farm.v1.JobList
-	(*Status)(nil),            // 87: farm.v1.Status
-	(*Problem)(nil),           // 88: farm.v1.Problem
-	(*LimitUsage)(nil),        // 89: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 90: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 91: farm.v1.NodeInfo
-	(*Mark)(nil),              // 92: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 93: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 94: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 95: farm.v1.WatchRequest
-	(*Event)(nil),             // 96: farm.v1.Event
-	(*Output)(nil),            // 97: farm.v1.Output
-	(*Progress)(nil),          // 98: farm.v1.Progress
-	(*FromWorker)(nil),        // 99: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 100: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 101: farm.v1.CheckpointReply
-	(*Use)(nil),               // 102: farm.v1.Use
-	(*Slots)(nil),             // 103: farm.v1.Slots
-	(*Hello)(nil),             // 104: farm.v1.Hello
-	(*Resources)(nil),         // 105: farm.v1.Resources
-	(*Usage)(nil),             // 106: farm.v1.Usage
-	(*LocateRequest)(nil),     // 107: farm.v1.LocateRequest
-	(*Location)(nil),          // 108: farm.v1.Location
-	(*Piece)(nil),             // 109: farm.v1.Piece
-	(*AttemptRef)(nil),        // 110: farm.v1.AttemptRef
-	(*Complete)(nil),          // 111: farm.v1.Complete
-	(*Condition)(nil),         // 112: farm.v1.Condition
-	(*Item)(nil),              // 113: farm.v1.Item
-	(*Manifest)(nil),          // 114: farm.v1.Manifest
-	(*Attachments)(nil),       // 115: farm.v1.Attachments
-	(*Executable)(nil),        // 116: farm.v1.Executable
-	(*OfferParts)(nil),        // 117: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 118: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 119: farm.v1.PutParts
-	(*PartsKept)(nil),         // 120: farm.v1.PartsKept
-	(*GetParts)(nil),          // 121: farm.v1.GetParts
-	(*PartsFound)(nil),        // 122: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 123: farm.v1.ToWorker
-	(*Instruction)(nil),       // 124: farm.v1.Instruction
-	(*Welcome)(nil),           // 125: farm.v1.Welcome
-	(*Assign)(nil),            // 126: farm.v1.Assign
-	(*Dependency)(nil),        // 127: farm.v1.Dependency
-	(*Load)(nil),              // 128: farm.v1.Load
-	(*Shared)(nil),            // 129: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 130: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 131: farm.v1.Stamp
-	(*Access)(nil),            // 132: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 133: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 134: farm.v1.Commit
-	(*ReadVariables)(nil),     // 135: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 136: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 137: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 138: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 139: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 140: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 141: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 142: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 143: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 144: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 145: farm.v1.TrustReply
-	(*Security)(nil),          // 146: farm.v1.Security
-	(*Token)(nil),             // 147: farm.v1.Token
-	(*CreateToken)(nil),       // 148: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 149: farm.v1.ListTokens
-	(*TokenList)(nil),         // 150: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 151: farm.v1.RemoveToken
-	(*RenewToken)(nil),        // 152: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 153: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 154: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 155: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 156: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 157: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 158: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 159: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 160: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 161: farm.v1.BackupData
-	nil,                       // 162: farm.v1.Work.ArgsEntry
-	nil,                       // 163: farm.v1.Work.FilesEntry
-	nil,                       // 164: farm.v1.Submit.ResourcesEntry
-	nil,                       // 165: farm.v1.JobSpec.FilesEntry
-	nil,                       // 166: farm.v1.Overview.TasksEntry
-	nil,                       // 167: farm.v1.TaskWork.FilesEntry
-	nil,                       // 168: farm.v1.Resources.CountedEntry
+	(*JobWait)(nil),           // 86: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 87: farm.v1.RemoveJob
+	(*JobList)(nil),           // 88: farm.v1.JobList
+	(*Status)(nil),            // 89: farm.v1.Status
+	(*Problem)(nil),           // 90: farm.v1.Problem
+	(*LimitUsage)(nil),        // 91: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 92: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 93: farm.v1.NodeInfo
+	(*Mark)(nil),              // 94: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 95: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 96: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 97: farm.v1.WatchRequest
+	(*Event)(nil),             // 98: farm.v1.Event
+	(*Output)(nil),            // 99: farm.v1.Output
+	(*Progress)(nil),          // 100: farm.v1.Progress
+	(*FromWorker)(nil),        // 101: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 102: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 103: farm.v1.CheckpointReply
+	(*Use)(nil),               // 104: farm.v1.Use
+	(*Slots)(nil),             // 105: farm.v1.Slots
+	(*Hello)(nil),             // 106: farm.v1.Hello
+	(*Resources)(nil),         // 107: farm.v1.Resources
+	(*Usage)(nil),             // 108: farm.v1.Usage
+	(*LocateRequest)(nil),     // 109: farm.v1.LocateRequest
+	(*Location)(nil),          // 110: farm.v1.Location
+	(*Piece)(nil),             // 111: farm.v1.Piece
+	(*AttemptRef)(nil),        // 112: farm.v1.AttemptRef
+	(*Complete)(nil),          // 113: farm.v1.Complete
+	(*Condition)(nil),         // 114: farm.v1.Condition
+	(*Item)(nil),              // 115: farm.v1.Item
+	(*Manifest)(nil),          // 116: farm.v1.Manifest
+	(*Attachments)(nil),       // 117: farm.v1.Attachments
+	(*Executable)(nil),        // 118: farm.v1.Executable
+	(*OfferParts)(nil),        // 119: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 120: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 121: farm.v1.PutParts
+	(*PartsKept)(nil),         // 122: farm.v1.PartsKept
+	(*GetParts)(nil),          // 123: farm.v1.GetParts
+	(*PartsFound)(nil),        // 124: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 125: farm.v1.ToWorker
+	(*Instruction)(nil),       // 126: farm.v1.Instruction
+	(*Welcome)(nil),           // 127: farm.v1.Welcome
+	(*Assign)(nil),            // 128: farm.v1.Assign
+	(*Dependency)(nil),        // 129: farm.v1.Dependency
+	(*Load)(nil),              // 130: farm.v1.Load
+	(*Shared)(nil),            // 131: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 132: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 133: farm.v1.Stamp
+	(*Access)(nil),            // 134: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 135: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 136: farm.v1.Commit
+	(*ReadVariables)(nil),     // 137: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 138: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 139: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 140: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 141: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 142: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 143: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 144: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 145: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 146: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 147: farm.v1.TrustReply
+	(*Security)(nil),          // 148: farm.v1.Security
+	(*Token)(nil),             // 149: farm.v1.Token
+	(*CreateToken)(nil),       // 150: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 151: farm.v1.ListTokens
+	(*TokenList)(nil),         // 152: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 153: farm.v1.RemoveToken
+	(*RenewToken)(nil),        // 154: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 155: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 156: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 157: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 158: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 159: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 160: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 161: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 162: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 163: farm.v1.BackupData
+	nil,                       // 164: farm.v1.Work.ArgsEntry
+	nil,                       // 165: farm.v1.Work.FilesEntry
+	nil,                       // 166: farm.v1.Submit.ResourcesEntry
+	nil,                       // 167: farm.v1.JobSpec.FilesEntry
+	nil,                       // 168: farm.v1.Overview.TasksEntry
+	nil,                       // 169: farm.v1.TaskWork.FilesEntry
+	nil,                       // 170: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -15283,247 +15516,249 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	40,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	41,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	135, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	134, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	137, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	136, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	42,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	44,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	45,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
 	47,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
 	46,  // 29: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	50,  // 30: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	48,  // 31: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	49,  // 32: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	51,  // 33: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	22,  // 34: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	23,  // 35: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	10,  // 36: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	11,  // 37: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	17,  // 38: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	18,  // 39: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	19,  // 40: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	20,  // 41: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	52,  // 42: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	53,  // 43: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	12,  // 44: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	148, // 45: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	149, // 46: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	151, // 47: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	152, // 48: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	153, // 49: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	156, // 50: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	157, // 51: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	158, // 52: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	159, // 53: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	90,  // 54: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	7,   // 55: farm.v1.Reply.error:type_name -> farm.v1.Error
-	54,  // 56: farm.v1.Reply.task:type_name -> farm.v1.Task
-	61,  // 57: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	64,  // 58: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	69,  // 59: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	72,  // 60: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	74,  // 61: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	78,  // 62: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	136, // 63: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	79,  // 64: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	80,  // 65: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	81,  // 66: farm.v1.Reply.history:type_name -> farm.v1.History
-	85,  // 67: farm.v1.Reply.job:type_name -> farm.v1.Job
-	86,  // 68: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	59,  // 69: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	87,  // 70: farm.v1.Reply.status:type_name -> farm.v1.Status
-	25,  // 71: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	15,  // 72: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	16,  // 73: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	93,  // 74: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	13,  // 75: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	146, // 76: farm.v1.Reply.security:type_name -> farm.v1.Security
-	150, // 77: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	154, // 78: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 79: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 80: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	162, // 81: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	33,  // 82: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	163, // 83: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	8,   // 84: farm.v1.Submit.work:type_name -> farm.v1.Work
-	21,  // 85: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	164, // 86: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	115, // 87: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	14,  // 88: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	7,   // 89: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	9,   // 90: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	15,  // 91: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	15,  // 92: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	24,  // 93: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	24,  // 94: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	26,  // 95: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	24,  // 96: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	24,  // 97: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	27,  // 98: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	114, // 99: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	113, // 100: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	43,  // 101: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	165, // 102: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	115, // 103: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	56,  // 104: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	58,  // 105: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	58,  // 106: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	114, // 107: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	114, // 108: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	98,  // 109: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	55,  // 110: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	9,   // 111: farm.v1.Task.options:type_name -> farm.v1.Submit
-	114, // 112: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	56,  // 113: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	106, // 114: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	56,  // 115: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	58,  // 116: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	58,  // 117: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	114, // 118: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	56,  // 119: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	60,  // 120: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	56,  // 121: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	54,  // 122: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	31,  // 123: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	166, // 124: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	65,  // 125: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	66,  // 126: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	67,  // 127: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	66,  // 128: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	70,  // 129: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	106, // 130: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	8,   // 131: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	167, // 132: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	115, // 133: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	75,  // 134: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	76,  // 135: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	114, // 136: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	80,  // 137: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	83,  // 138: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	84,  // 139: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	113, // 140: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	82,  // 141: farm.v1.History.versions:type_name -> farm.v1.Version
-	43,  // 142: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	85,  // 143: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	91,  // 144: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	93,  // 145: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	26,  // 146: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	146, // 147: farm.v1.Status.security:type_name -> farm.v1.Security
-	88,  // 148: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	92,  // 149: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	138, // 150: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	89,  // 151: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	105, // 152: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	105, // 153: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	94,  // 154: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	97,  // 155: farm.v1.Event.output:type_name -> farm.v1.Output
-	98,  // 156: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	54,  // 157: farm.v1.Event.task:type_name -> farm.v1.Task
-	104, // 158: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	111, // 159: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	110, // 160: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	110, // 161: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	97,  // 162: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	98,  // 163: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	103, // 164: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	100, // 165: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	102, // 166: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	7,   // 167: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	110, // 168: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	110, // 169: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	105, // 170: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	168, // 171: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 172: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	113, // 173: farm.v1.Complete.put:type_name -> farm.v1.Item
-	57,  // 174: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 175: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	132, // 176: farm.v1.Complete.access:type_name -> farm.v1.Access
-	112, // 177: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	114, // 178: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	106, // 179: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	114, // 180: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	114, // 181: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	116, // 182: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	114, // 183: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	114, // 184: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	114, // 185: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 186: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 187: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 188: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	124, // 189: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	125, // 190: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	126, // 191: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	110, // 192: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	110, // 193: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	110, // 194: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	110, // 195: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	101, // 196: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	125, // 197: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 198: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	128, // 199: farm.v1.Assign.load:type_name -> farm.v1.Load
-	129, // 200: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	114, // 201: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	127, // 202: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	105, // 203: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	115, // 204: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	114, // 205: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	113, // 206: farm.v1.Load.items:type_name -> farm.v1.Item
-	130, // 207: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	110, // 208: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	131, // 209: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	113, // 210: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	131, // 211: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	133, // 212: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 213: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	113, // 214: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	132, // 215: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 216: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	131, // 217: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	131, // 218: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	137, // 219: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	78,  // 220: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 221: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	138, // 222: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	138, // 223: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 224: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	147, // 225: farm.v1.Security.token:type_name -> farm.v1.Token
-	147, // 226: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	147, // 227: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	155, // 228: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 229: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 230: farm.v1.Farm.One:input_type -> farm.v1.Call
-	95,  // 231: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	160, // 232: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	99,  // 233: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	107, // 234: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	109, // 235: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	117, // 236: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	119, // 237: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	121, // 238: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	139, // 239: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	140, // 240: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	142, // 241: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	141, // 242: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	144, // 243: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 244: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 245: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	96,  // 246: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	161, // 247: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	123, // 248: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	108, // 249: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	109, // 250: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	118, // 251: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	120, // 252: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	122, // 253: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	91,  // 254: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	143, // 255: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	143, // 256: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	143, // 257: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	145, // 258: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	244, // [244:259] is the sub-list for method output_type
-	229, // [229:244] is the sub-list for method input_type
-	229, // [229:229] is the sub-list for extension type_name
-	229, // [229:229] is the sub-list for extension extendee
-	0,   // [0:229] is the sub-list for field type_name
+	87,  // 30: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	50,  // 31: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	48,  // 32: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	49,  // 33: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	51,  // 34: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	22,  // 35: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	23,  // 36: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	10,  // 37: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	11,  // 38: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	17,  // 39: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	18,  // 40: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	19,  // 41: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	20,  // 42: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	52,  // 43: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	53,  // 44: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	12,  // 45: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	150, // 46: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	151, // 47: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	153, // 48: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	154, // 49: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	155, // 50: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	158, // 51: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	159, // 52: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	160, // 53: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	161, // 54: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	92,  // 55: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	7,   // 56: farm.v1.Reply.error:type_name -> farm.v1.Error
+	54,  // 57: farm.v1.Reply.task:type_name -> farm.v1.Task
+	61,  // 58: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	64,  // 59: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	69,  // 60: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	72,  // 61: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	74,  // 62: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	78,  // 63: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	138, // 64: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	79,  // 65: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	80,  // 66: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	81,  // 67: farm.v1.Reply.history:type_name -> farm.v1.History
+	85,  // 68: farm.v1.Reply.job:type_name -> farm.v1.Job
+	88,  // 69: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	59,  // 70: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	89,  // 71: farm.v1.Reply.status:type_name -> farm.v1.Status
+	25,  // 72: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	15,  // 73: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	16,  // 74: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	95,  // 75: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	13,  // 76: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	148, // 77: farm.v1.Reply.security:type_name -> farm.v1.Security
+	152, // 78: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	156, // 79: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 80: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 81: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	164, // 82: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	33,  // 83: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	165, // 84: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	8,   // 85: farm.v1.Submit.work:type_name -> farm.v1.Work
+	21,  // 86: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	166, // 87: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	117, // 88: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	14,  // 89: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	7,   // 90: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	9,   // 91: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	15,  // 92: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	15,  // 93: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	24,  // 94: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	24,  // 95: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	26,  // 96: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	24,  // 97: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	24,  // 98: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	27,  // 99: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	116, // 100: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	115, // 101: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	43,  // 102: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	167, // 103: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	117, // 104: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	56,  // 105: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	58,  // 106: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	58,  // 107: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	116, // 108: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	116, // 109: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	100, // 110: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	55,  // 111: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	9,   // 112: farm.v1.Task.options:type_name -> farm.v1.Submit
+	116, // 113: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	56,  // 114: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	108, // 115: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	56,  // 116: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	58,  // 117: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	58,  // 118: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	116, // 119: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	56,  // 120: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	60,  // 121: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	56,  // 122: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	54,  // 123: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	31,  // 124: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	168, // 125: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	65,  // 126: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	66,  // 127: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	67,  // 128: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	66,  // 129: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	70,  // 130: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	108, // 131: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	8,   // 132: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	169, // 133: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	117, // 134: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	75,  // 135: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	76,  // 136: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	116, // 137: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	80,  // 138: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	83,  // 139: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	84,  // 140: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	115, // 141: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	82,  // 142: farm.v1.History.versions:type_name -> farm.v1.Version
+	43,  // 143: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	86,  // 144: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	85,  // 145: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	93,  // 146: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	95,  // 147: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	26,  // 148: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	148, // 149: farm.v1.Status.security:type_name -> farm.v1.Security
+	90,  // 150: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	94,  // 151: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	140, // 152: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	91,  // 153: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	107, // 154: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	107, // 155: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	96,  // 156: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	99,  // 157: farm.v1.Event.output:type_name -> farm.v1.Output
+	100, // 158: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	54,  // 159: farm.v1.Event.task:type_name -> farm.v1.Task
+	106, // 160: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	113, // 161: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	112, // 162: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	112, // 163: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	99,  // 164: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	100, // 165: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	105, // 166: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	102, // 167: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	104, // 168: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	7,   // 169: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	112, // 170: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	112, // 171: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	107, // 172: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	170, // 173: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 174: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	115, // 175: farm.v1.Complete.put:type_name -> farm.v1.Item
+	57,  // 176: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 177: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	134, // 178: farm.v1.Complete.access:type_name -> farm.v1.Access
+	114, // 179: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	116, // 180: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	108, // 181: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	116, // 182: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	116, // 183: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	118, // 184: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	116, // 185: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	116, // 186: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	116, // 187: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 188: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 189: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 190: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	126, // 191: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	127, // 192: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	128, // 193: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	112, // 194: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	112, // 195: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	112, // 196: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	112, // 197: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	103, // 198: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	127, // 199: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 200: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	130, // 201: farm.v1.Assign.load:type_name -> farm.v1.Load
+	131, // 202: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	116, // 203: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	129, // 204: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	107, // 205: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	117, // 206: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	116, // 207: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	115, // 208: farm.v1.Load.items:type_name -> farm.v1.Item
+	132, // 209: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	112, // 210: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	133, // 211: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	115, // 212: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	133, // 213: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	135, // 214: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 215: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	115, // 216: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	134, // 217: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 218: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	133, // 219: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	133, // 220: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	139, // 221: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	78,  // 222: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 223: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	140, // 224: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	140, // 225: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 226: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	149, // 227: farm.v1.Security.token:type_name -> farm.v1.Token
+	149, // 228: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	149, // 229: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	157, // 230: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 231: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 232: farm.v1.Farm.One:input_type -> farm.v1.Call
+	97,  // 233: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	162, // 234: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	101, // 235: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	109, // 236: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	111, // 237: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	119, // 238: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	121, // 239: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	123, // 240: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	141, // 241: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	142, // 242: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	144, // 243: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	143, // 244: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	146, // 245: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 246: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 247: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	98,  // 248: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	163, // 249: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	125, // 250: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	110, // 251: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	111, // 252: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	120, // 253: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	122, // 254: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	124, // 255: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	93,  // 256: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	145, // 257: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	145, // 258: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	145, // 259: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	147, // 260: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	246, // [246:261] is the sub-list for method output_type
+	231, // [231:246] is the sub-list for method input_type
+	231, // [231:231] is the sub-list for extension type_name
+	231, // [231:231] is the sub-list for extension extendee
+	0,   // [0:231] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -15560,6 +15795,7 @@ func file_farm_proto_init() {
 		(*Call_GetJob)(nil),
 		(*Call_CancelJob)(nil),
 		(*Call_LimitJob)(nil),
+		(*Call_RemoveJob)(nil),
 		(*Call_ListJobs)(nil),
 		(*Call_ListFailures)(nil),
 		(*Call_RetryJob)(nil),
@@ -15613,13 +15849,13 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[93].OneofWrappers = []any{
+	file_farm_proto_msgTypes[95].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[121].OneofWrappers = []any{
+	file_farm_proto_msgTypes[123].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -15631,14 +15867,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[136].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[138].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   166,
+			NumMessages:   168,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

@@ -132,6 +132,8 @@ func (a *accessControl) auditCommand(c Command, at moment) {
 		a.audit(at, userEvents, "schedule."+[...]string{Pause: "pause", Resume: "resume", Remove: "remove", RunNow: "run"}[c.Change], c.Name, "")
 	case *CancelJob:
 		a.audit(at, userEvents, "job.cancel", c.ID, "")
+	case *RemoveJob:
+		a.audit(at, userEvents, "job.remove", c.ID, "")
 	case *OrderWorker:
 		if c.Order == OrderStop {
 			a.audit(at, adminEvents, "worker.stop", c.Worker, "")

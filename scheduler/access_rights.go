@@ -128,7 +128,7 @@ func rightFor(c Command) Right {
 		return MayManage
 	}
 	switch c.(type) {
-	case *Submit, *Cancel, *Retry, *RemoveTask, *OpenJob, *SealJob, *CancelJob, *LimitJob, *Replace, *PutSchedule, *ChangeSchedule:
+	case *Submit, *Cancel, *Retry, *RemoveTask, *OpenJob, *SealJob, *CancelJob, *RemoveJob, *LimitJob, *Replace, *PutSchedule, *ChangeSchedule:
 		return MayRun
 	case *WorkerUp, *Complete, *SaveCheckpoint:
 		return MayWork | MayCompute
@@ -169,6 +169,8 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 		return t.CoversJob(s.Job(c.ID))
 	case *CancelJob:
 		return t.CoversJob(s.Job(c.ID))
+	case *RemoveJob:
+		return coversRemoval(s, t, c.ID)
 	case *LimitJob:
 		return t.CoversJob(s.Job(c.ID))
 	case *Replace:

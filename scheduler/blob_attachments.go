@@ -276,6 +276,37 @@ func (b *blobStore) dropRepeatedInput(t *TaskRecord, c *Submit) {
 	}
 }
 
+// size returns the bytes of all values. a can be nil.
+func (a *Attachments) size() (bytes uint64) {
+	for _, m := range a.Manifests() {
+		bytes += m.Size
+	}
+	return bytes
+}
+
+// StoredBytes returns the size of the job's body, and of the attachments that it still holds.
+func (j *Job) StoredBytes() uint64 {
+	if j.released {
+		return uint64(len(j.Body))
+	}
+	return uint64(len(j.Body)) + j.Attached.size()
+}
+
+// StoredBytes returns the size of the task's body, outcomes, result and files. Tasks can share the chunks of the last two.
+func (t *TaskRecord) StoredBytes() uint64 {
+	bytes := t.retainedBytes(len(t.Body) + len(t.Outcome))
+	for i := range t.Earlier {
+		bytes += uint64(len(t.Earlier[i].Outcome))
+	}
+	if t.holds() {
+		bytes += t.Options.Attached.size()
+	}
+	if m := t.OutputFiles(); m != nil {
+		bytes += m.Size
+	}
+	return bytes
+}
+
 // ---- output files ----
 
 // OutputFiles returns the bundle of the files that a task has created, or nil.

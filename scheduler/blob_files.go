@@ -173,6 +173,17 @@ func (f *fileStore) expireSpares(now int64, all bool) {
 	}
 }
 
+// dropSpares releases the chunks of those attachments that are spares. a can be nil.
+func (f *fileStore) dropSpares(a *Attachments) {
+	for _, m := range a.Manifests() {
+		id := valueID(m)
+		if i := slices.IndexFunc(f.spares, func(x *spare) bool { return x.id == id }); i >= 0 {
+			f.chunks.unpin(m)
+			f.removeSpare(i)
+		}
+	}
+}
+
 // newFiles contains the values to which a command gives their first reference.
 type newFiles struct {
 	ids   []chunk.Hash

@@ -73,7 +73,8 @@ const (
 	cmdOrderWorker     = 84
 	cmdLimitJob        = 85
 	cmdRenewToken      = 86
-	cmdNewest          = cmdRenewToken
+	cmdRemoveJob       = 91
+	cmdNewest          = cmdRemoveJob
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -586,6 +587,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &CancelJob{ID: r.String()}
 	case cmdLimitJob:
 		return &LimitJob{ID: r.String(), Concurrency: uint32(r.Uint())}
+	case cmdRemoveJob:
+		return &RemoveJob{ID: r.String()}
 	case cmdTick:
 		return &Tick{}
 	case cmdUpload:

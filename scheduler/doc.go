@@ -34,6 +34,7 @@
 //	uniqueKeys       the holders of unique keys
 //	checkpointList   the progress that attempts have saved for later ones
 //	unfinishedTasks  the tasks that a retry of their job must handle
+//	removalList      the removed jobs of which tasks may remain
 //	workerList       the workers with their tasks
 //	workerHealth     the failures of each work on each worker
 //	queueList        the settings and limits of queues
@@ -78,6 +79,7 @@
 //	t/<task>                  a finished task
 //	j/<job>                   an open job
 //	h/<job>                   a finished job
+//	R/<job>                   a removed job of which tasks may remain
 //	e/<job>/<order>           a task that a retry of the job replaces
 //	o/<job>/<position>        a finished task of an ordered job that waits to be folded
 //	F                         marks a farm whose list of finished tasks is in pages

@@ -54,6 +54,8 @@ type Job struct {
 	// Concurrency is the number of its attempts that can run at the same time, or 0 for any number. See LimitJob.
 	Concurrency uint32
 
+	Pace Pace
+
 	// Attached has the attachments that its tasks inherit, or is nil.
 	Attached *Attachments
 
@@ -86,6 +88,10 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == limitedVersion {
 		concurrency, v = uint32(r.Uint()), r.Byte()
 	}
+	var pace Pace
+	if v == pacedVersion {
+		pace, v = readPace(r), r.Byte()
+	}
 	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
@@ -94,6 +100,7 @@ func decodeJob(b []byte) (*Job, error) {
 	j.CPUMicros, j.PeakKiB = usage.CPUMicros, usage.PeakKiB
 	j.Attached, j.released = attached, released
 	j.Concurrency = concurrency
+	j.Pace = pace
 	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
@@ -164,6 +171,9 @@ func (j *Job) append(b []byte) []byte {
 	if j.Concurrency > 0 {
 		b = wire.AppendUint(append(b, limitedVersion), uint64(j.Concurrency))
 	}
+	if j.Pace != (Pace{}) {
+		b = j.Pace.append(append(b, pacedVersion))
+	}
 	b = append(b, format)
 	b = wire.AppendString(b, j.ID)
 	b = wire.AppendBytes(b, j.Body)
@@ -210,6 +220,8 @@ func (s *State) openJob(c *OpenJob) Result {
 		return refuse(Invalid, "a job id or namespace is not a name: %q, %q", c.ID, c.Fold)
 	case len(c.Body) > MaxBodyBytes:
 		return refuse(Limit, "the job's body has %d bytes, the limit is %d", len(c.Body), MaxBodyBytes)
+	case BeingRemoved(s, c.ID):
+		return refuse(Conflict, "an earlier job %s is being removed: try again when that has ended", c.ID)
 	case len(s.jobs) >= MaxJobs:
 		return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
 	}
@@ -275,6 +287,9 @@ func (s *State) countJob(j *Job, t *TaskRecord) {
 		return // the job is already finished
 	}
 	s.touchJob(j)
+	if s.Level >= pacedJobs {
+		j.Pace.add(t)
+	}
 	owed := false
 	switch {
 	case t.FoldOf != "" && t.State == Succeeded:

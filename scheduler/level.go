@@ -125,6 +125,10 @@ const (
 	lossLimits = 4
 	// JobLimits is the level from which a job can limit its running attempts, see job_limit.go.
 	JobLimits = 4
+	// RemovedJobs is the level from which jobs can be removed, see job_remove.go.
+	RemovedJobs = 4
+	// pacedJobs is the level from which a job records its Pace.
+	pacedJobs = 4
 )
 
 // RaiseLevel raises the feature level.

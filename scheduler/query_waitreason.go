@@ -3,14 +3,15 @@ package scheduler
 import (
 	"cmp"
 
+	"farm/internal/work/waiting"
 	"farm/scheduler/internal/placement"
 )
 
 // WaitReason is the reason why a task waits. Unlike the result of WaitsFor it has no details that
 // differ from task to task, so it can name a group.
 type WaitReason struct {
-	Text  string // empty if the task is not queued
-	Stuck bool   // the task does not start until somebody acts
+	waiting.Reason      // zero if the task is not queued
+	Stuck          bool // the task does not start until somebody acts
 	// Delayed and Limited report whether the task counts in the field of QueueInfo with that name.
 	Delayed, Limited bool
 	Blocked          bool // the task waits for the condition of farm.Wait
@@ -33,33 +34,38 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 	case t.State != Queued:
 		return WaitReason{}
 	case t.Blocked() && s.findCycle(t, shortCycleSteps) != nil:
-		return WaitReason{Text: "each other (farm.Wait)", Blocked: true, Delayed: true, Stuck: true}
+		return WaitReason{Reason: waiting.Reason{Cause: waiting.Deadlock, Text: "each other (farm.Wait)", Remedy: "cancel one of these tasks"}, Blocked: true, Delayed: true, Stuck: true}
 	case t.Blocked():
-		return WaitReason{Text: "a change of a namespace (farm.Wait)", Blocked: true, Delayed: true}
+		return WaitReason{Reason: because(waiting.Condition, "a change of a namespace (farm.Wait)"), Blocked: true, Delayed: true}
 	case t.awaiting:
-		return WaitReason{Text: "other tasks", Delayed: true}
+		return WaitReason{Reason: because(waiting.Dependency, "other tasks"), Delayed: true}
 	case t.inBackoff(s.Clock):
-		return WaitReason{Text: "its next attempt, after a failure", Delayed: true}
+		return WaitReason{Reason: because(waiting.Backoff, "its next attempt, after a failure"), Delayed: true}
 	case t.NotBefore > s.Clock:
-		return WaitReason{Text: "its start time", Delayed: true}
+		return WaitReason{Reason: because(waiting.StartTime, "its start time"), Delayed: true}
 	case s.full != "" && t.Kind == Run:
-		return WaitReason{Text: "free disk space", Stuck: true}
+		return WaitReason{Reason: waiting.Reason{Cause: waiting.Disk, Text: "free disk space", Remedy: `enlarge the disks, or free space with "farm job remove"`}, Stuck: true}
 	case !t.placing.Joined(), n != nil && len(n.tasks) > 0 && n.tasks[0] != t:
-		return WaitReason{Text: "its turn in its namespace"}
+		return WaitReason{Reason: because(waiting.Turn, "its turn in its namespace")}
 	}
-	return w.ofPlacement(&t.placing)
+	return w.ofPlacement(&t.placing, t.Options.queue())
 }
 
-func (w WaitReasons) ofPlacement(t *placement.Task) WaitReason {
+func (w WaitReasons) ofPlacement(t *placement.Task, queue string) WaitReason {
 	switch t.Obstacle() {
 	case placement.Paused:
-		return WaitReason{Text: "its queue, which is paused", Limited: true, Stuck: true}
+		remedy := `continue with "farm queue resume ` + queue + `"`
+		return WaitReason{Reason: waiting.Reason{Cause: waiting.Paused, Text: "its queue, which is paused", Remedy: remedy}, Limited: true, Stuck: true}
 	case placement.KeyLimit:
-		return WaitReason{Text: "a limit of its key", Limited: true}
+		return WaitReason{Reason: because(waiting.KeyLimit, "a limit of its key"), Limited: true}
 	case placement.QueueLimit:
-		return WaitReason{Text: "a limit of its queue", Limited: true}
+		return WaitReason{Reason: because(waiting.QueueLimit, "a limit of its queue"), Limited: true}
 	case placement.JobAtLimit:
-		return WaitReason{Text: "the limit of its job (-j)", Limited: true}
+		return WaitReason{Reason: because(waiting.JobLimit, "the limit of its job (-j)"), Limited: true}
 	}
-	return WaitReason{Text: w.describer.WaitsFor(t), Stuck: !t.Served()}
+	return WaitReason{Reason: w.describer.Shortage(t), Stuck: !t.Served()}
+}
+
+func because(cause waiting.Cause, text string) waiting.Reason {
+	return waiting.Reason{Cause: cause, Text: text}
 }

@@ -146,10 +146,14 @@ func (k *lookup) at(n uint64) *listed {
 
 // replace replaces an entry.
 func (f *finishedList) replace(n uint64, l *listed) {
-	f.oldest = nil // the cache may contain the replaced entry
-	page := n / pageEntries
-	list := f.page(page)
+	list := f.page(n / pageEntries)
 	list[n%pageEntries] = *l
+	f.replacePage(n/pageEntries, list)
+}
+
+// replacePage replaces all entries of a page.
+func (f *finishedList) replacePage(page uint64, list []listed) {
+	f.oldest = nil // the cache may contain a replaced entry
 	b := []byte{recordVersion}
 	for i := range list {
 		b = list[i].append(b)
@@ -180,9 +184,8 @@ func (f *finishedList) removeMin() {
 	f.first++
 }
 
-// remove removes a task or job. at is the time of its end, by which a binary search finds it. The
-// entry becomes listedNothing and remains until it is the oldest.
-func (f *finishedList) remove(kind byte, id string, at int64) {
+// firstSince returns the number of an entry before which all have ended earlier than at. It is at most a page too low.
+func (f *finishedList) firstSince(at int64) uint64 {
 	lo, hi := f.first/pageEntries, (f.next+pageEntries-1)/pageEntries
 	for lo < hi { // find the first page that begins at this time or later
 		mid := lo + (hi-lo)/2
@@ -192,8 +195,13 @@ func (f *finishedList) remove(kind byte, id string, at int64) {
 			hi = mid
 		}
 	}
+	return max(f.first, (max(lo, 1)-1)*pageEntries)
+}
+
+// remove removes a task or job. at is the time of its end. The entry becomes listedNothing and remains until it is the oldest.
+func (f *finishedList) remove(kind byte, id string, at int64) {
 	look := lookup{from: f}
-	for n := max(f.first, (max(lo, 1)-1)*pageEntries); n < f.next; n++ {
+	for n := f.firstSince(at); n < f.next; n++ {
 		if l := look.at(n); (l.kind == kind || kind == listedTask && l.isTask()) && l.id == id {
 			f.replace(n, &listed{kind: listedNothing, at: l.at})
 			f.bytes -= l.size

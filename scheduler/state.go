@@ -98,6 +98,7 @@ type State struct {
 	// Jobs.
 	jobs       map[string]*Job // open ones
 	unfinished unfinishedTasks
+	removals   removalList
 	unfolded   map[string]bool // finished tasks whose results wait to be folded in order
 	folding    map[string]bool // ordered jobs that can create more fold tasks with the next entry
 
@@ -192,6 +193,7 @@ func Load(rec Records) (*State, error) {
 	each("n/", s.namespaces.load)
 	each(droppedKey, s.namespaces.loadDropped)
 	each("j/", s.loadJob)
+	each(removalPrefix, s.removals.load)
 	each("l/", s.blobs.chunks.load)
 	each(sparePrefix, s.blobs.files.loadSpare)
 	each("k/", s.kept.load)

@@ -87,6 +87,7 @@ func (s *State) Advance(now int64) {
 	}
 	s.health.review(s.workers.list, s.Clock)
 	s.failOverdue()
+	removeMore(s)
 	s.expireKept()
 	s.expireFiles()
 	s.blobs.chunks.expire(s.Clock)
@@ -149,7 +150,7 @@ func (s *State) NextDeadline() (at int64) {
 	if due := s.nextFileExpiry(); due != 0 {
 		next(due)
 	}
-	if len(s.folding) > 0 {
+	if len(s.folding) > 0 || len(s.removals) > 0 {
 		next(s.Clock)
 	}
 	return at
@@ -184,6 +185,8 @@ func (s *State) Step(c Command) Result {
 		r = s.cancelJob(c)
 	case *LimitJob:
 		r = limitJob(s, c)
+	case *RemoveJob:
+		r = removeJob(s, c)
 	case *Replace:
 		r = s.replace(c)
 	case *Tick:

@@ -5,13 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"farm/internal/work/names"
 )
 
 // maxComparedJobs is the number of the newest jobs that checkFoldAlone looks at.
 const maxComparedJobs = 1000
 
 // beginID returns the ID of the task that gives the fold of a map its fresh variables.
-func beginID(job string) string { return job + ".begin" }
+func beginID(job string) string { return names.BeginID(job) }
 
 // foldUse describes how a map has used the namespace of its fold.
 type foldUse struct {

@@ -482,14 +482,22 @@ type Job struct {
 	PeakMemory int64
 	// Kind is the kind of work of its tasks, as in Info. Call is their function or handler, and Command their
 	// command line with its placeholders, as a shell would read it. KeepFiles is as in Map. ProgramBytes and
-	// SharedBytes are the sizes of the executables and the shared files. These fields are empty for a
-	// job of cells, and in the list of Client.Jobs.
+	// SharedBytes are the sizes of the executables and the shared files. A job of cells has Kind and Call only
+	// after Client.InspectJob and Client.Jobs. The latter shortens a long Command.
 	Kind, Call, Command       string
 	Parameters                string // for a program: the names of Call's parameters with commas, if it has several
 	KeepFiles                 bool
 	ProgramBytes, SharedBytes int64
 	// Concurrency is the number of its tasks that can run at the same time, or 0 for any number. See Client.LimitJob.
 	Concurrency int
+	// Rate is the number of inputs that have lately ended in each second in which tasks of the job ran. It is 0 below feature level 4.
+	Rate float64
+	// Only Client.InspectJob and Client.Jobs fill the next three fields, and only with nodes that support feature level 4.
+	// StoredBytes is the size of its code and files, and of the inputs, results and files of its tasks. Equal data counts each
+	// time, although farm stores it once. Running is the number of its tasks that workers have.
+	StoredBytes int64
+	Running     uint64
+	Waiting     JobWait
 
 	cancelling bool // the job is cancelled, but some of its tasks have not ended
 }
@@ -501,6 +509,7 @@ func newJob(j *api.Job) *Job {
 		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
 	job.Cancelled, job.FoldCancelled = j.GetCancelled(), j.GetFoldCancelled()
 	job.Concurrency = int(j.GetConcurrency())
+	job.Rate, job.StoredBytes, job.Running, job.Waiting = j.GetRate(), int64(j.GetStoredBytes()), j.GetRunning(), newJobWait(j.GetWaiting())
 	if s := j.GetSpec(); s != nil {
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
 		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles

@@ -68,6 +68,27 @@ func (l *Jobs) Newest() []*api.Job {
 	return l.jobs
 }
 
+// maxListedArgv is the number of bytes of a command line in a list of jobs.
+const maxListedArgv = 256
+
+// AddWork adds the further fields of InspectedJob to an element of a list, unless the farm no longer has that job.
+func AddWork(s *scheduler.State, v *api.Job) {
+	j := s.Job(v.Id)
+	if j == nil || j.Created != v.Created || j.By != v.By {
+		return
+	}
+	work := InspectedJob(j)
+	v.Spec, v.StoredBytes = work.Spec, work.StoredBytes
+	room := maxListedArgv
+	for i, arg := range v.Spec.GetArgv() {
+		if len(arg) >= room {
+			v.Spec.Argv = append(v.Spec.Argv[:i], strings.ToValidUTF8(arg[:room], "")+"...")
+			break
+		}
+		room -= len(arg) + 1
+	}
+}
+
 // incomplete returns the sentence about a job that lacks the end of its input, or "".
 func incomplete(j *scheduler.Job) string {
 	switch {

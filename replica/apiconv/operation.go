@@ -230,6 +230,17 @@ func limitJob(q *api.LimitJob) *Operation {
 	}}
 }
 
+// RemoveJob returns the operation that begins the removal of a job. Its reply is due when scheduler.BeingRemoved is false.
+func RemoveJob(id string) *Operation {
+	reply := func(*scheduler.State) *api.Reply { return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{Id: id}}} }
+	return &Operation{Reply: reply, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
+		if s.Level < scheduler.RemovedJobs { // the command would stop the nodes of earlier releases
+			return nil, taskopts.ErrRemovalLevel
+		}
+		return &scheduler.RemoveJob{ID: id}, nil
+	}}
+}
+
 func listFailures(q *api.ListFailures) View {
 	return func(s *scheduler.State) *api.Reply {
 		list := jobFailures(s, q)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -159,6 +160,10 @@ func Job(j *scheduler.Job) *api.Job {
 		FoldFailed: j.FoldFailed, LastFold: j.LastFold, FirstError: j.FirstError, Created: j.Created, Finished: j.Finished,
 		Inputs: j.Inputs, Done: j.Done, Retries: j.Round, Spawned: j.Spawned, By: j.By,
 		Incomplete: incomplete(j), Cancelling: j.Cancelled && j.Finished == 0, CpuMicros: int64(j.CPUMicros), PeakMemory: int64(j.PeakKiB) * resources.KiB}
+	v.Resuming = j.Resuming
+	if j.Pace.Time > 0 {
+		v.Rate = float64(j.Pace.Inputs) / time.Duration(j.Pace.Time).Seconds()
+	}
 	switch {
 	case j.Finished != 0 && j.Cancelled:
 		v.State = "cancelled"
@@ -176,9 +181,20 @@ func Job(j *scheduler.Job) *api.Job {
 
 // JobWithWork is like Job, but adds what its tasks run unless they are cells.
 func JobWithWork(j *scheduler.Job) *api.Job {
+	v := InspectedJob(j)
+	v.StoredBytes = 0
+	if kinds.Of(v.Spec.GetKind(), v.Spec.GetHandler()).Name == kinds.Cell {
+		v.Spec = nil
+	}
+	return v
+}
+
+// InspectedJob is like Job, but adds what its tasks run, and the bytes that the job itself stores. The index of tasks adds the rest.
+func InspectedJob(j *scheduler.Job) *api.Job {
 	v := Job(j)
+	v.StoredBytes = j.StoredBytes()
 	var spec api.JobSpec
-	if proto.Unmarshal(j.Body, &spec) == nil && kinds.Of(spec.Kind, spec.Handler).Name != kinds.Cell {
+	if proto.Unmarshal(j.Body, &spec) == nil {
 		v.Spec = &api.JobSpec{Kind: spec.Kind, Call: spec.Call, Handler: spec.Handler, Argv: spec.Argv, KeepFiles: spec.KeepFiles,
 			Parameters: spec.Parameters, Attached: attachedSizes(j.Attached)}
 	}

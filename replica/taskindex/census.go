@@ -26,6 +26,7 @@ type census struct {
 	names   []name
 	classes classes
 	oldest  []submission // by ID of the class
+	jobs    map[string]*liveJob
 }
 
 type liveRow struct {
@@ -77,7 +78,7 @@ func (r *reader) renewCensus() *census {
 	if c, lifetime := r.lastCensus(); c != nil && r.now-c.taken < lifetime {
 		return c
 	}
-	c, live := &census{taken: r.now}, 0
+	c, live := &census{taken: r.now, jobs: map[string]*liveJob{}}, 0
 	r.step(func(s *scheduler.State) { c.last, live = s.Order, liveTasks(s) })
 	c.rows = make([]liveRow, 0, live)
 	after := uint64(0)
@@ -99,7 +100,14 @@ func (r *reader) renewCensus() *census {
 
 func (c *census) add(t *scheduler.TaskRecord, wait scheduler.WaitReason) {
 	traits := traitsOf(t, wait)
-	id := c.classes.add(&traits).id
+	class := c.classes.add(&traits)
+	id := class.id
+	if t.Job != "" {
+		if c.jobs[t.Job] == nil {
+			c.jobs[t.Job] = &liveJob{}
+		}
+		c.jobs[t.Job].add(t, class)
+	}
 	switch {
 	case int(id) == len(c.oldest):
 		c.oldest = append(c.oldest, submission{t.Submitted, t.ID})

@@ -44,7 +44,8 @@ func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 
 func (x *traits) appendKey(b []byte) []byte {
 	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state)), x.troubled)
-	return append(wire.AppendString(wire.AppendBool(b, x.retrying), x.cause), x.wait.Text...)
+	b = wire.AppendString(wire.AppendBool(b, x.retrying), x.cause)
+	return append(wire.AppendString(b, string(x.wait.Cause)), x.wait.Text...)
 }
 
 // class counts the tasks that have the same traits.
@@ -145,7 +146,11 @@ func appendName(names []name, property name, value string) []name {
 	if value == "" {
 		return names
 	}
-	return append(names, name(maphash.String(nameSeed, value))+property)
+	return append(names, nameOf(property, value))
+}
+
+func nameOf(property name, value string) name {
+	return name(maphash.String(nameSeed, value)) + property
 }
 
 // appendNames appends the names of a task.

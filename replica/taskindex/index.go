@@ -44,6 +44,7 @@ type contents struct {
 	complete bool // the table also has the tasks that ended before the observation began
 	table    table
 	classes  classes
+	jobBytes map[name]uint64 // of the finished tasks of each job
 	attempts attemptLog
 	activity activity
 	census   atomic.Pointer[census]
@@ -67,7 +68,7 @@ func (x *Index) Applied(s *scheduler.State) {
 // follow returns the contents for a state. It begins to observe a state that is new.
 func (x *Index) follow(s *scheduler.State) *contents {
 	if x.data == nil || x.data.state != s {
-		x.data = &contents{state: s, complete: s.Order == 0}
+		x.data = &contents{state: s, jobBytes: map[name]uint64{}, complete: s.Order == 0}
 		x.data.attempts.complete = s.Clock
 		s.Observe(x.data)
 		select {
@@ -87,9 +88,16 @@ func (d *contents) Retained(t *scheduler.TaskRecord) {
 	traits := traitsOf(t, scheduler.WaitReason{})
 	names := appendNames(buffer[:0], t, traits.cause)
 	c := d.classes.add(&traits)
-	if !d.table.insert(place{t.Finished, t.ID}, c.id, names) {
+	size := rowSize(0)
+	if t.Job != "" {
+		size = sizeOf(t.StoredBytes())
+	}
+	if !d.table.insert(place{t.Finished, t.ID}, c.id, size, names) {
 		d.classes.remove(c.id)
 		return
+	}
+	if size > 0 {
+		d.countBytes(names[0], size.bytes())
 	}
 	switch t.State {
 	case scheduler.Succeeded:
@@ -101,8 +109,13 @@ func (d *contents) Retained(t *scheduler.TaskRecord) {
 
 // Removed implements scheduler.Observer.
 func (d *contents) Removed(id string, finished int64) {
-	if class, found := d.table.remove(place{finished, id}); found {
-		d.classes.remove(class)
+	r, job, found := d.table.remove(place{finished, id})
+	if !found {
+		return
+	}
+	d.classes.remove(r.class)
+	if r.size > 0 {
+		d.countBytes(job, -r.size.bytes())
 	}
 }
 

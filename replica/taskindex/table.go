@@ -33,11 +33,21 @@ type block struct {
 type row struct {
 	finished  int64
 	class     uint32
-	idStart   uint32 // range in block.ids
+	size      rowSize // 0 unless the task belongs to a job, which is then the first of its names
+	idStart   uint32  // range in block.ids
 	idEnd     uint32
 	nameStart uint16 // range in block.names, which neighbours often share
 	nameEnd   uint16
 }
+
+// rowSize is the size of a task in units of sizeUnit.
+type rowSize uint32
+
+// sizeUnit is in bytes. A task stores less than 2^32 of them.
+const sizeUnit = 4
+
+func sizeOf(bytes uint64) rowSize { return rowSize((bytes + sizeUnit - 1) / sizeUnit) }
+func (s rowSize) bytes() int64    { return int64(s) * sizeUnit }
 
 // summary is a Bloom filter of the classes and names in a block. A search skips most blocks with it.
 type summary struct {
@@ -81,7 +91,7 @@ func (b *block) isAt(i int, p place) bool {
 	return i < len(b.rows) && b.rows[i].finished == p.finished && string(b.id(&b.rows[i])) == p.id
 }
 
-func (b *block) insert(i int, p place, class uint32, names []name) {
+func (b *block) insert(i int, p place, class uint32, size rowSize, names []name) {
 	if !slices.Equal(b.names[max(len(b.names)-len(names), 0):], names) {
 		b.names = append(b.names, names...)
 		for _, n := range names {
@@ -90,7 +100,7 @@ func (b *block) insert(i int, p place, class uint32, names []name) {
 	}
 	setBit(b.summary.classes[:], uint64(class))
 	b.ids = append(b.ids, p.id...)
-	b.rows = slices.Insert(b.rows, i, row{p.finished, class,
+	b.rows = slices.Insert(b.rows, i, row{p.finished, class, size,
 		uint32(len(b.ids) - len(p.id)), uint32(len(b.ids)), uint16(len(b.names) - len(names)), uint16(len(b.names))})
 	b.added++
 	b.cached = nil
@@ -105,7 +115,7 @@ func (b *block) appendRows(from *block, rows []row) *block {
 	b.rows, b.ids = slices.Grow(b.rows, len(rows)), slices.Grow(b.ids, size)
 	for i := range rows {
 		r := &rows[i]
-		b.insert(len(b.rows), from.place(r), r.class, from.namesOf(r))
+		b.insert(len(b.rows), from.place(r), r.class, r.size, from.namesOf(r))
 	}
 	return b
 }
@@ -126,7 +136,7 @@ func (t *table) find(p place) (k, i int) {
 }
 
 // insert adds a row. It returns false if the place has one already.
-func (t *table) insert(p place, class uint32, names []name) bool {
+func (t *table) insert(p place, class uint32, size rowSize, names []name) bool {
 	k, i := 0, 0
 	if len(t.blocks) == 0 {
 		t.blocks = []*block{{}}
@@ -144,23 +154,26 @@ func (t *table) insert(p place, class uint32, names []name) bool {
 		i = 0
 	default:
 		t.blocks = slices.Replace(t.blocks, k, k+1, new(block).appendRows(b, b.rows[:half]), new(block).appendRows(b, b.rows[half:]))
-		return t.insert(p, class, names)
+		return t.insert(p, class, size, names)
 	}
-	b.insert(i, p, class, names)
+	b.insert(i, p, class, size, names)
 	return true
 }
 
-// remove removes the row at a place, and returns its class.
-func (t *table) remove(p place) (class uint32, found bool) {
+// remove removes the row at a place, and returns it. job is the name of its job if the row has a size.
+func (t *table) remove(p place) (r row, job name, found bool) {
 	if len(t.blocks) == 0 {
-		return 0, false
+		return r, 0, false
 	}
 	k, i := t.find(p)
 	b := t.blocks[k]
 	if !b.isAt(i, p) {
-		return 0, false
+		return r, 0, false
 	}
-	class, b.cached = b.rows[i].class, nil
+	r, b.cached = b.rows[i], nil
+	if r.size > 0 {
+		job = b.names[r.nameStart]
+	}
 	copy(b.rows[1:], b.rows[:i]) // i is usually 0
 	b.rows = b.rows[1:]
 	if len(b.rows) == 0 {
@@ -169,7 +182,7 @@ func (t *table) remove(p place) (class uint32, found bool) {
 		t.mergeSmall(k)
 	}
 	t.mergeSmall(k - 1)
-	return class, true
+	return r, job, true
 }
 
 // mergeSmall merges block k with the next one if both are nearly empty. Otherwise a few tasks with

@@ -119,7 +119,13 @@ func (n *fakeNode) handle(c *api.Call, reply func(*api.Reply)) {
 	case *api.Call_Wait:
 		n.wait(op.Wait.Id, time.Duration(op.Wait.Timeout), reply)
 	case *api.Call_GetJob:
+		if j := n.state.Job(op.GetJob.Id); j != nil && op.GetJob.Inspect && !op.GetJob.Wait {
+			reply(n.inspectJob(j))
+			return
+		}
 		n.getJob(op.GetJob, reply)
+	case *api.Call_RemoveJob:
+		reply(n.removeJob(op.RemoveJob.Id))
 	case *api.Call_DrainWorker:
 		reply(n.operate(apiconv.DrainWorker(op.DrainWorker, n.worker(op.DrainWorker.Worker))))
 	case *api.Call_ListJobs:

@@ -17,7 +17,32 @@ func (n *fakeNode) jobs(q *api.ListJobs) *api.Reply {
 	l := apiconv.NewJobs(q.State, limit)
 	l.Add(n.state.OpenJobs())
 	l.Add(n.state.Jobs("", scheduler.MaxFinished))
-	return &api.Reply{Result: &api.Reply_Jobs{Jobs: &api.JobList{Jobs: l.Newest()}}}
+	jobs := l.Newest()
+	for _, j := range jobs {
+		apiconv.AddWork(n.state, j)
+	}
+	return n.described(jobs, &api.Reply{Result: &api.Reply_Jobs{Jobs: &api.JobList{Jobs: jobs}}})
+}
+
+func (n *fakeNode) inspectJob(j *scheduler.Job) *api.Reply {
+	job := apiconv.InspectedJob(j)
+	return n.described([]*api.Job{job}, &api.Reply{Result: &api.Reply_Job{Job: job}})
+}
+
+// described lets the index complete the jobs of an answer.
+func (n *fakeNode) described(jobs []*api.Job, r *api.Reply) *api.Reply {
+	if err := n.index.Describe(n.ctx, jobs, nil, n.clock()); err != nil {
+		return apiconv.Failure(api.Code_UNAVAILABLE, "%v", err)
+	}
+	return r
+}
+
+func (n *fakeNode) removeJob(id string) *api.Reply {
+	r := n.operate(apiconv.RemoveJob(id))
+	for scheduler.BeingRemoved(n.state, id) {
+		n.step(&scheduler.Tick{})
+	}
+	return r
 }
 
 // retryJob creates a new task for each failed input of a job.

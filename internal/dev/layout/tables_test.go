@@ -51,8 +51,8 @@ var groups = []place{
 //	api ← tasks ← localfarm ← bench, chaos, cmd
 var places = []place{
 	{pkg: "api/..."},
-	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/resources"}},
-	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/names", "internal/resources", "internal/text/unicode15"}},
+	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/work/waiting", "internal/resources"}},
+	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/names", "internal/work/waiting", "internal/resources", "internal/text/unicode15"}},
 	{pkg: "fsm", uses: []string{"scheduler", "internal/chunk", "internal/sys/...", "internal/wire"}},
 	{pkg: "replica/consensus", uses: []string{"internal/net/...", "internal/sys/..."}, tests: []string{"fsm", "scheduler", "internal/chunk"}},
 	{pkg: "replica/internal/security", uses: nodePart("store", "peers", "gate")},

@@ -85,3 +85,6 @@ func Quote(s string) string {
 	}
 	return fmt.Sprintf("%q", s)
 }
+
+// BeginID returns the ID of the task that gives the fold of a map its fresh variables.
+func BeginID(job string) string { return job + ".begin" }

@@ -65,6 +65,8 @@ func Command(c scheduler.Command, farm Farm) *Refusal {
 		return reference("job", c.ID)
 	case *scheduler.CancelJob:
 		return reference("job", c.ID)
+	case *scheduler.RemoveJob:
+		return reference("job", c.ID)
 	case *scheduler.LimitJob:
 		return cmp.Or(count("concurrency", c.Concurrency, 0, scheduler.MaxJobConcurrency), reference("job", c.ID))
 	case *scheduler.OrderWorker:

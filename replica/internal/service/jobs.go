@@ -40,7 +40,62 @@ func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
 			}
 		})
 	}
-	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Jobs{Jobs: &api.JobList{Jobs: l.Newest()}}})
+	jobs := l.Newest()
+	for _, j := range jobs {
+		n.store.FSM.View(func(s *scheduler.State) { apiconv.AddWork(s, j) })
+	}
+	n.answerDescribed(c, jobs, &api.Reply{Seq: c.Seq, Result: &api.Reply_Jobs{Jobs: &api.JobList{Jobs: jobs}}})
+}
+
+// inspectJob answers with a job and with what its tasks show.
+func (n *Service) inspectJob(c *route.Call, id string) {
+	var job *api.Job
+	n.store.FSM.View(func(s *scheduler.State) {
+		if j := s.Job(id); j != nil {
+			job = apiconv.InspectedJob(j)
+		}
+	})
+	if job == nil {
+		n.show(c, apiconv.ShowJob(id))
+		return
+	}
+	n.answerDescribed(c, []*api.Job{job}, &api.Reply{Seq: c.Seq, Result: &api.Reply_Job{Job: job}})
+}
+
+// answerDescribed lets the index complete the jobs of an answer, and sends it.
+func (n *Service) answerDescribed(c *route.Call, jobs []*api.Job, r *api.Reply) {
+	if err := n.index.Describe(n.life.Ctx, jobs, c.Limited, n.indexTime()); err != nil {
+		c.Fail(api.Code_UNAVAILABLE, "%v", err)
+		return
+	}
+	n.answer(c, r)
+}
+
+// removeJob removes a job, and answers when nothing of it is left. Each log entry removes a part.
+func (n *Service) removeJob(c *route.Call, id string) {
+	o := apiconv.RemoveJob(id)
+	var cmd scheduler.Command
+	var err error
+	n.store.FSM.View(func(s *scheduler.State) { cmd, err = o.Command(s, 0) })
+	if err != nil {
+		c.Fail(api.Code_INVALID, "%v", err)
+		return
+	}
+	if cmd == nil { // the node is stopping
+		n.router.Forward(c)
+		return
+	}
+	cmd = c.Request(cmd)
+	for more := true; more; cmd = new(scheduler.Tick) {
+		if err := n.store.Commit(n.life.Ctx, cmd); err != nil {
+			n.router.Retry(c, err)
+			return
+		}
+		n.store.FSM.View(func(s *scheduler.State) { more = scheduler.BeingRemoved(s, id) })
+	}
+	r := o.Reply(nil)
+	r.Seq = c.Seq
+	n.send(c, r)
 }
 
 // retryJob replaces the failed tasks of a job one after the other, and answers with the job.

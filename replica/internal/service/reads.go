@@ -85,6 +85,10 @@ func (n *Service) wait(c *route.Call, q *api.Wait) {
 }
 
 func (n *Service) getJob(c *route.Call, q *api.GetJob) {
+	if q.Inspect && !q.Wait {
+		n.life.Go(func() { n.inspectJob(c, q.Id) })
+		return
+	}
 	if !q.Wait {
 		n.show(c, apiconv.ShowJob(q.Id))
 		return

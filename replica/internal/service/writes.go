@@ -33,6 +33,8 @@ func (n *Service) Write(c *route.Call) {
 		n.operate(c, apiconv.DrainWorker(op.DrainWorker, n.showWorker(op.DrainWorker.GetWorker())))
 	case *api.Call_CancelJob:
 		n.life.Go(func() { n.cancelJob(c, op.CancelJob.GetId()) })
+	case *api.Call_RemoveJob:
+		n.life.Go(func() { n.removeJob(c, op.RemoveJob.GetId()) })
 	case *api.Call_ChangeTasks:
 		n.life.Go(func() { n.changeTasks(c, op.ChangeTasks) })
 	case *api.Call_RetryJob:

@@ -8,6 +8,7 @@ import (
 
 	"farm/internal/resources"
 	"farm/internal/work/kinds"
+	"farm/internal/work/waiting"
 )
 
 // Obstacle is the reason why a task that has joined cannot start.
@@ -40,13 +41,13 @@ func (t *Task) Obstacle() Obstacle {
 // Describer explains why tasks wait. It remembers what it has found, so it is valid until the Placement changes.
 type Describer struct {
 	p       *Placement
-	texts   map[subqueueKey]string // without the queue
+	reasons map[subqueueKey]waiting.Reason // without the queue
 	largest map[lack]*Worker
 }
 
 // Describer returns a Describer for the present state.
 func (p *Placement) Describer() Describer {
-	return Describer{p, map[subqueueKey]string{}, map[lack]*Worker{}}
+	return Describer{p, map[subqueueKey]waiting.Reason{}, map[lack]*Worker{}}
 }
 
 // WaitsFor describes for people which limit or worker a task that has joined waits for.
@@ -61,24 +62,31 @@ func (d Describer) WaitsFor(t *Task) string {
 	if sub.heldByJob() {
 		return "the limit of job " + sub.job.name + " (-j)" + sub.job.limiter.reason(p.now)
 	}
+	return d.Shortage(t).Text
+}
+
+// Shortage returns the reason why no worker takes a task that has joined, apart from limits.
+func (d Describer) Shortage(t *Task) waiting.Reason {
+	p, sub := d.p, t.bucket.subqueue
 	at := subqueueKey{needs: sub.needs, request: sub.request}
-	text := d.texts[at]
+	r, known := d.reasons[at]
 	switch {
-	case text != "":
-		return text
+	case known:
+		return r
 	case slices.ContainsFunc(sub.needs.group.workers, func(w *Worker) bool { return w.keptFrom(sub.request, p.now) }):
-		text = "a worker; the free slots are on one whose task runs alone after lost workers"
+		r = waiting.Reason{Cause: waiting.Busy, Text: "a worker; the free slots are on one whose task runs alone after lost workers"}
 	case sub.request == nil || len(sub.needs.group.workers) == 0:
-		text = sub.needs.missing(p.workers)
+		r.Text = sub.needs.missing(p.workers)
+		r.Cause, r.Remedy = sub.needs.cause(p.workers)
 		if sub.needs.served && slices.ContainsFunc(p.asking.Items(), func(o *subqueue) bool { return o.server != nil && sub.needs.group.has(o.server) }) {
-			text += ", or reserved for larger tasks"
+			r.Text += ", or reserved for larger tasks"
 		}
 	default:
-		text = d.missingFor(sub)
+		r = d.missingFor(sub)
 	}
-	text += sub.needs.describeAvoided(p.workers)
-	d.texts[at] = text
-	return text
+	r.Text += sub.needs.describeAvoided(p.workers)
+	d.reasons[at] = r
+	return r
 }
 
 // keptFrom reports whether the worker has a free slot and is large enough for a request, which can be nil, but has
@@ -125,6 +133,28 @@ func (set *needsSet) missing(workers []*Worker) string {
 		return "a worker, all are busy or draining"
 	}
 	return fmt.Sprintf("a worker with %s, all are busy or draining", what)
+}
+
+// endDraining is the remedy for tasks whose workers all drain.
+const endDraining = "start another worker, or end the draining of one"
+
+// cause returns the code and the remedy for the result of missing.
+func (set *needsSet) cause(workers []*Worker) (cause waiting.Cause, remedy string) {
+	needs := withoutBars(set.needs)
+	offered := func(needs ...string) bool {
+		return slices.ContainsFunc(workers, func(w *Worker) bool { return w.fits(needs) })
+	}
+	switch {
+	case set.served:
+		return waiting.Busy, ""
+	case len(set.group.workers) > 0:
+		return waiting.Draining, endDraining
+	case offered(needs...):
+		return waiting.Token, "start a worker with a token that applies to this work"
+	}
+	// A need counts as missing unless a worker has it together with the kind of work or the handler.
+	kind := slices.DeleteFunc(slices.Clone(needs), func(n string) bool { return allowedKind(n) == "" && !kinds.Hosted([]string{n}) })
+	return waiting.Lacking(slices.DeleteFunc(needs, func(n string) bool { return offered(append(kind, n)...) }))
 }
 
 // missingPermission describes the first of these that no worker offers for a program or a command: the kind
@@ -178,14 +208,14 @@ func describeNeeds(needs []string) string {
 }
 
 // missingFor describes which worker the tasks of a subqueue with a request wait for. Its group has workers.
-func (d Describer) missingFor(sub *subqueue) string {
+func (d Describer) missingFor(sub *subqueue) waiting.Reason {
 	g, r := sub.needs.group, sub.request
 	worker, them := "a worker with ", "no worker"
 	if needs := describeNeeds(withoutBars(sub.needs.needs)); needs != "" {
 		worker, them = worker+needs+" and ", "none of these"
 	}
 	if sub.server != nil { // without the amounts, so that tasks of all sizes have the same reason
-		return worker + "enough room, all that are large enough are busy"
+		return waiting.Reason{Cause: waiting.Busy, Text: worker + "enough room, all that are large enough are busy"}
 	}
 	var asked []string
 	if !r.None() {
@@ -199,18 +229,21 @@ func (d Describer) missingFor(sub *subqueue) string {
 	for _, l := range lacks(g, r.Amounts) {
 		w := d.largestIn(l)
 		if l.amount(w.offer.Amounts) < l.amount(r.Amounts) {
-			return what + ", " + them + " has that much: the largest offer is " + w.offer.String()
+			return waiting.Reason{Cause: l.cause(), Text: what + ", " + them + " has that much: the largest offer is " + w.offer.String(), Remedy: askForLess}
 		}
 		largest = cmp.Or(largest, w)
 	}
 	switch {
 	case slices.ContainsFunc(g.workers, func(w *Worker) bool { return w.offer.Covers(r.Amounts) && w.outlives(r, d.p.now) }):
-		return what + ", all are draining"
+		return waiting.Reason{Cause: waiting.Draining, Text: what + ", all are draining", Remedy: endDraining}
 	case slices.ContainsFunc(g.workers, func(w *Worker) bool { return w.offer.Covers(r.Amounts) }):
-		return what + ", all that are large enough end sooner"
+		return waiting.Reason{Cause: waiting.Lifetime, Text: what + ", all that are large enough end sooner", Remedy: "start a worker that lives longer"}
 	}
-	return what + ", " + them + " has all of that: the largest offer is " + largest.offer.String()
+	return waiting.Reason{Cause: waiting.NoWorker, Text: what + ", " + them + " has all of that: the largest offer is " + largest.offer.String(), Remedy: askForLess}
 }
+
+// askForLess is the remedy for a request that no worker covers.
+const askForLess = "start a larger worker, or cancel the work and ask for less"
 
 // lack is a resource of which the workers of a group may have too little.
 type lack struct {
@@ -226,6 +259,16 @@ func lacks(g *workerGroup, asked resources.Amounts) (list []lack) {
 	}
 	list = append(list, lack{g, memoryAxis, ""}, lack{g, cpuAxis, ""})
 	return slices.DeleteFunc(list, func(l lack) bool { return l.amount(asked) == 0 })
+}
+
+func (l lack) cause() waiting.Cause {
+	switch l.axis {
+	case cpuAxis:
+		return waiting.CPUs
+	case memoryAxis:
+		return waiting.Memory
+	}
+	return waiting.Resource
 }
 
 func (l lack) amount(a resources.Amounts) int64 {

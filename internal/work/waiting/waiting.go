@@ -1,0 +1,83 @@
+// Package waiting defines the causes for which work waits, and their remedies. The scheduler finds the cause of each
+// task, and package taskindex chooses the one of a job.
+//
+// To explain the lack of a new capability, add a row to lacks.
+package waiting
+
+import "strings"
+
+// Cause is the code of a reason why work waits. Clients receive it, so its text never changes.
+type Cause string
+
+// The causes that a worker with other properties would end.
+const (
+	NoWorker Cause = "no-worker" // the farm has no worker for this work, or none has all its needs together
+	Kind     Cause = "kind"      // no worker allows its kind of work
+	Handler  Cause = "handler"
+	Label    Cause = "label"
+	Arch     Cause = "arch"
+	Grant    Cause = "grant"
+	Level    Cause = "level" // the workers have an earlier version of farm
+	Token    Cause = "token" // the tokens of the workers do not apply to it
+	CPUs     Cause = "cpus"
+	Memory   Cause = "memory"
+	Resource Cause = "resource" // a counted resource, such as a GPU
+	Lifetime Cause = "lifetime" // the workers end before its duration
+	Draining Cause = "draining"
+)
+
+// The other causes.
+const (
+	Busy       Cause = "busy" // the workers run other work
+	Paused     Cause = "paused"
+	QueueLimit Cause = "queue-limit"
+	KeyLimit   Cause = "key-limit"
+	JobLimit   Cause = "job-limit"
+	Disk       Cause = "disk"
+	Turn       Cause = "turn" // other tasks are before it in its namespace
+	Condition  Cause = "condition"
+	Deadlock   Cause = "deadlock"
+	Dependency Cause = "dependency"
+	Backoff    Cause = "backoff"
+	StartTime  Cause = "start-time"
+	Input      Cause = "input" // a job lacks the end of its input
+	Retry      Cause = "retry" // the retry of a job has not handled all its tasks
+)
+
+// lack describes the capabilities that begin with a prefix. In remedy, "%s" stands for the rest of the capability.
+type lack struct {
+	prefix string
+	cause  Cause
+	remedy string
+}
+
+// lacks is ordered by importance: a worker that allows nothing has no grants either. A row has no remedy if the description
+// of the task's reason contains it.
+var lacks = []lack{
+	{"kind:", Kind, ""},
+	{"handler:", Handler, "start a program that serves the handler %s"},
+	{"arch:", Arch, ""},
+	{"grant:", Grant, ""},
+	{"label:", Label, `start a worker with "--label %s"`},
+	{"level:", Level, "upgrade a worker to a version of farm with feature level %s"},
+}
+
+// Lacking returns the cause and the remedy for needs that no worker has together. missing has those of them that no worker
+// has at all.
+func Lacking(missing []string) (cause Cause, remedy string) {
+	for _, l := range lacks {
+		for _, need := range missing {
+			if rest, ok := strings.CutPrefix(need, l.prefix); ok {
+				return l.cause, strings.ReplaceAll(l.remedy, "%s", rest)
+			}
+		}
+	}
+	return NoWorker, "start a worker that fits"
+}
+
+// Reason is the reason why a task waits.
+type Reason struct {
+	Cause  Cause
+	Text   string // for people; it continues "waits for"
+	Remedy string // empty if nobody needs to act, or if Text contains it
+}

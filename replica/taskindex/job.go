@@ -1,0 +1,100 @@
+package taskindex
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"farm/api"
+	"farm/internal/work/waiting"
+	"farm/scheduler"
+)
+
+// liveJob describes the unfinished tasks of a job in a census.
+type liveJob struct {
+	running uint64
+	bytes   uint64
+	queued  []queuedGroup
+}
+
+// queuedGroup has the queued tasks of a job that are in one class.
+type queuedGroup struct {
+	class *class
+	fold  bool
+	tasks uint64
+	first string // ID of the first one
+}
+
+// maxQueuedGroups is the number of groups of a job that are not stuck. A job can have a class for each task.
+const maxQueuedGroups = 16
+
+func (j *liveJob) add(t *scheduler.TaskRecord, c *class) {
+	j.bytes += t.StoredBytes()
+	if t.State == scheduler.Running {
+		j.running++
+		return
+	}
+	fold := t.FoldOf != ""
+	i := slices.IndexFunc(j.queued, func(g queuedGroup) bool { return g.class == c && g.fold == fold })
+	switch {
+	case i >= 0:
+		j.queued[i].tasks++
+	case len(j.queued) < maxQueuedGroups || c.wait.Stuck && len(j.queued) < 2*maxQueuedGroups:
+		j.queued = append(j.queued, queuedGroup{c, fold, 1, t.ID})
+	}
+}
+
+// Describe adds to jobs what only their tasks show: the stored bytes, the running tasks, and the reason why they wait.
+// token and now are as in Answer.
+func (x *Index) Describe(ctx context.Context, jobs []*api.Job, token *scheduler.Token, now int64) error {
+	r := x.newReader(ctx, token, now)
+	r.step(func(*scheduler.State) {
+		for _, j := range jobs {
+			j.StoredBytes += r.data.jobBytes[nameOf(jobName, j.Id)]
+		}
+	})
+	if !slices.ContainsFunc(jobs, func(j *api.Job) bool { return j.Finished == 0 }) {
+		return r.err
+	}
+	c := r.census()
+	for _, j := range jobs {
+		if j.Finished == 0 {
+			live := cmp.Or(c.jobs[j.Id], &liveJob{})
+			j.StoredBytes += live.bytes
+			j.Running, j.Waiting = live.running, r.whyWaits(j, live)
+		}
+	}
+	return r.err
+}
+
+// whyWaits returns the reason why a job waits, or nil. It is the one answer to that question, which all commands and pages
+// show. Tasks that are stuck always count. Other reasons count only while nothing of the job runs.
+func (r *reader) whyWaits(j *api.Job, live *liveJob) *api.JobWait {
+	groups := slices.DeleteFunc(slices.Clone(live.queued), func(g queuedGroup) bool { return !r.sees(&g.class.scope) })
+	slices.SortStableFunc(groups, func(a, b queuedGroup) int {
+		x, y := &a.class.wait, &b.class.wait
+		// Tasks behind others in a namespace wait for the same thing as the first one.
+		return cmp.Or(trueFirst(x.Stuck, y.Stuck), trueFirst(x.Cause != waiting.Turn, y.Cause != waiting.Turn), cmp.Compare(b.tasks, a.tasks))
+	})
+	if len(groups) > 0 && (groups[0].class.wait.Stuck || live.running == 0) {
+		g, w := groups[0], groups[0].class.wait
+		return &api.JobWait{Cause: string(w.Cause), Text: w.Text, Remedy: w.Remedy, Stuck: w.Stuck, Fold: g.fold, Tasks: g.tasks, Task: g.first, Queue: g.class.scope.Queue}
+	}
+	switch {
+	case live.running > 0 || j.Succeeded+j.Failed < j.Total:
+		return nil
+	case j.Resuming:
+		return &api.JobWait{Cause: string(waiting.Retry), Text: "the rest of its retry", Remedy: "if the command that began it has ended, repeat that command"}
+	case j.State == "open":
+		return &api.JobWait{Cause: string(waiting.Input), Text: "further inputs, or their end", Remedy: `if its command has ended, repeat it with "--id ` + j.Id + `"`}
+	}
+	return nil
+}
+
+// countBytes adds the size of a finished task to its job.
+func (d *contents) countBytes(job name, bytes int64) {
+	d.jobBytes[job] += uint64(bytes)
+	if d.jobBytes[job] == 0 {
+		delete(d.jobBytes, job)
+	}
+}

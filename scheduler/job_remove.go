@@ -1,0 +1,270 @@
+package scheduler
+
+import (
+	"slices"
+	"strings"
+
+	"farm/internal/wire"
+	"farm/internal/work/names"
+)
+
+// The removal of a job takes effect at once: RemoveJob replaces the job's record by a record R/<job>, so that nothing
+// can open the job again. Its tasks can be too many for one log entry. Each entry therefore removes some, until the
+// removal has passed all its stages. Until then no new job can have the ID.
+
+// RemoveJob removes a finished job with its tasks and everything that they hold. If the removal has begun already, the
+// code is Duplicate. RemoveJob needs the level RemovedJobs.
+type RemoveJob struct{ ID string }
+
+// AppendTo implements Command.
+func (c *RemoveJob) AppendTo(b []byte) []byte {
+	return wire.AppendString(append(b, cmdRemoveJob), c.ID)
+}
+
+// removalWork is the number of records and chunks after which a log entry stops removing.
+const removalWork = 2000
+
+const removalPrefix = "R/"
+
+// removalStage is the part of the state that a removal searches.
+type removalStage uint8
+
+// A task can move from the list of finished tasks to the kept ones, but not back.
+const (
+	removingListed removalStage = iota
+	removingKept
+	removingRecords
+	removalDone
+)
+
+// removal is a job of which tasks may remain.
+type removal struct {
+	job, by        string
+	created, began int64 // all its tasks have ended between these times
+	stage          removalStage
+	entry          uint64 // with removingListed: number of the next entry of the list
+	key            string // with removingKept: the next key
+}
+
+func (x *removal) record() []byte {
+	b := wire.AppendString(wire.AppendString([]byte{recordVersion}, x.job), x.by)
+	b = wire.AppendInt(wire.AppendInt(b, x.created), x.began)
+	return wire.AppendString(wire.AppendUint(append(b, byte(x.stage)), x.entry), x.key)
+}
+
+// removalList has the unfinished removals, by the ID of the job.
+type removalList []*removal
+
+func (l *removalList) load(b []byte) error {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != recordVersion {
+		return &VersionError{"record of a removal", v, recordVersion}
+	}
+	l.add(&removal{r.String(), r.String(), r.Int(), r.Int(), removalStage(r.Byte()), r.Uint(), r.String()})
+	return r.Done()
+}
+
+func (l *removalList) find(job string) (int, bool) {
+	return slices.BinarySearchFunc(*l, job, func(x *removal, job string) int { return strings.Compare(x.job, job) })
+}
+
+func (l *removalList) add(x *removal) {
+	i, _ := l.find(x.job)
+	*l = slices.Insert(*l, i, x)
+}
+
+// BeingRemoved reports whether tasks of a removed job may remain.
+func BeingRemoved(s *State, job string) bool {
+	_, found := s.removals.find(job)
+	return found
+}
+
+// owns reports whether a task goes with the job. Tasks that its inputs have submitted do, even if they have not joined
+// it: their IDs are derived from that of the job, so a new job with this ID could not submit its own.
+func (x *removal) owns(t *TaskRecord) bool {
+	switch {
+	case t.Submitted < x.created: // it belongs to an earlier job with the same ID
+		return false
+	case t.Job != "":
+		return t.Job == x.job
+	}
+	rest, ok := strings.CutPrefix(t.ID, x.job)
+	if !ok || t.By != x.by {
+		return false
+	}
+	input, _, derived := strings.Cut(rest, "/")
+	return derived && strings.TrimRight(input, "0123456789") == "." && input != "."
+}
+
+func removeJob(s *State, c *RemoveJob) Result {
+	j := s.Job(c.ID)
+	switch {
+	case s.Level < RemovedJobs:
+		return refuse(Invalid, "jobs can be removed only from feature level %d on", RemovedJobs)
+	case BeingRemoved(s, c.ID):
+		return Result{Code: Duplicate}
+	case j == nil:
+		return refuse(NotFound, "there is no job %s", c.ID)
+	case j.Finished == 0:
+		return refuse(Conflict, "job %s has not ended: wait for it, or cancel it first", c.ID)
+	case len(s.removals) >= MaxJobs:
+		return noRoom("%d jobs are being removed, which is the limit", len(s.removals))
+	}
+	x := &removal{job: j.ID, by: j.By, created: j.Created, began: s.Clock, entry: s.finished.firstSince(j.Created)}
+	if r := x.allowed(s); r.Code != OK {
+		return r
+	}
+	s.finished.remove(listedJob, j.ID, j.Finished)
+	s.rec.Delete("h/" + j.ID)
+	delete(s.folding, j.ID)
+	s.blobs.releaseJob(j, s.Clock)
+	s.blobs.files.dropSpares(j.Attached)
+	if t := s.Task(names.BeginID(j.ID)); t != nil && t.State.Final() && t.Namespace == j.Fold && t.Job == "" && t.By == j.By && !s.needed(t.ID) {
+		s.removeRetained(t) // otherwise a new job with the ID would continue the variables of this fold
+		s.releaseFinished(t)
+	}
+	s.removals.add(x)
+	x.step(s)
+	return Result{Code: OK}
+}
+
+// allowed checks that no live task would go with the job, or needs a task that would.
+func (x *removal) allowed(s *State) Result {
+	if live := s.live.where(x.owns); len(live) > 0 {
+		return refuse(Conflict, "job %s has submitted task %s, which has not ended: wait for it, or cancel it first", x.job, live[0].ID)
+	}
+	needed := ""
+	for id := range s.dependencies.count { // only maxima
+		if id > needed && s.tasks[id] == nil {
+			if t := s.Task(id); t != nil && x.owns(t) {
+				needed = id
+			}
+		}
+	}
+	if needed != "" {
+		return refuse(Conflict, "an unfinished task depends on task %s of job %s: wait for it, or cancel it first", needed, x.job)
+	}
+	return Result{Code: OK}
+}
+
+// removeMore continues the first removal.
+func removeMore(s *State) {
+	if len(s.removals) > 0 {
+		s.removals[0].step(s)
+	}
+}
+
+// step does about removalWork.
+func (x *removal) step(s *State) {
+	for work := 0; work < removalWork && x.stage != removalDone; {
+		switch x.stage {
+		case removingListed:
+			work += x.removeListed(s)
+		case removingKept:
+			work += x.removeKept(s)
+		default:
+			work += x.removeRecords(s)
+		}
+	}
+	if x.stage != removalDone {
+		s.rec.Put(removalPrefix+x.job, x.record())
+		return
+	}
+	s.rec.Delete(removalPrefix + x.job)
+	i, _ := s.removals.find(x.job)
+	s.removals = slices.Delete(s.removals, i, i+1)
+}
+
+// removeListed searches one page of the list of finished tasks, and returns its work.
+func (x *removal) removeListed(s *State) (work int) {
+	f := &s.finished
+	x.entry = max(x.entry, f.first)
+	if x.entry >= f.next {
+		x.stage = removingKept
+		return 0
+	}
+	page, freed := x.entry/pageEntries, false
+	list := f.page(page)
+	for i := x.entry % pageEntries; i < uint64(len(list)) && work < removalWork; i++ {
+		l := &list[i]
+		if l.at > x.began {
+			x.stage = removingKept
+			break
+		}
+		x.entry++
+		work++
+		if l.isTask() && x.owns(s.Task(l.id)) {
+			work += removeWithJob(s, l.id)
+			f.bytes -= l.size
+			*l, freed = listed{kind: listedNothing, at: l.at}, true
+		}
+	}
+	if freed {
+		f.replacePage(page, list)
+	}
+	return work
+}
+
+// removeKept searches some tasks with their own retention period, and returns its work.
+func (x *removal) removeKept(s *State) (work int) {
+	keys := firstKeys(s.rec, "k/", x.key)
+	for _, key := range keys {
+		if work >= removalWork {
+			return work
+		}
+		x.key = key + "\x00"
+		work++
+		if k := s.kept.byID[key[len("k/"):]]; k.ended >= x.created && x.owns(s.Task(k.id)) {
+			s.kept.remove(k)
+			work += removeWithJob(s, k.id)
+		}
+	}
+	if len(keys) < pageEntries {
+		x.stage, x.key = removingRecords, ""
+	}
+	return work
+}
+
+// removeRecords removes some of the other records of the job, and returns their number.
+func (x *removal) removeRecords(s *State) (work int) {
+	for _, prefix := range []string{"e/" + x.job + "/", orderPrefix(x.job)} {
+		for _, key := range firstKeys(s.rec, prefix, "") {
+			s.rec.Delete(key)
+			work++
+		}
+	}
+	if work == 0 {
+		x.stage = removalDone
+	}
+	return work
+}
+
+// firstKeys returns up to pageEntries keys with a prefix that are not below from.
+func firstKeys(rec Records, prefix, from string) (keys []string) {
+	rec.Scan(prefix, from, func(key string, _ []byte) bool {
+		keys = append(keys, key)
+		return len(keys) < pageEntries
+	})
+	return keys
+}
+
+// removeWithJob removes a finished task and leaves no spare of its attachments. It returns the number of its chunks.
+func removeWithJob(s *State, id string) (chunks int) {
+	t := s.removeFinished(id)
+	s.releaseFinished(t)
+	s.blobs.files.dropSpares(t.Options.attached())
+	for _, m := range append(t.Options.attached().Manifests(), t.OutputFiles(), t.LargeResult) {
+		if m != nil {
+			chunks += len(m.Chunks)
+		}
+	}
+	return chunks
+}
+
+// coversRemoval checks that a token applies to a job, or to the one that is being removed.
+func coversRemoval(s *State, t *Token, job string) Result {
+	if i, found := s.removals.find(job); found {
+		return t.CoversJob(&Job{ID: job, By: s.removals[i].by})
+	}
+	return t.CoversJob(s.Job(job))
+}

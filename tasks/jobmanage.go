@@ -1,0 +1,98 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"farm/api"
+)
+
+// JobWait is the reason why a job waits. The zero value means that it does not, or that the farm cannot tell.
+type JobWait struct {
+	// Cause is a code. A worker with other properties would end no-worker, kind, handler, label, arch, grant, level, token,
+	// cpus, memory, resource, lifetime and draining. The others are busy, paused, queue-limit, key-limit, job-limit, disk,
+	// turn, condition, deadlock, dependency, backoff, start-time, input and retry. Later versions can add causes.
+	Cause  string
+	Text   string // for people; it continues "waits for"
+	Remedy string // empty if nobody needs to act, or if Text contains it
+	Stuck  bool   // the tasks do not start until somebody acts; others of the job may still run
+	Fold   bool   // they are tasks of the fold
+	Tasks  uint64 // their number; 0 for the causes input and retry
+	Task   string // ID of the first one
+	Queue  string
+}
+
+func newJobWait(w *api.JobWait) JobWait {
+	return JobWait{w.GetCause(), w.GetText(), w.GetRemedy(), w.GetStuck(), w.GetFold(), w.GetTasks(), w.GetTask(), w.GetQueue()}
+}
+
+// WaitText returns a sentence that says why the job waits and what would help, or "".
+func (j *Job) WaitText() string {
+	w, who := j.Waiting, "job "+j.ID
+	switch {
+	case w.Cause == "":
+		return ""
+	case w.Fold:
+		who = "the fold of " + who
+	case j.Running > 0:
+		who = "a part of " + who
+	}
+	if w.Remedy == "" {
+		return who + " waits for " + w.Text
+	}
+	return who + " waits for " + w.Text + "; " + w.Remedy
+}
+
+// InspectJob is like Job, but also fills StoredBytes, Running and Waiting. The farm counts its unfinished tasks for that. If it has
+// more than 2,000, it reuses a count for up to a second for each 10,000 of them.
+func (c *Client) InspectJob(ctx context.Context, id string) (*Job, error) {
+	return c.job(ctx, "get", id, false, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id, Inspect: true}}})
+}
+
+// TimeFor estimates the time in which the job would finish a number of further inputs. It returns 0 if the farm cannot tell:
+// while nothing runs, and until half as many inputs have ended as run at once. The job must come from InspectJob or Jobs.
+func (j *Job) TimeFor(inputs uint64) time.Duration {
+	const longest = 100 * 365 * 24 * time.Hour
+	if j.Rate == 0 || j.Running == 0 || 2*(j.Succeeded+j.Failed) < j.Running {
+		return 0
+	}
+	return time.Duration(min(float64(inputs)/j.Rate, longest.Seconds()) * float64(time.Second))
+}
+
+// Remaining is TimeFor for the unfinished inputs that the job has received.
+func (j *Job) Remaining() time.Duration {
+	if j.Inputs == 0 {
+		return j.TimeFor(j.Total - min(j.Succeeded+j.Failed, j.Total))
+	}
+	return j.TimeFor(j.Inputs - min(j.Done+j.Failed, j.Inputs)) // a failed task has at least one failed input
+}
+
+// RemoveJob removes a job that has ended, with its tasks, results, checkpoints, files and program. The namespace of its fold stays.
+// A new job can then have the same ID. If the context ends early, the farm completes the removal by itself, and another call
+// waits for that. RemoveJob needs feature level 4.
+//
+// The error is ErrConflict if the job has not ended, or if an unfinished task comes from it or depends on it.
+func (c *Client) RemoveJob(ctx context.Context, id string) error {
+	if err := c.removeJob(ctx, id); err != nil {
+		return fmt.Errorf("remove job %s: %w", id, err)
+	}
+	return nil
+}
+
+func (c *Client) removeJob(ctx context.Context, id string) error {
+	if err := c.conn.CheckJobRemoval(ctx); err != nil {
+		return err
+	}
+	_, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: id}}}, false)
+	existed := err == nil
+	if !existed && !errors.Is(err, ErrNotFound) {
+		return err
+	}
+	_, err = c.conn.Do(ctx, &api.Call{Op: &api.Call_RemoveJob{RemoveJob: &api.RemoveJob{Id: id}}}, true)
+	if existed && errors.Is(err, ErrNotFound) { // the call was repeated after it had succeeded
+		return nil
+	}
+	return err
+}
