@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"farm/internal/work/waiting"
 )
 
 func newestState() *State {
@@ -154,7 +156,7 @@ func TestLoneTaskIsExplained(t *testing.T) {
 	}
 	const want = "a worker; the free slots are on one whose task runs alone after lost workers"
 	for _, id := range []string{"b", "new"} {
-		if got, reason := s.WaitsFor(s.Task(id)), s.WaitReasons().Of(s.Task(id)); !strings.HasPrefix(got, want) || reason != (WaitReason{Text: want}) {
+		if got, reason := s.WaitsFor(s.Task(id)), s.WaitReasons().Of(s.Task(id)); !strings.HasPrefix(got, want) || reason != (WaitReason{Reason: because(waiting.Busy, want)}) {
 			t.Errorf("%s waits for %q, %+v", id, got, reason)
 		}
 	}

@@ -225,7 +225,7 @@ func testMapOfHandler(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 	runProcess(t, dir, "1\n2\n3\n", "map", "--handler", "square", "--fold", "squares:Add", "sum.go").check(t, 0, "14\n", "")
-	if r := runProcess(t, dir, "1\n", "map", "--handler", "sqare", "--detach", "--id", "misspelt"); r.code != 0 || !strings.Contains(r.err, "no worker has the handler sqare") {
+	if r := runProcess(t, dir, "1\n", "map", "--handler", "sqare", "--detach", "--id", "misspelt"); r.code != 0 || !strings.Contains(r.err, "waits for handler sqare, no worker has it") {
 		t.Errorf("%+v", r)
 	}
 	if r := runProcess(t, dir, "", "job", "cancel", "misspelt"); r.code != 0 {

@@ -218,6 +218,7 @@ var schemas = []schema{
 	{[]string{"map"}, "With `--fold` the last fold task, with `--detach` the job. Otherwise the results, which are always JSON. With `--with-inputs`, also of `farm job results`, each line has these fields.", view.OutcomeJSON{}},
 	{[]string{"run"}, "With `--fold` the last fold task, with `--detach` the job. Otherwise the output of each command as a JSON string, or as `{\"base64\": …}` if it is not UTF-8.", nil},
 	{[]string{"job list", "job show", "job wait", "job retry", "job cancel"}, "One line for each job.", view.JobJSON{}},
+	{[]string{"job remove"}, "One line for each removed job.", view.RemovedJobJSON{}},
 	{[]string{"job failures"}, "One line for each input without a result.", view.FailureJSON{}},
 	{[]string{"cron add", "cron list", "cron show", "cron pause", "cron resume", "cron hand-over"}, "One line for each schedule. `cron list` lacks the fields from `input` to `keep_files`.", view.ScheduleJSON{}},
 	{[]string{"get"}, "One line for each namespace.", view.VariableJSON{}},

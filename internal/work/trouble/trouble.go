@@ -98,7 +98,7 @@ func (f *finder) add(kind Kind, subject, remedy, format string, args ...any) *ap
 func Near(used, limit uint64) bool { return used*100 > limit*NearPercent }
 
 func (f *finder) nodes() {
-	const makeRoom = "enlarge the disk, or remove namespaces and finished tasks"
+	const makeRoom = `enlarge the disk, or remove namespaces, finished tasks, and jobs with "farm job remove"`
 	if full := f.Status.GetFull(); full != "" {
 		f.add(Disk, "farm", makeRoom, "no new work until there is room on the disks: %s", full)
 	}
@@ -147,7 +147,7 @@ func (f *finder) limits(owner string, list []*api.LimitUsage) {
 			}
 			remedy := "remove unused objects, submit more slowly, or divide the work"
 			if l.Name == "file_bytes" {
-				remedy = `fetch the output files of finished jobs, and remove them with "farm task remove --job JOB --state succeeded"`
+				remedy = `fetch the output files of finished jobs, and remove the jobs with "farm job remove"`
 			}
 			f.add(Limit, name, remedy, "the limit %s is near: %d of %d", name, l.Used, l.Max)
 		}

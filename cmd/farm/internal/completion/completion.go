@@ -148,7 +148,7 @@ var argKinds = map[string][]string{
 	"ns list": {"ns"}, "ns show": {"ns"}, "ns remove": {"ns"}, "ns history": {"ns"}, "ns restore": {"ns"}, "ns fork": {"ns", ""}, "ns export": {"ns", ""},
 	"task show": {"task"}, "task cancel": {"task"}, "task wait": {"task"}, "task retry": {"task"}, "task remove": {"task"}, "logs": {"task"},
 	"cron show": {"cron"}, "cron pause": {"cron"}, "cron resume": {"cron"}, "cron remove": {"cron"}, "cron run-now": {"cron"}, "cron hand-over": {"cron"},
-	"job show": {"job"}, "job wait": {"job"}, "job results": {"job"}, "job failures": {"job"}, "job retry": {"job"}, "job cancel": {"job"},
+	"job show": {"job"}, "job wait": {"job"}, "job results": {"job"}, "job failures": {"job"}, "job retry": {"job"}, "job cancel": {"job"}, "job remove": {"job"},
 	"queue show": {"queue"}, "queue pause": {"queue"}, "queue resume": {"queue"}, "queue set": {"queue"},
 	"node remove": {"node"}, "node drain": {"node"}, "worker drain": {"worker"}, "worker stop": {"worker"}, "completion": {"shell"}, "help": {"verb"}, "example": {"example"},
 }

@@ -20,7 +20,7 @@ import (
 
 // submitMap submits all inputs of a map and names the commands that return to the job.
 func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, total int64, o *jobOptions) error {
-	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: "sealing the job"}).line)
+	bar := a.io.Progress((&mapProgress{conn: conn, run: run, watch: &jobWatch{}, total: total, begun: time.Now(), end: "sealing the job"}).line)
 	defer bar.End()
 	job, err := run.Submit(ctx)
 	bar.End()
@@ -33,6 +33,7 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 	if o.KeepFiles {
 		a.tellKept(job.ID)
 	}
+	a.tellIfStuck(ctx, conn, job.ID)
 	a.farm.WarnLocalFarmStops(conn)
 	if o.json {
 		return a.io.PrintJSON(view.Job(job))
@@ -48,7 +49,9 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	if o.outDir != "" {
 		end = "receiving files"
 	}
-	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: end}).line)
+	watch := a.watchJob(ctx, conn, run.ID)
+	defer watch.stop()
+	bar := a.io.Progress((&mapProgress{conn: conn, run: run, watch: watch, total: total, begun: time.Now(), end: end}).line)
 	defer bar.End()
 	failed, err := results.addAll(a.warnOfDiscarded(o.outcomes(ctx, run)), o.maxFailures)
 	if results.lines.flush() != nil { // the last lines can fail after the loop, when the map no longer cancels its job

@@ -2,6 +2,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -32,8 +33,8 @@ func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command 
 
 func (a *actions) jobCommand() *cli.Command {
 	return &cli.Command{
-		Name: "job", Usage: "list, show, wait for, cancel and retry jobs, and read their results", UsageText: "farm job VERB [flags] [args]",
-		Subcommands: []*cli.Command{a.jobLsCommand(), a.jobShowCommand(), a.jobWaitCommand(), a.jobResultsCommand(), a.jobFailuresCommand(), a.jobRetryCommand(), a.jobCancelCommand()},
+		Name: "job", Usage: "list, show, wait for, cancel, retry and remove jobs, and read their results", UsageText: "farm job VERB [flags] [args]",
+		Subcommands: []*cli.Command{a.jobLsCommand(), a.jobShowCommand(), a.jobWaitCommand(), a.jobResultsCommand(), a.jobFailuresCommand(), a.jobRetryCommand(), a.jobCancelCommand(), a.jobRemoveCommand()},
 	}
 }
 
@@ -41,7 +42,8 @@ func (a *actions) jobLsCommand() *cli.Command {
 	var f tasks.JobFilter
 	return &cli.Command{
 		Name: "list", Aliases: []string{"ls"}, Usage: "list jobs, the newest first", UsageText: "farm job list [flags]",
-		Description: "List unfinished jobs, and finished ones until the end of their retention period. DONE counts inputs.",
+		Description: "List unfinished jobs, and finished ones until the end of their retention period. DONE counts inputs, and STORED is the space that " +
+			"\"farm job remove\" frees at most.",
 		Flags: cmdline.ClientFlags(
 			&cli.StringFlag{Name: "state", Usage: "select only jobs in `STATE`: " + strings.Join(view.JobStates, ", "), Destination: &f.State},
 			&cli.IntFlag{Name: "limit", Usage: "list at most `N` jobs", Value: 100, Destination: &f.Limit}),
@@ -64,7 +66,7 @@ func (a *actions) runJobLs(ctx context.Context, conn *connect.Connection, f task
 	if err != nil {
 		return err
 	}
-	t := a.io.Table("ID", "STATE", "DONE", "FAILED", "FOLDED", "CREATED", "TOOK")
+	t := a.io.Table("ID", "STATE", "DONE", "FAILED", "FOLDED", "CREATED", "TOOK", "BY", "STORED", "RUNS").KeepReadable("RUNS", "FOLDED", "TOOK")
 	for _, j := range list {
 		if asJSON {
 			if err := a.io.PrintJSON(view.Job(j)); err != nil {
@@ -76,7 +78,8 @@ func (a *actions) runJobLs(ctx context.Context, conn *connect.Connection, f task
 		if j.Folds > 0 {
 			folded = fmt.Sprintf("%d/%d", j.Folded, j.Folds)
 		}
-		t.Row(j.ID, j.State, view.DoneText(j), failedTasks(j), folded, a.io.TimeText(j.Created), jobDuration(j))
+		t.Row(j.ID, j.State, view.DoneText(j), failedTasks(j), folded, a.io.TimeText(j.Created), jobDuration(j),
+			j.By, view.SizeText(j.StoredBytes), shortenText(cmp.Or(j.Command, j.Call)))
 	}
 	if !asJSON && (len(list) > 0 || !a.io.OutTerm) {
 		t.Print()
@@ -131,7 +134,7 @@ func (a *actions) jobShowCommand() *cli.Command {
 		Description: "A task of a job runs many inputs. \"Done\" counts the inputs with a result. \"Used\" has the processor time of all attempts " +
 			"together, and the greatest memory of one of them.",
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
-			j, err := conn.Job(ctx, args[0])
+			j, err := conn.InspectJob(ctx, args[0])
 			if err != nil {
 				return err
 			}
@@ -145,25 +148,11 @@ func (a *actions) jobShowCommand() *cli.Command {
 			}
 			return a.io.PrintObject(c, object, func() {
 				a.showJob(j, first, firstFailure(ctx, conn, j))
-				explainWaiting(ctx, a.io, conn, j.ID)
+				if j.Waiting.Tasks > 0 { // the line "incomplete" explains the other causes
+					a.io.Message("%s", j.WaitText())
+				}
 			})
 		}),
-	}
-}
-
-// explainWaiting tells why the tasks of a job wait, if none of them runs.
-func explainWaiting(ctx context.Context, streams *console.Streams, conn *connect.Connection, job string) {
-	first := func(state tasks.State) *tasks.Info {
-		list, err := conn.List(ctx, tasks.Filter{Job: job, State: state, Limit: 1})
-		if err != nil || len(list) == 0 { // the explanation is only an addition
-			return nil
-		}
-		return list[0]
-	}
-	if t := first(tasks.Queued); t != nil && first(tasks.Running) == nil {
-		if i, err := conn.Get(ctx, t.ID); err == nil && i.State == tasks.Queued && i.Waiting != "" {
-			streams.Message("no task of job %s runs; task %s waits for: %s", job, i.ID, i.Waiting)
-		}
 	}
 }
 
@@ -191,11 +180,13 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	line("id", j.ID)
 	line("state", j.State)
 	line("incomplete", j.Incomplete)
+	line("by", j.By)
 	line("kind", j.Kind)
 	line("call", j.Call)
 	line("command", j.Command)
 	line("program", view.SizeText(j.ProgramBytes))
 	line("shared", view.SizeText(j.SharedBytes))
+	line("stored", view.SizeText(j.StoredBytes))
 	if j.KeepFiles {
 		line("keeps", "created files")
 	}
@@ -206,6 +197,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	line("done", j.Done)
 	line("retries", j.Retries)
 	line("tasks", j.Total)
+	line("running", j.Running)
 	line("succeeded", j.Succeeded)
 	line("failed", j.Failed-j.Cancelled)
 	line("cancelled", j.Cancelled+j.FoldCancelled)
@@ -216,6 +208,9 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	line("created", view.Time(j.Created))
 	line("finished", view.Time(j.Finished))
 	line("took", jobDuration(j))
+	if left := j.Remaining().Round(time.Second); left > 0 {
+		line("remaining", "about "+left.String())
+	}
 	line("used", view.UsageText(j.CPUSeconds, j.PeakMemory))
 	if first != nil {
 		line("options of", "task "+first.ID)
@@ -257,8 +252,9 @@ func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id s
 	if j.State == "open" {
 		a.noteIncomplete(j)
 	}
-	watch := &jobProgress{ctx: ctx, conn: conn, id: id, begun: time.Now()}
-	bar := a.io.Progress(watch.line)
+	watch := a.watchJob(ctx, conn, id)
+	defer watch.stop()
+	bar := a.io.Progress((&jobProgress{watch: watch, begun: time.Now()}).line)
 	defer bar.End()
 	j, err = conn.WaitJob(ctx, id)
 	bar.End()

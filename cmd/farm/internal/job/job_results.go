@@ -115,8 +115,10 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 	defer results.discard()
 	endBar := func() {}
 	if o.outDir != "" {
-		watch := &jobProgress{ctx: ctx, conn: conn, id: id, begun: time.Now()}
-		endBar = a.io.Progress(func() string { return watch.line() + work.TransferText(conn.Transfers()) }).End
+		watch := a.watchJob(ctx, conn, id)
+		defer watch.stop()
+		progress := &jobProgress{watch: watch, begun: time.Now()}
+		endBar = a.io.Progress(func() string { return progress.line() + work.TransferText(conn.Transfers()) }).End
 	}
 	failed, err := results.addAll(a.warnOfDiscarded(conn.JobResultsWith(ctx, id, tasks.ResultOptions{OutDir: o.outDir})), o.maxFailures)
 	endBar()

@@ -1,7 +1,6 @@
 package job
 
 import (
-	"context"
 	"fmt"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 type mapProgress struct {
 	conn  *connect.Connection
 	run   *tasks.MapRun
+	watch *jobWatch
 	total int64 // number of inputs, 0 if unknown
 	begun time.Time
 	end   string // text for the time after the last input
@@ -26,56 +26,56 @@ func (p *mapProgress) line() string {
 	if done == 0 && moved.Sent < moved.ToSend {
 		return work.SendingLine(moved)
 	}
-	return progressLine(done, submitted, p.total, time.Since(p.begun), p.end) + work.TransferText(moved)
+	return progressLine(p.watch.last.Load(), done, submitted, p.total, time.Since(p.begun), p.end) + work.TransferText(moved)
 }
 
-// progressLine describes the progress of a map. total is 0 if it is unknown.
-func progressLine(done, submitted, total int64, passed time.Duration, end string) string {
-	rate := float64(done) / max(passed.Seconds(), 0.001)
+// progressLine describes the progress of a map. j can be nil, and total is 0 if it is unknown.
+func progressLine(j *tasks.Job, done, submitted, total int64, passed time.Duration, end string) string {
 	if total == 0 {
-		return fmt.Sprintf("%d of %d read so far  %s", done, submitted, console.PerSecond(rate))
+		return fmt.Sprintf("%d of %d read so far  %s", done, submitted, speedText(j, 0, done, passed))
 	}
 	line := console.Bar(done, total)
 	if done == total {
 		return line + "  " + end
 	}
-	line += "  " + console.PerSecond(rate)
-	if done > 0 {
-		line += "  " + console.TimeLeft(total-done, rate)
+	return line + "  " + speedText(j, total-done, done, passed)
+}
+
+// speedText describes how fast a job works, and how long it needs for left further inputs if that is not 0. j can be nil. Unless the
+// farm knows the job's rate, that of this command counts: done inputs in the time passed.
+func speedText(j *tasks.Job, left, done int64, passed time.Duration) string {
+	switch {
+	case j == nil:
+	case j.Waiting.Tasks > 0 && j.Running == 0:
+		return "waiting (" + j.Waiting.Cause + ")"
+	case j.Rate > 0 && j.TimeFor(uint64(left)) > 0:
+		return console.PerSecond(j.Rate) + "  " + console.TimeLeft(left, j.Rate)
+	case j.Rate > 0:
+		return console.PerSecond(j.Rate)
 	}
-	return line
+	rate := float64(done) / max(passed.Seconds(), 0.001)
+	if done == 0 || left == 0 {
+		return console.PerSecond(rate)
+	}
+	return console.PerSecond(rate) + "  " + console.TimeLeft(left, rate)
 }
 
 // jobProgress produces the progress line of a job.
 type jobProgress struct {
-	ctx   context.Context
-	conn  *connect.Connection
-	id    string
+	watch *jobWatch
 	begun time.Time
-	first *tasks.Job // the job at the first request; only later progress counts for the rate
-	last  string
-	asked time.Time
+	first *tasks.Job // the first answer; only later progress counts for the rate of this command
 }
 
-// jobAskEvery is the interval between two requests for the progress of a job.
-const jobAskEvery = time.Second
-
 func (p *jobProgress) line() string {
-	if time.Since(p.asked) < jobAskEvery {
-		return p.last
-	}
-	p.asked = time.Now()
-	ctx, cancel := context.WithTimeout(p.ctx, jobAskEvery)
-	defer cancel()
-	j, err := p.conn.Job(ctx, p.id)
-	if err != nil { // keep the last line and try again later
-		return p.last
+	j := p.watch.last.Load()
+	if j == nil {
+		return ""
 	}
 	if p.first == nil {
 		p.first = j
 	}
-	p.last = jobLine(p.first, j, time.Since(p.begun))
-	return p.last
+	return jobLine(p.first, j, time.Since(p.begun))
 }
 
 // jobCount returns the finished and the total amount of a job's work. It counts inputs, or
@@ -101,14 +101,9 @@ func jobLine(first, j *tasks.Job, passed time.Duration) string {
 		if j.Inputs > 0 {
 			what = "inputs"
 		}
-		return fmt.Sprintf("%d %s done, waiting for the end of the input  %s", done, what, console.PerSecond(float64(done-before)/max(passed.Seconds(), 0.001)))
+		return fmt.Sprintf("%d %s done, waiting for the end of the input  %s", done, what, speedText(j, 0, done-before, passed))
 	}
-	line := console.Bar(done, all)
-	rate := float64(done-before) / max(passed.Seconds(), 0.001)
-	line += "  " + console.PerSecond(rate)
-	if done > before && done < all {
-		line += "  " + console.TimeLeft(all-done, rate)
-	}
+	line := console.Bar(done, all) + "  " + speedText(j, max(all-done, 0), max(done-before, 0), passed)
 	if j.Inputs > 0 && j.Folds > 0 {
 		line += fmt.Sprintf("  %d/%d tasks folded", j.Folded, j.Folds)
 	}

@@ -18,7 +18,7 @@ func TestProgressLine(t *testing.T) {
 		{100, 100, 100, time.Second, "[==============================] 100/100  waiting for the end of the job"},
 		{3, 10, 0, time.Minute, "3 of 10 read so far  3.0/min"},
 	} {
-		if got := progressLine(c.done, c.submitted, c.total, c.passed, "waiting for the end of the job"); got != c.want {
+		if got := progressLine(nil, c.done, c.submitted, c.total, c.passed, "waiting for the end of the job"); got != c.want {
 			t.Errorf("%q, want %q", got, c.want)
 		}
 	}

@@ -67,6 +67,7 @@ var Examples = map[string][]string{
 	"job results":    {"farm job results 01ARZ3NDEKTSV4RRFFQ69G5FAV", "farm job results --with-inputs --out sweep.csv 01ARZ3NDEKTSV4RRFFQ69G5FAV"},
 	"job failures":   {"farm job failures 01ARZ3NDEKTSV4RRFFQ69G5FAV", "farm job failures --json 01ARZ3NDEKTSV4RRFFQ69G5FAV"},
 	"job retry":      {"farm job retry 01ARZ3NDEKTSV4RRFFQ69G5FAV"},
+	"job remove":     {"farm job remove 01ARZ3NDEKTSV4RRFFQ69G5FAV", "farm job remove --cancel 01ARZ3NDEKTSV4RRFFQ69G5FAV"},
 	"job cancel":     {"farm job cancel 01ARZ3NDEKTSV4RRFFQ69G5FAV"},
 	"queue list":     {"farm queue list", "farm queue list -o '{{.name}} {{.waiting}}'"},
 	"queue show":     {"farm queue show mail"},

@@ -373,14 +373,19 @@ type JobJSON struct {
 	CPUSeconds float64 `json:"cpu_seconds,omitempty" about:"processor time of all attempts of its tasks"`
 	PeakMemory int64   `json:"peak_memory,omitempty" about:"greatest peak memory of these attempts in bytes, without those of the fold"`
 
-	Kind         string `json:"kind,omitempty" about:"kind of work of its tasks; this field and the next five are not in job list"`
+	Kind         string `json:"kind,omitempty" about:"kind of work of its tasks; for cells only in job list and job show"`
 	Call         string `json:"call,omitempty" about:"function or handler that they call"`
-	Command      string `json:"command,omitempty" about:"their command line, with its placeholders"`
+	Command      string `json:"command,omitempty" about:"their command line, with its placeholders; job list shortens a long one"`
 	KeepFiles    bool   `json:"keep_files,omitempty" about:"whether farm keeps the files that they create"`
 	ProgramBytes int64  `json:"program_bytes,omitempty" about:"size of their program for all architectures"`
 	SharedBytes  int64  `json:"shared_bytes,omitempty" about:"size of the files of --file of their program or command"`
 
 	Options *taskopts.JSON `json:"options,omitempty" about:"options of the first task of a map, while farm keeps that task; only in job show"`
+
+	StoredBytes      int64        `json:"stored_bytes,omitempty" about:"size of its code and files, and of its inputs, results and created files; this field and the next three are only in job list and job show"`
+	Running          uint64       `json:"running,omitempty" about:"number of its tasks that workers have"`
+	RemainingSeconds float64      `json:"remaining_seconds,omitempty" about:"estimated time for the inputs that it has received; none while nothing runs"`
+	Waiting          *JobWaitJSON `json:"waiting,omitempty" about:"reason why nothing of it runs, or why some of its tasks cannot start"`
 }
 
 // FailureJSON is a failed input of a job.
@@ -405,7 +410,8 @@ func Failure(f *tasks.InputError) FailureJSON {
 func Job(j *tasks.Job) JobJSON {
 	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
 		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.Concurrency, j.CPUSeconds, j.PeakMemory,
-		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, nil}
+		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, nil,
+		j.StoredBytes, j.Running, j.Remaining().Seconds(), jobWait(j)}
 }
 
 // IDJSON is the ID of a task.

@@ -23,16 +23,21 @@ type Needs struct {
 	Grants  []string
 }
 
-// WarnOfWorkers tells the user at once if no present worker can run the work.
+// explainedJobsLevel is the feature level from which every node says why a job waits.
+const explainedJobsLevel = 4
+
+// WarnOfWorkers tells the user at once if no present worker can run a task, or a job in a farm that does not say so itself.
 func WarnOfWorkers(ctx context.Context, streams *console.Streams, conn *connect.Connection, n Needs) {
 	if n.Kind == kinds.Cell {
 		return
 	}
 	// The submission itself reports a farm that does not answer, or that is too old.
-	if s, err := conn.Status(ctx); err == nil && uint64(max(s.Level, 1)) >= kinds.Of(string(n.Kind), "").Level {
-		if text := n.lacking(s.Workers); text != "" {
-			streams.Message("%s", text)
-		}
+	s, err := conn.Status(ctx)
+	if err != nil || uint64(max(s.Level, 1)) < kinds.Of(string(n.Kind), "").Level || n.Of == "job" && s.Level >= explainedJobsLevel {
+		return
+	}
+	if text := n.lacking(s.Workers); text != "" {
+		streams.Message("%s", text)
 	}
 }
 

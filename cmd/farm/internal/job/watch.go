@@ -1,0 +1,73 @@
+package job
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"farm/cmd/farm/internal/connect"
+	"farm/tasks"
+)
+
+// jobAskEvery is the interval between two requests for the state of a job.
+const jobAskEvery = time.Second
+
+// jobWatch follows a job while a command waits for it, and tells the user when the job is stuck.
+type jobWatch struct {
+	last atomic.Pointer[tasks.Job] // nil before the first answer
+	stop func()
+}
+
+// watchJob begins to follow a job, which need not exist yet. The caller must call stop.
+func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id string) *jobWatch {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	w := &jobWatch{stop: func() {
+		cancel()
+		running.Wait()
+	}}
+	running.Go(func() {
+		var notes stuckNotes
+		for pause := jobAskEvery / 4; ; pause = jobAskEvery {
+			select {
+			case <-time.After(pause):
+			case <-ctx.Done():
+				return
+			}
+			j, err := conn.InspectJob(ctx, id)
+			if err != nil { // the command itself reports a farm that does not answer
+				continue
+			}
+			w.last.Store(j)
+			if notes.due(j.Waiting) {
+				a.io.Message("%s", j.WaitText())
+			}
+		}
+	})
+	return w
+}
+
+// stuckNotes decides when the user hears that a job is stuck.
+type stuckNotes struct{ seen, told string }
+
+// due reports whether a reason needs a message. It must have lasted for two answers, because workers may be starting.
+func (n *stuckNotes) due(w tasks.JobWait) bool {
+	before := n.seen
+	n.seen = ""
+	if w.Stuck {
+		n.seen = w.Text
+	}
+	if n.seen != before || n.seen == n.told {
+		return false
+	}
+	n.told = n.seen
+	return w.Stuck
+}
+
+// tellIfStuck tells the user once if a job cannot continue until somebody acts.
+func (a *actions) tellIfStuck(ctx context.Context, conn *connect.Connection, id string) {
+	if j, err := conn.InspectJob(ctx, id); err == nil && j.Waiting.Stuck { // the note is only an addition
+		a.io.Message("%s", j.WaitText())
+	}
+}
