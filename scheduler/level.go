@@ -129,6 +129,8 @@ const (
 	RemovedJobs = 4
 	// pacedJobs is the level from which a job records its Pace.
 	pacedJobs = 4
+	// ClientFolders is the level from which commands can run in the folder of their client, see worker_folder.go.
+	ClientFolders = 4
 )
 
 // RaiseLevel raises the feature level.
@@ -164,6 +166,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	}
 	if s.Level >= exactPlacement {
 		s.placement.SetExact()
+	}
+	if s.Level >= ClientFolders {
+		s.workers.seekFolders(s.Level)
 	}
 	return Result{Code: OK}
 }

@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
+	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 )
 
@@ -74,6 +75,11 @@ func (c *Conn) CheckJobLimit(ctx context.Context) error {
 // CheckJobRemoval returns an error unless all nodes can remove jobs.
 func (c *Conn) CheckJobRemoval(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.RemovalLevel, taskopts.ErrRemovalLevel)
+}
+
+// CheckHere returns an error unless all nodes know jobs that run in the folder of their client.
+func (c *Conn) CheckHere(ctx context.Context) error {
+	return c.requireLevel(ctx, here.Level, here.ErrLevel)
 }
 
 // requireLevel returns ErrInvalid with the given reason if the farm is below a feature level.
