@@ -73,6 +73,7 @@ const (
 	cmdOrderWorker     = 84
 	cmdLimitJob        = 85
 	cmdRenewToken      = 86
+	cmdRemoveJob       = 91
 	cmdSaveWithFiles   = 96 // SaveCheckpoint with Files
 	cmdNewest          = cmdSaveWithFiles
 )
@@ -592,6 +593,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &CancelJob{ID: r.String()}
 	case cmdLimitJob:
 		return &LimitJob{ID: r.String(), Concurrency: uint32(r.Uint())}
+	case cmdRemoveJob:
+		return &RemoveJob{ID: r.String()}
 	case cmdTick:
 		return &Tick{}
 	case cmdUpload:

@@ -72,6 +72,11 @@ func (c *Conn) CheckJobLimit(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.ConcurrencyLevel, taskopts.ErrConcurrencyLevel)
 }
 
+// CheckJobRemoval returns an error unless all nodes can remove jobs.
+func (c *Conn) CheckJobRemoval(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.RemovalLevel, taskopts.ErrRemovalLevel)
+}
+
 // CheckHere returns an error unless all nodes know jobs that run in the folder of their client.
 func (c *Conn) CheckHere(ctx context.Context) error {
 	return c.requireLevel(ctx, here.Level, here.ErrLevel)
