@@ -75,7 +75,9 @@ const (
 	cmdRenewToken      = 86
 	cmdDiscarded       = 89 // DiscardedFiles, then a Complete of the type 3, 15, 30, 35, 78 or 81
 	cmdContinued       = 90 // timeout and checkpoints, then the Replace to which they belong
-	cmdNewest          = cmdContinued
+	cmdRemoveJob       = 91
+	cmdSaveWithFiles   = 96 // SaveCheckpoint with Files
+	cmdNewest          = cmdSaveWithFiles
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -605,6 +607,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &CancelJob{ID: r.String()}
 	case cmdLimitJob:
 		return &LimitJob{ID: r.String(), Concurrency: uint32(r.Uint())}
+	case cmdRemoveJob:
+		return &RemoveJob{ID: r.String()}
 	case cmdTick:
 		return &Tick{}
 	case cmdUpload:
@@ -625,8 +629,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &ConfirmBackup{Taken: r.Int()}
 	case cmdNodeStarted:
 		return readNodeStarted(r)
-	case cmdSaveCheckpoint:
-		return readSaveCheckpoint(r)
+	case cmdSaveCheckpoint, cmdSaveWithFiles:
+		return readSaveCheckpoint(r, t)
 	}
 	return readSecurity(t, r)
 }

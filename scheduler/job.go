@@ -57,6 +57,8 @@ type Job struct {
 	// Discarded counts the created files that its tasks have not kept.
 	Discarded DiscardedFiles
 
+	Pace Pace
+
 	// Attached has the attachments that its tasks inherit, or is nil.
 	Attached *Attachments
 
@@ -93,6 +95,10 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == discardedVersion {
 		discarded, v = readDiscarded(r), r.Byte()
 	}
+	var pace Pace
+	if v == pacedVersion {
+		pace, v = readPace(r), r.Byte()
+	}
 	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
@@ -102,6 +108,7 @@ func decodeJob(b []byte) (*Job, error) {
 	j.Attached, j.released = attached, released
 	j.Concurrency = concurrency
 	j.Discarded = discarded
+	j.Pace = pace
 	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
@@ -173,6 +180,9 @@ func (j *Job) append(b []byte) []byte {
 		b = wire.AppendUint(append(b, limitedVersion), uint64(j.Concurrency))
 	}
 	b = j.Discarded.append(b, discardedVersion)
+	if j.Pace != (Pace{}) {
+		b = j.Pace.append(append(b, pacedVersion))
+	}
 	b = append(b, format)
 	b = wire.AppendString(b, j.ID)
 	b = wire.AppendBytes(b, j.Body)
@@ -219,6 +229,8 @@ func (s *State) openJob(c *OpenJob) Result {
 		return refuse(Invalid, "a job id or namespace is not a name: %q, %q", c.ID, c.Fold)
 	case len(c.Body) > MaxBodyBytes:
 		return refuse(Limit, "the job's body has %d bytes, the limit is %d", len(c.Body), MaxBodyBytes)
+	case BeingRemoved(s, c.ID):
+		return refuse(Conflict, "an earlier job %s is being removed: try again when that has ended", c.ID)
 	case len(s.jobs) >= MaxJobs:
 		return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
 	}
@@ -284,6 +296,9 @@ func (s *State) countJob(j *Job, t *TaskRecord) {
 		return // the job is already finished
 	}
 	s.touchJob(j)
+	if s.Level >= pacedJobs {
+		j.Pace.add(t)
+	}
 	owed := false
 	switch {
 	case t.FoldOf != "" && t.State == Succeeded:
