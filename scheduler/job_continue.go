@@ -64,11 +64,11 @@ func (l *checkpointList) handOver(from string, input uint32, to string) {
 	}
 	old := l.byTask[from][i]
 	data := slices.Clone(l.rec.Get(old.key(checkpointDataPrefix))[1:])
+	// It belongs to no attempt of the new task, whose numbers begin again.
+	l.put(&checkpoint{task: to, saved: old.saved, size: old.size, basis: old.basis, files: old.files}, data)
 	l.delete(old)
 	l.byTask[from] = slices.Delete(l.byTask[from], i, i+1)
 	if len(l.byTask[from]) == 0 {
 		delete(l.byTask, from)
 	}
-	// It belongs to no attempt of the new task, whose numbers begin again.
-	l.put(&checkpoint{task: to, saved: old.saved, size: old.size, basis: old.basis}, data)
 }

@@ -255,7 +255,7 @@ func (s *fileSender) send(ctx context.Context) error {
 			s.calls[i].GetSubmit().Attached = &api.Attachments{Input: p.manifest}
 		}
 	}
-	if err := s.c.doAllAttached(ctx, s.calls, parcels, func(int, *api.Reply) {}); err != nil {
+	if err := s.submitGroup(ctx, parcels); err != nil {
 		return s.explain(err)
 	}
 	for _, task := range s.group {

@@ -79,3 +79,19 @@ func (f commandFarm) testRetry(t *testing.T) {
 	f.run(t, "", "task remove expired.1/r1").has(t, 0)
 	f.run(t, "", "job retry expired").has(t, exitFailed, "nothing runs again")
 }
+
+func (f commandFarm) testInPlace(t *testing.T) {
+	writeTree(t, f.dir, map[string]string{"bed/1": "1", "bed/2": "2", "bed/3": "3"})
+	const line, script = "run --id chr --files bed/* --out-dir . --shell", `test $FARM_TASK != chr.1 && printf chr$(cat {}) >{}`
+	f.run(t, "", line+" --", script).has(t, exitFailed)
+	f.wantTree(t, "bed", map[string]string{"1": "chr1", "2": "2", "3": "3"})
+	f.run(t, "", "job wait chr").has(t, exitFailed)
+	f.run(t, "", "job retry chr").has(t, 0)
+	for range 2 {
+		f.run(t, "", line+" --", script).has(t, 0, "wrote 3 files")
+		f.wantTree(t, "bed", map[string]string{"1": "chr1", "2": "chr2", "3": "chr3"})
+	}
+	f.run(t, "", line+" --env A=b --", script).has(t, exitRefused, "environment")
+	writeTree(t, f.dir, map[string]string{"bed/2": "chr9"})
+	f.run(t, "", line+" --", script).has(t, exitRefused, "input 1", "farm job retry chr")
+}

@@ -93,7 +93,7 @@ func TestRun(t *testing.T) {
 		"Inputs": f.testInputs, "Files": f.testFiles, "Environment": f.testEnvironment, "Output": f.testOutput, "Failures": f.testFailures,
 		"Folds": f.testFolds, "FollowAndCancel": f.testFollowAndCancel, "OutputLimit": f.testOutputLimit, "LikeParallel": f.testLikeParallel,
 		"Tables": f.testTables, "Advice": f.testAdvice, "Limit": f.testLimit, "Timers": f.testTimers,
-		"Conflicts": f.testConflicts, "Discarded": f.testDiscarded, "FailedRuns": f.testFailedRuns, "Retry": f.testRetry,
+		"Conflicts": f.testConflicts, "Discarded": f.testDiscarded, "FailedRuns": f.testFailedRuns, "Retry": f.testRetry, "InPlace": f.testInPlace,
 		"Shells": f.testShells, "RemainingProcesses": f.testRemainingProcesses, "SilentLosses": f.testSilentLosses,
 		"Attach": f.testAttach,
 	} {

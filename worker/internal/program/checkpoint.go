@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"farm/internal/agent/attempts"
+	"farm/worker/internal/workdir"
 )
 
 // checkpointFiles is what an exchange knows about the files of its checkpoints. The goroutine of the relay owns it until the
@@ -51,7 +52,11 @@ func (c *exchange) collectForCheckpoint(ctx context.Context, a *attempts.Attempt
 	c.files.mu.Lock()
 	defer c.files.mu.Unlock()
 	if !a.Assign.MayCheckpointFiles {
-		if a.Work.KeepFiles && c.folder.Created(ctx) != "" {
+		var created workdir.Created
+		if a.Work.KeepFiles {
+			c.folder.Count(ctx, &created)
+		}
+		if created.Count > 0 {
 			return written, errNoCheckpointFiles
 		}
 		return written, nil

@@ -5,7 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"iter"
+	"os"
 	"slices"
 	"strings"
 
@@ -253,7 +255,19 @@ func (o *jobOptions) prepare(ctx context.Context, conn *connect.Connection, inpu
 	if o.ID == "" || total == 0 { // only inputs with a known number can be read again
 		return run, nil
 	}
-	return run, run.Check(ctx)
+	err := run.Check(ctx)
+	if errors.Is(err, tasks.ErrConflict) && o.mayEditInputs() {
+		err = fmt.Errorf(`%w. If the job itself has changed these files, a new one would change them again: "farm job retry %s" continues it with its stored `+
+			`copies, and "farm job results --out-dir %s %[2]s" writes its files`, err, o.ID, o.outDir)
+	}
+	return run, err
+}
+
+// mayEditInputs reports whether the job writes its files into the folder of its input files.
+func (o *jobOptions) mayEditInputs() bool {
+	out, outErr := os.Stat(o.outDir)
+	in, inErr := os.Stat(cmp.Or(o.InputDir, "."))
+	return o.InputFiles != nil && outErr == nil && inErr == nil && os.SameFile(out, in)
 }
 
 // connectFor connects to the farm, and checks a program against the namespaces that it imports.
