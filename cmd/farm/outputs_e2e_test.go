@@ -66,7 +66,7 @@ func (f commandFarm) testFailedRuns(t *testing.T) {
 }
 
 func (f commandFarm) testRetry(t *testing.T) {
-	f.run(t, "", "run --id tardy --timeout 200ms --keep-failed-files --out-dir tardy --shell --", `test $FARM_TASK != tardy.0 || sleep 600; echo done`).has(t, exitFailed, "timed out")
+	f.run(t, "", "run --id tardy --max-failures -1 --timeout 200ms --keep-failed-files --out-dir tardy --shell --", `test $FARM_TASK != tardy.0 || sleep 600; echo done`).has(t, exitFailed, "timed out")
 	f.run(t, "", "job wait tardy").has(t, exitFailed)
 	f.run(t, "", "job retry --timeout 1h tardy").has(t, 0)
 	f.run(t, "", "job results tardy").prints(t, "done\n")
@@ -82,9 +82,9 @@ func (f commandFarm) testRetry(t *testing.T) {
 
 func (f commandFarm) testInPlace(t *testing.T) {
 	writeTree(t, f.dir, map[string]string{"bed/1": "1", "bed/2": "2", "bed/3": "3"})
-	const line, script = "run --id chr --files bed/* --out-dir . --shell", `test $FARM_TASK != chr.1 && printf chr$(cat {}) >{}`
+	const line, script = "run --id chr --max-failures -1 --files bed/* --out-dir . --shell", `test $FARM_TASK != chr.1 && printf chr$(cat {}) >{}`
 	f.run(t, "", line+" --", script).has(t, exitFailed)
-	f.wantTree(t, "bed", map[string]string{"1": "chr1", "2": "2", "3": "3"})
+	f.wantTree(t, "bed", map[string]string{"1": "chr1", "2": "2", "3": "chr3"})
 	f.run(t, "", "job wait chr").has(t, exitFailed)
 	f.run(t, "", "job retry chr").has(t, 0)
 	for range 2 {
