@@ -13,6 +13,7 @@ import (
 
 	"farm/internal/taskopts"
 	"farm/internal/text/present"
+	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
@@ -129,6 +130,16 @@ func firstLine(text string) string {
 		line += " …"
 	}
 	return clip(line, maxLine)
+}
+
+// failureLine is like firstLine for the whole text of a failure. That of a program or command also gets the last line of its
+// standard error, which usually has the cause.
+func failureLine(failure string) string {
+	cause, last := wording.SplitStandardError(failure)
+	if last == "" {
+		return firstLine(failure)
+	}
+	return firstLine(cause) + ": " + clip(last, maxLine)
 }
 
 // labelTexts returns sorted texts of the form KEY=VALUE.

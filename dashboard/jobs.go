@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"farm/internal/text/present"
@@ -22,8 +23,7 @@ type jobRow struct {
 	Unit          string
 	Complete, All uint64
 	Elapsed       time.Duration
-	Rate          string        // units per second since the start; empty if none is complete
-	Remaining     time.Duration // 0 if it is not known
+	Speed         string // units per second; empty if it is not known
 }
 
 func newJobRow(j *tasks.Job, now time.Time) jobRow {
@@ -31,14 +31,38 @@ func newJobRow(j *tasks.Job, now time.Time) jobRow {
 	if j.Inputs == 0 {
 		r.Unit, r.Complete, r.All = "task", j.Succeeded, j.Total
 	}
-	if r.Complete > 0 && r.Elapsed > 0 {
-		r.Rate = shortNumber(float64(r.Complete) / r.Elapsed.Seconds())
-		if settled := r.Complete + j.Failed; j.Finished.IsZero() && settled < r.All { // a failed task has at least one failed input
-			const longest = float64(100 * 365 * 24 * time.Hour)
-			r.Remaining = time.Duration(min(float64(r.Elapsed)*float64(r.All-settled)/float64(settled), longest))
-		}
+	switch {
+	case j.Rate > 0:
+		r.Speed = shortNumber(j.Rate)
+	case r.Complete > 0 && r.Elapsed > 0: // the farm is below feature level 4
+		r.Speed = shortNumber(float64(r.Complete) / r.Elapsed.Seconds())
 	}
 	return r
+}
+
+// Runs returns the command line or the function of the job.
+func (r jobRow) Runs() string { return firstLine(cmp.Or(r.Command, r.Call)) }
+
+// overviewJobs is the number of unfinished jobs on the overview.
+const overviewJobs = 10
+
+// unfinishedJobs returns the newest jobs that have not ended. more reports that there are others.
+func unfinishedJobs(ctx context.Context, v *visit) (rows []jobRow, more bool, err error) {
+	for _, state := range []string{"running", "open"} {
+		jobs, err := cached(ctx, v.account, "newest "+state, briefly, func(ctx context.Context) ([]*tasks.Job, error) {
+			return v.client.Jobs(ctx, tasks.JobFilter{State: state, Limit: overviewJobs + 1})
+		})
+		if err != nil {
+			return nil, false, err
+		}
+		for _, j := range jobs {
+			if !slices.ContainsFunc(rows, func(r jobRow) bool { return r.ID == j.ID }) { // the two answers can differ in age
+				rows = append(rows, newJobRow(j, time.Now()))
+			}
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b jobRow) int { return b.Created.Compare(a.Created) })
+	return rows[:min(len(rows), overviewJobs)], len(rows) > overviewJobs, nil
 }
 
 type jobListData struct {
@@ -86,7 +110,7 @@ func jobPage(ctx context.Context, v *visit) (*screen, error) {
 	if err != nil {
 		return nil, err
 	}
-	j, err := v.client.Job(ctx, v.arg("id"))
+	j, err := v.client.InspectJob(ctx, v.arg("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +164,7 @@ func loadFailures(ctx context.Context, c *tasks.Client, job string) (*jobFailure
 		} else if err != nil {
 			return nil, err
 		}
-		list.Rows = append(list.Rows, failedInput{f.Position, f.Fold, f.Task, clip(string(f.Input), maxLine), firstLine(f.Err.Error())})
+		list.Rows = append(list.Rows, failedInput{f.Position, f.Fold, f.Task, clip(string(f.Input), maxLine), failureLine(f.Err.Error())})
 	}
 	return list, nil
 }
@@ -183,4 +207,11 @@ func retryJob(ctx context.Context, v *visit) (next, done string, err error) {
 func cancelJob(ctx context.Context, v *visit) (next, done string, err error) {
 	_, err = v.client.CancelJob(ctx, v.arg("id"))
 	return address("job", "id", v.arg("id")), "The unfinished tasks of the job are cancelled.", err
+}
+
+func removeJob(ctx context.Context, v *visit) (next, done string, err error) {
+	if err = v.client.RemoveJob(ctx, v.arg("id")); err != nil {
+		return address("job", "id", v.arg("id")), "", err
+	}
+	return "jobs", "The job is removed, with its results and files.", nil
 }

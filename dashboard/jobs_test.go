@@ -1,6 +1,8 @@
 package dashboard
 
 import (
+	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -40,6 +42,61 @@ func TestPagesShowCommands(t *testing.T) {
 			if !strings.Contains(page, text) || strings.Contains(page, "KEY=") {
 				t.Errorf("%s lacks %s, or shows the value of a variable:\n%s", path, text, page)
 			}
+		}
+	}
+}
+
+func TestPagesSayWhyAJobWaits(t *testing.T) {
+	f := sharedFarm(t)
+	id := "gpu-" + tasks.NewID()
+	m := tasks.Map{ID: id, Source: "func F(n int) int { return n }", Call: "F", Resources: map[string]int{"gpu": 1}}
+	must(f.Map(m, tasks.Values([]int{1})).Submit(t.Context()))(t)
+	token, _ := f.newToken(t, tasks.TokenOptions{Role: tasks.RoleAdmin})
+	u := f.signIn(t, token)
+	reason := must(f.InspectJob(t.Context(), id))(t).Waiting
+	for _, path := range []string{"", "jobs", "job?id=" + id} {
+		if _, page := u.get(path); reason.Cause != "resource" || !strings.Contains(page, "waits for "+reason.Text) || !strings.Contains(page, id) {
+			t.Errorf("%s lacks %+v:\n%s", path, reason, page)
+		}
+	}
+	if status, _ := u.get("job-results?id=" + id); status != http.StatusConflict {
+		t.Errorf("the download of a running job has the status %d", status)
+	}
+	u.post("job-cancel", url.Values{"id": {id}})
+	u.post("job-remove", url.Values{"id": {id}})
+	if status, _ := u.get("job?id=" + id); status != http.StatusNotFound {
+		t.Errorf("the page of the removed job has the status %d", status)
+	}
+}
+
+func TestDownloadOfResults(t *testing.T) {
+	f := sharedFarm(t)
+	id := tasks.NewID()
+	m := tasks.Map{ID: id, Source: `func F(s string) string { return "<b>" + s }`, Call: "F"}
+	must(f.Map(m, tasks.Values([]string{"a", "b"})).Submit(t.Context()))(t)
+	must(f.WaitJob(t.Context(), id))(t)
+	token, _ := f.newToken(t, tasks.TokenOptions{Role: tasks.RoleRead})
+	u := f.signIn(t, token)
+	r := u.send(http.MethodGet, "job-results?id="+id, nil) //nolint:bodyclose // read closes it
+	const want = `{"input":"a","result":"<b>a","error":null}` + "\n" + `{"input":"b","result":"<b>b","error":null}` + "\n"
+	if _, got := u.read(r); got != want || r.Header.Get("Content-Disposition") != "attachment; filename="+id+".jsonl" {
+		t.Errorf("the download is %q with %v", got, r.Header)
+	}
+	if status, _ := u.get("job-files?id=" + id); status != http.StatusBadRequest {
+		t.Errorf("the files of a job that keeps none have the status %d", status)
+	}
+	if status, _ := f.stranger(t).get("job-results?id=" + id); status != http.StatusUnauthorized {
+		t.Errorf("a stranger gets the status %d", status)
+	}
+}
+
+func TestFailureLine(t *testing.T) {
+	for failure, want := range map[string]string{
+		"exit: exit status 1; standard error:\n    Traceback:\n    ValueError: 7": "exit: exit status 1: ValueError: 7",
+		"panic: a\nb": "panic: a …",
+	} {
+		if got := failureLine(failure); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

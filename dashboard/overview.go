@@ -15,10 +15,12 @@ import (
 const overviewWorkers = 12
 
 type overviewData struct {
-	Health  *clusterHealth
-	Workers []tasks.WorkerStatus
-	Summary *tasks.Overview // nil if the farm cannot provide it
-	Queues  paged[queueRow]
+	Health   *clusterHealth
+	Workers  []tasks.WorkerStatus
+	Summary  *tasks.Overview // nil if the farm cannot provide it
+	Queues   paged[queueRow]
+	Jobs     []jobRow // the newest unfinished ones
+	MoreJobs bool
 }
 
 type queueRow struct{ *tasks.QueueActivity }
@@ -62,6 +64,9 @@ func overviewPage(ctx context.Context, v *visit) (*screen, error) {
 	s := &screen{Title: "Overview", Command: "farm status", Every: normalPace, Data: d}
 	if h.Leaderless {
 		return s, nil
+	}
+	if d.Jobs, d.MoreJobs, err = unfinishedJobs(ctx, v); err != nil {
+		return nil, err
 	}
 	d.Summary, err = cached(ctx, v.account, "overview", briefly, v.client.Overview)
 	if errors.Is(err, errors.ErrUnsupported) {

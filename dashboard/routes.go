@@ -20,6 +20,12 @@ var pages = map[string]pageRoute{
 	"nodes":      {"nodes", "Nodes", nodesPage},
 }
 
+// downloads are the answers to GET that browsers save, by path.
+var downloads = map[string]download{
+	"job-results": {".jsonl", "application/jsonl", writeResults},
+	"job-files":   {".tar", "application/x-tar", writeFiles},
+}
+
 // actions are the answers to POST, by path.
 var actions = map[string]actionFunc{
 	"task-retry":      retryTask,
@@ -29,6 +35,7 @@ var actions = map[string]actionFunc{
 	"change-stop":     stopChange,
 	"job-retry":       retryJob,
 	"job-cancel":      cancelJob,
+	"job-remove":      removeJob,
 	"ns-exec":         execCell,
 	"ns-restore":      restoreNamespace,
 	"ns-fork":         forkNamespace,

@@ -30,20 +30,21 @@ type Setup struct {
 
 // Server is the http.Handler of the dashboard.
 type Server struct {
-	ctx     context.Context
-	public  *url.URL // Setup.URL; its path ends with a slash
-	nodes   []string
-	cookie  string // name of the cookie; unique, because all ports of a host share cookies
-	origins http.CrossOriginProtection
-	logins  *loginTable
-	dialing chan struct{} // has one element for each token that is being checked
+	ctx       context.Context
+	public    *url.URL // Setup.URL; its path ends with a slash
+	nodes     []string
+	cookie    string // name of the cookie; unique, because all ports of a host share cookies
+	origins   http.CrossOriginProtection
+	logins    *loginTable
+	dialing   chan struct{} // has one element for each token that is being checked
+	downloads chan struct{} // has one element for each download
 }
 
 // New returns a server. Its streams, connections and changes of many tasks end with ctx.
 func New(ctx context.Context, setup Setup) *Server {
 	s := &Server{
 		ctx: ctx, public: folderURL(cmp.Or(setup.URL, &url.URL{})), nodes: setup.Nodes, cookie: "farm-" + rand.Text()[:8],
-		logins: newLoginTable(), dialing: make(chan struct{}, maxDialing),
+		logins: newLoginTable(), dialing: make(chan struct{}, maxDialing), downloads: make(chan struct{}, MaxDownloads),
 	}
 	// A proxy can replace the Host header. The only error is a missing URL.
 	_ = s.origins.AddTrustedOrigin(s.public.Scheme + "://" + s.public.Host)
@@ -118,6 +119,7 @@ func foreignRead(r *http.Request) bool {
 
 func (s *Server) get(w http.ResponseWriter, r *http.Request, name string) {
 	p, isPage := pages[name]
+	d, isDownload := downloads[name]
 	user := s.loginOf(r)
 	switch {
 	case strings.HasPrefix(name, "static/"):
@@ -126,10 +128,12 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, name string) {
 		s.showLogin(w, r, http.StatusOK, "")
 	case !isPage && r.URL.Path+"/" == s.public.Path:
 		redirect(w, s.public.EscapedPath())
-	case !isPage && name != "picture":
+	case !isPage && !isDownload && name != "picture":
 		http.Error(w, "The dashboard has no such page.", http.StatusNotFound)
 	case user == nil:
 		s.showLogin(w, r, http.StatusUnauthorized, "")
+	case isDownload:
+		s.serveDownload(w, r, d, newVisit(user, r))
 	case name == "picture":
 		servePicture(w, r, newVisit(user, r))
 	case r.Header.Get("Accept") == eventStream:

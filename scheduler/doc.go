@@ -105,6 +105,7 @@
 //	W/<worker>                the folders of clients that a worker has lately not seen
 //	Q/<queue>                 a queue that is paused or has limits
 //	K/<queue>/<key>           a key of a queue: its rate and its last attempt
+//	Y/<hash>                  the last turn of the jobs of a token
 //	U                         the number of unique keys that tasks hold
 //	U/<key>                   the task that holds a unique key
 //	V/<time><key>             the time at which a unique key expires

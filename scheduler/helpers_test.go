@@ -552,6 +552,8 @@ func (g *traffic) job() Command {
 	id := fmt.Sprint("j", g.jobs)
 	j := g.s.jobs[id]
 	switch {
+	case j == nil && g.s.Job(id) != nil && g.s.Level >= RemovedJobs && g.one(2):
+		return &RemoveJob{ID: id}
 	case j == nil:
 		g.jobs++
 		c := &OpenJob{ID: fmt.Sprint("j", g.jobs)}

@@ -129,6 +129,8 @@ const (
 	RemovedJobs = 4
 	// pacedJobs is the level from which a job records its Pace.
 	pacedJobs = 4
+	// fairTokens is the level from which the jobs of different tokens take turns, see job_turn.go.
+	fairTokens = 4
 	// ClientFolders is the level from which commands can run in the folder of their client, see worker_folder.go.
 	ClientFolders = 4
 )
@@ -160,7 +162,11 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	if c.Level <= s.Level {
 		return Result{Code: Duplicate}
 	}
+	before := s.Level
 	s.Level = c.Level
+	if before < fairTokens && s.Level >= fairTokens {
+		beginTurns(s)
+	}
 	for _, w := range s.workers.list {
 		w.findSuspect(s.Level)
 	}

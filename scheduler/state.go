@@ -185,6 +185,7 @@ func Load(rec Records) (*State, error) {
 	s.access.tokens.findNextExpiry(s.Clock)
 	each("Q/", s.queues.loadQueue)
 	each("K/", s.queues.loadKey)
+	each(sharePrefix, s.queues.loadShare)
 	each("w/", s.workers.load)
 	each(standingPrefix, s.workers.loadOrder)
 	s.access.tokens.equip(s.workers.list)

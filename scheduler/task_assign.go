@@ -34,7 +34,8 @@ func (s *State) joinPlacement(t *TaskRecord) {
 	if t.Kind != Run {
 		return
 	}
-	d := placement.Demand{Needs: s.access.tokens.needsOf(t), Avoid: s.health.avoided(t), JobLimit: s.jobs[t.Job].limitOf(t)}
+	j := s.jobs[t.Job]
+	d := placement.Demand{Needs: s.access.tokens.needsOf(t), Avoid: s.health.avoided(t), JobLimit: j.limitOf(t), Share: j.shareOf(t, s.Level)}
 	if o := t.Options; o != nil {
 		d.Queue, d.Key, d.Request = o.Queue, o.Key, o.Requires.request()
 	}

@@ -243,7 +243,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 func (s *State) unassign(t *TaskRecord) {
 	s.finished.observe().Unassigned(t)
 	served := uint64(0)
-	if s.Level >= FairKeys && t.placing.HasKey() {
+	if s.Level >= FairKeys && t.placing.HasKey() || s.placement.TakesTurns(&t.placing) {
 		s.Order++
 		served = s.Order
 	}

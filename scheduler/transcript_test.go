@@ -34,7 +34,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	upload PART,PART [owner=W]          upload chunks; the name of a chunk is its content
 //	submit ID [ns=N] [patch|drop] [put=K:V,K:V] [parts=K:PART+PART,K:PART] [del=K] [require=K:V,K] [when=VERSION]
 //	       [job=J] [retries=N] [inputs=N] [prio=N] [delay=SECONDS] [body=BYTES] [restore=VERSION] [fork=NS] [needs=THING,THING] [queue=Q] [key=K] [unique=KEY,queued|running|SECONDS]
-//	       [reads=NS,NS] [writes=NS,NS] [backoff=SECONDS] [within=SECONDS] [input=POSITION] [cpus=N] [gib=N] [gpu=N] [duration=SECONDS]
+//	       [reads=NS,NS] [writes=NS,NS] [after=ID,ID] [backoff=SECONDS] [within=SECONDS] [input=POSITION] [cpus=N] [gib=N] [gpu=N] [duration=SECONDS]
 //	       [work=KIND] [program=ARCH:PART,ARCH:PART] [shared=PART] [in=PART]   the kind and the attachments
 //	schedule NAME ...                   put a schedule, with the words of submit; unschedule NAME, run NAME
 //	read ID NS ...                      a client or handler reads namespaces; transactions read when they are assigned
@@ -54,7 +54,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	return WORKER ID[/ATTEMPT] ...
 //	cancel ID, retry ID, discard ID
 //	level [to=N]                        raise the feature level, to the newest if N is not given
-//	open JOB [fold=N] [ordered] [work=KIND] [program=ARCH:PART] [shared=PART], seal JOB [total=N], stop JOB
+//	open JOB [fold=N] [ordered] [work=KIND] [program=ARCH:PART] [shared=PART], seal JOB [total=N], stop JOB, unjob JOB (remove it)
 //	limit JOB conc=N
 //	replace JOB task=ID by=ID,... [round=N] [more]
 //	tick
@@ -285,6 +285,8 @@ func (p *player) command() Command {
 		return &SealJob{ID: name, Total: uint64(f.number("total", 0))}
 	case "stop":
 		return &CancelJob{ID: name}
+	case "unjob":
+		return &RemoveJob{ID: name}
 	case "limit":
 		return &LimitJob{ID: name, Concurrency: uint32(f.number("conc", 0))}
 	case "replace":
@@ -370,6 +372,10 @@ func (p *player) submit(id string) Command {
 		Inputs: uint64(f.number("inputs", 0)), Priority: int32(f.number("prio", 0)), Delay: f.number("delay", 0) * second, Body: make([]byte, f.number("body", 0)),
 		Options: &TaskOptions{Needs: f.list("needs"), Queue: f.text("queue", ""), Key: f.text("key", ""), Unique: f.unique()}}
 	o := c.Options
+	o.After = f.list("after")
+	if o.After != nil {
+		o.AfterWhen = AllFinished
+	}
 	o.Requires, o.Work, o.Attached = f.requirements(), f.text("work", ""), f.attachments()
 	o.Sharing = importing(f.list("reads"), f.list("writes"))
 	o.Backoff, o.BackoffMax, o.Within = f.number("backoff", 0)*second, f.number("backoff", 0)*second, f.number("within", 0)*second

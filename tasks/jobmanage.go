@@ -11,7 +11,7 @@ import (
 
 // JobWait is the reason why a job waits. The zero value means that it does not, or that the farm cannot tell.
 type JobWait struct {
-	// Cause is a code. A worker with other properties would end no-worker, kind, handler, label, arch, grant, level, token,
+	// Cause is a code. A worker with other properties would end no-worker, kind, handler, label, arch, grant, folder, level, token,
 	// cpus, memory, resource, lifetime and draining. The others are busy, paused, queue-limit, key-limit, job-limit, disk,
 	// turn, condition, deadlock, dependency, backoff, start-time, input and retry. Later versions can add causes.
 	Cause  string

@@ -5,7 +5,9 @@ import (
 	"strings"
 	"unicode"
 
+	"farm/internal/text"
 	"farm/internal/work/wording"
+	"farm/replica/apiconv"
 	"farm/scheduler"
 )
 
@@ -27,6 +29,12 @@ func lastCause(t *scheduler.TaskRecord) string {
 	_, cause := splitCause(t.Causes[len(t.Causes)-1])
 	if t.LostTooOften() {
 		return "lost: " + cause
+	}
+	if t.State == scheduler.Failed && wording.HasStandardError(cause) {
+		// The stored cause has only the beginning of standard error, and the last line usually tells more.
+		if _, last := wording.SplitStandardError(apiconv.Task(t).Error.GetMessage()); last != "" {
+			return firstLine(cause) + " " + text.Clip(last, scheduler.MaxCauseBytes)
+		}
 	}
 	return cause
 }

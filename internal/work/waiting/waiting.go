@@ -17,8 +17,9 @@ const (
 	Label    Cause = "label"
 	Arch     Cause = "arch"
 	Grant    Cause = "grant"
-	Level    Cause = "level" // the workers have an earlier version of farm
-	Token    Cause = "token" // the tokens of the workers do not apply to it
+	Folder   Cause = "folder" // no worker sees the folder of a job with --here
+	Level    Cause = "level"  // the workers have an earlier version of farm
+	Token    Cause = "token"  // the tokens of the workers do not apply to it
 	CPUs     Cause = "cpus"
 	Memory   Cause = "memory"
 	Resource Cause = "resource" // a counted resource, such as a GPU
@@ -59,6 +60,7 @@ var lacks = []lack{
 	{"arch:", Arch, ""},
 	{"grant:", Grant, ""},
 	{"label:", Label, `start a worker with "--label %s"`},
+	{"folder:", Folder, ""},
 	{"level:", Level, "upgrade a worker to a version of farm with feature level %s"},
 }
 

@@ -2,10 +2,16 @@ package wording
 
 import "strings"
 
+// standardErrorMark is between the cause of a failure and the lines of standard error.
+const standardErrorMark = " standard error:\n"
+
+// HasStandardError reports whether a failure, or its beginning, quotes standard error.
+func HasStandardError(failure string) bool { return strings.Contains(failure, standardErrorMark) }
+
 // SplitStandardError divides the failure of a program or command into its cause and the last line of its
 // standard error, which is "" if the failure has none.
 func SplitStandardError(failure string) (cause, lastLine string) {
-	cause, lines, ok := strings.Cut(failure, " standard error:\n")
+	cause, lines, ok := strings.Cut(failure, standardErrorMark)
 	if !ok {
 		return failure, ""
 	}

@@ -36,7 +36,7 @@ func (c *NeedsChange) Set(t *Task, needs []string) {
 	if from != c.from || !slices.Equal(c.to.subqueue.needs.needs, needs) {
 		sub := from.subqueue
 		set := p.openNeedsSet(needs, newAvoidance(sub.needs.rules(), sub.request))
-		c.from, c.to = from, p.openBucket(subqueueKey{sub.queue, set, sub.request, sub.job}, from.key)
+		c.from, c.to = from, p.openBucket(subqueueKey{sub.queue, set, sub.request, sub.job, sub.share}, from.key)
 	}
 	p.move(t, c.to)
 }
@@ -45,7 +45,7 @@ func (c *NeedsChange) Set(t *Task, needs []string) {
 // if it avoids workers.
 func (p *Placement) SetRequest(t *Task, r Request) {
 	sub := t.bucket.subqueue
-	p.move(t, p.openBucket(subqueueKey{sub.queue, sub.needs, p.openRequest(&r), sub.job}, t.bucket.key))
+	p.move(t, p.openBucket(subqueueKey{sub.queue, sub.needs, p.openRequest(&r), sub.job, sub.share}, t.bucket.key))
 }
 
 // move moves a task to a bucket with the same queue and key.

@@ -22,6 +22,9 @@ func (p *Placement) book(b Booking, count func(*limiter)) {
 	if j := b.Task.bucket.subqueue.job; j != nil {
 		count(&j.limiter)
 	}
+	if s := b.Task.bucket.subqueue.share; s != nil {
+		s.running++
+	}
 	if k := b.Task.bucket.key; k != nil {
 		p.changeRunning(k, func() { count(&k.limiter) })
 	}
@@ -33,13 +36,14 @@ func (p *Placement) book(b Booking, count func(*limiter)) {
 	}
 }
 
-// Release is the opposite of Book. Unless served is 0, the key of the task takes its next turn as if it
+// Release is the opposite of Book. Unless served is 0, the key and the share of the task take their next turn as if they
 // had been enqueued with this order.
 func (p *Placement) Release(b Booking, served uint64) {
 	p.endAttempt(&b.Task.bucket.subqueue.queue.limiter)
 	if j := b.Task.bucket.subqueue.job; j != nil {
 		p.endAttempt(&j.limiter)
 	}
+	p.releaseShare(b.Task, served)
 	if k := b.Task.bucket.key; k != nil {
 		p.changeRunning(k, func() {
 			p.endAttempt(&k.limiter)

@@ -6,12 +6,13 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// subqueue is the part of a queue whose tasks have the same needs, request and limit of a job.
+// subqueue is the part of a queue whose tasks have the same needs, request, limit of a job and share.
 type subqueue struct {
 	queue       *Queue
 	needs       *needsSet
 	request     *request // nil: none
 	job         *job     // nil: no limit of a job applies
+	share       *share   // nil: its tasks take no turns with other owners
 	bucketCount int      // number of its buckets
 	ready       heap.Heap[*bucket]
 	turns       heap.Heap[byTurn[*bucket]]
@@ -42,10 +43,11 @@ type subqueueKey struct {
 	needs   *needsSet
 	request *request
 	job     *job
+	share   *share
 }
 
 func (sub *subqueue) key() subqueueKey {
-	return subqueueKey{sub.queue, sub.needs, sub.request, sub.job}
+	return subqueueKey{sub.queue, sub.needs, sub.request, sub.job, sub.share}
 }
 
 type bucketKey struct {
@@ -96,12 +98,15 @@ func (p *Placement) updateGroup(g *workerGroup) {
 func (p *Placement) openBucket(at subqueueKey, k *key) *bucket {
 	sub, r := p.subqueues[at], at.request
 	if sub == nil {
-		sub = &subqueue{queue: at.queue, needs: at.needs, request: r, job: at.job}
+		sub = &subqueue{queue: at.queue, needs: at.needs, request: r, job: at.job, share: at.share}
 		p.subqueues[at] = sub
 		at.needs.subqueues = append(at.needs.subqueues, sub)
 		at.queue.subqueues = append(at.queue.subqueues, sub)
 		if at.job != nil {
 			at.job.subqueues = append(at.job.subqueues, sub)
+		}
+		if at.share != nil {
+			p.joinShare(sub)
 		}
 		if r != nil {
 			r.subqueues++
@@ -138,6 +143,9 @@ func (p *Placement) removeEmptyBucket(b *bucket) {
 		delete(p.subqueues, sub.key())
 		if sub.job != nil {
 			p.leaveJob(sub)
+		}
+		if sub.share != nil {
+			p.leaveShare(sub)
 		}
 		if r := sub.request; r != nil {
 			p.expiries.Remove(byEnd{sub})

@@ -27,7 +27,7 @@
 //
 // Each heap is ordered by its best candidate, so the best one that can start is at the top. A
 // part of the tree that cannot start leaves its heap, and costs the others nothing. turn.go
-// describes how the keys of a queue take turns.
+// describes how the keys of a queue take turns, and owner.go how the jobs of different owners do.
 //
 // # Requests
 //
@@ -37,5 +37,5 @@
 // the workers of each group (index.go). The time for this grows at worst with the number of different
 // requests, but not with the number of tasks. reserve.go keeps large requests from starving.
 //
-// The tree is not stored. Only queues and keys have a durable part, which goes to a Store.
+// The tree is not stored. Only queues, keys and shares have a durable part, which goes to a Store.
 package placement

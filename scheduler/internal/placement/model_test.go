@@ -2,6 +2,7 @@ package placement
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -13,6 +14,7 @@ type model struct {
 	tasks    []*modelTask
 	queues   map[string]*QueueRecord // also those without settings
 	keys     map[keyName]*KeyRecord
+	served   map[Share]uint64
 	reserved map[*modelWorker]*modelTask // in this round
 }
 
@@ -160,10 +162,39 @@ func (m *model) byTurn(a, b *modelTask) int {
 		cmp.Compare(a.order, b.order))
 }
 
-// next returns the tasks of which one must start next. There are two only if a better candidate with a
+// owners returns the owners that have tasks.
+func (m *model) owners() (list []string) {
+	for _, t := range m.tasks {
+		if o := t.Share.Owner; o != "" && !slices.Contains(list, o) {
+			list = append(list, o)
+		}
+	}
+	return list
+}
+
+func (m *model) byShare(a, b *modelTask) int {
+	running := func(s Share) int { return len(m.where(func(t *modelTask) bool { return t.Share == s && t.booked() })) }
+	return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(running(a.Share), running(b.Share)),
+		cmp.Compare(max(m.served[a.Share], a.order), max(m.served[b.Share], b.order)), cmp.Compare(a.order, b.order))
+}
+
+// next is nextAmong for all tasks, with the turns of owners.
+func (m *model) next(fair, exact bool) []*modelTask {
+	list := m.nextAmong(always, fair, exact)
+	if len(list) == 0 || list[0].Share.Owner == "" || len(m.owners()) == 1 {
+		return list
+	}
+	list = nil
+	for _, o := range m.owners() {
+		list = append(list, m.nextAmong(func(t *modelTask) bool { return t.Share.Owner == o }, fair, exact)...)
+	}
+	return []*modelTask{slices.MinFunc(list, m.byShare)}
+}
+
+// nextAmong returns the tasks of which one must start next. There are two only if a better candidate with a
 // key lacks a worker: it begins a turn of the keys unless Take has noticed that lack, or exact is set.
-func (m *model) next(fair, exact bool) (list []*modelTask) {
-	allowed := m.where(func(t *modelTask) bool { return t.candidate && m.obstacle(t) == NoWorker })
+func (m *model) nextAmong(is func(*modelTask) bool, fair, exact bool) (list []*modelTask) {
+	allowed := m.where(func(t *modelTask) bool { return is(t) && t.candidate && m.obstacle(t) == NoWorker })
 	slices.SortFunc(allowed, byRank)
 	startable := slices.DeleteFunc(slices.Clone(allowed), func(t *modelTask) bool { return m.workerFor(t) == nil && m.toReserve(t) == nil })
 	if len(startable) == 0 {
@@ -215,8 +246,11 @@ func (m *model) setQueue(name string, s Settings) {
 
 func always(*modelTask) bool { return true }
 
-// forgetKeys removes the keys without tasks whose rates no longer matter.
+// forgetKeys removes the keys without tasks whose rates no longer matter, and the shares without tasks.
 func (m *model) forgetKeys() {
+	maps.DeleteFunc(m.served, func(s Share, _ uint64) bool {
+		return len(m.where(func(t *modelTask) bool { return t.Share == s })) == 0
+	})
 	for name, k := range m.keys {
 		if m.count(name, always) == 0 && k.Next <= m.now {
 			delete(m.keys, name)
@@ -259,6 +293,7 @@ func (m *model) queueState(name string) (QueueState, []KeyState) {
 // records returns the content that the Store must have.
 func (m *model) records() *memoryStore {
 	s := newMemoryStore()
+	maps.Copy(s.shares, m.served)
 	for _, q := range m.queues {
 		if q.Settings != (Settings{}) {
 			s.PutQueue(*q)
@@ -276,13 +311,16 @@ func (m *model) records() *memoryStore {
 type memoryStore struct {
 	queues map[string]QueueRecord
 	keys   map[keyName]KeyRecord
+	shares map[Share]uint64
 }
 
 func newMemoryStore() *memoryStore {
-	return &memoryStore{map[string]QueueRecord{}, map[keyName]KeyRecord{}}
+	return &memoryStore{map[string]QueueRecord{}, map[keyName]KeyRecord{}, map[Share]uint64{}}
 }
 
 func (s *memoryStore) PutQueue(r QueueRecord)       { s.queues[r.Name] = r }
 func (s *memoryStore) DeleteQueue(name string)      { delete(s.queues, name) }
 func (s *memoryStore) PutKey(r KeyRecord)           { s.keys[keyName{r.Queue, r.Name}] = r }
 func (s *memoryStore) DeleteKey(queue, name string) { delete(s.keys, keyName{queue, name}) }
+func (s *memoryStore) PutShare(r ShareRecord)       { s.shares[r.Share] = r.Served }
+func (s *memoryStore) DeleteShare(name Share)       { delete(s.shares, name) }

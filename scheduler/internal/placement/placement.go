@@ -26,6 +26,8 @@ type Placement struct {
 	queues []*Queue // by name
 	keys   int      // number of keys in all queues
 	jobs   map[JobLimit]*job
+	shares map[Share]*share
+	owners map[string]*owner // those with live tasks, see owner.go
 	idle   heap.Heap[*key]
 	timers heap.Heap[*limiter] // limiters with waiting tasks that time will unblock
 
@@ -40,12 +42,13 @@ type Placement struct {
 
 	dirtyQueues []*Queue
 	dirtyKeys   []*key
+	dirtyShares []*share
 }
 
 // New returns a Placement with no workers and only the default queue.
 func New(store Store) *Placement {
 	p := &Placement{store: store, buckets: map[bucketKey]*bucket{}, subqueues: map[subqueueKey]*subqueue{}, needsSets: map[string]*needsSet{},
-		requests: map[RequestKey]*request{}, jobs: map[JobLimit]*job{}}
+		requests: map[RequestKey]*request{}, jobs: map[JobLimit]*job{}, shares: map[Share]*share{}, owners: map[string]*owner{}}
 	p.defaultBucket = p.openBucket(subqueueKey{queue: p.openQueue(DefaultQueue), needs: p.openNeedsSet(nil, nil)}, nil)
 	return p
 }
@@ -90,6 +93,15 @@ func (p *Placement) NextDeadline() (at int64) {
 // Next returns the best candidate that the limits allow and for which a worker may have room, or
 // nil. Keys take turns if fair is set. Pass the candidate to Take, and continue until Next returns nil.
 func (p *Placement) Next(fair bool) *Task {
+	t := p.nextInOrder(fair)
+	if t != nil && p.TakesTurns(t) && p.isOpen(t.bucket.subqueue) {
+		return p.nextOfOwners(t.priority, fair)
+	}
+	return t
+}
+
+// nextInOrder is Next without the turns of owners.
+func (p *Placement) nextInOrder(fair bool) *Task {
 	if p.asking.Len() > 0 || len(p.reservations) > 0 {
 		return p.nextOfAll(fair)
 	}

@@ -27,6 +27,7 @@ func TestAgainstModel(t *testing.T) {
 		d.p = New(d.store)
 		d.asking = d.exact && rapid.Bool().Draw(t, "requests")
 		d.limited = rapid.Bool().Draw(t, "limits of jobs")
+		d.shared, d.served = d.exact && rapid.Bool().Draw(t, "owners"), map[Share]uint64{}
 		d.jobLimits = map[string]JobLimit{"j1": {"j1", 1}, "j2": {"j2", 2}}
 		d.queues, d.keys = map[string]*QueueRecord{}, map[keyName]*KeyRecord{}
 		for _, name := range queueNames {
@@ -54,6 +55,7 @@ type driver struct {
 	exact     bool
 	asking    bool // tasks can have requests
 	limited   bool // tasks can have the limit of a job
+	shared    bool // tasks can have owners
 	jobLimits map[string]JobLimit
 	last      uint64 // newest order
 }
@@ -169,6 +171,9 @@ func (d *driver) submit() {
 	if d.asking && d.one(2) {
 		t.Request = d.drawRequest()
 	}
+	if d.shared && !d.one(4) {
+		t.Share = Share{Owner: pick(d, []string{"ann", "bob", "cy"}), Queue: t.queue()}
+	}
 	if d.one(2) {
 		t.holder = pick(d, d.workers)
 	}
@@ -235,9 +240,14 @@ func (d *driver) release(t *modelTask) {
 	w.Exclusive = w.Exclusive && !t.alone
 	w.Busy = d.busy(w)
 	served := uint64(0)
-	if d.fair && t.Key != "" {
+	if turns := t.Share.Owner != "" && len(d.owners()) > 1; turns || d.fair && t.Key != "" {
 		served = d.nextOrder()
-		d.keys[t.key()].Served = served
+		if turns {
+			d.served[t.Share] = served
+		}
+		if t.Key != "" {
+			d.keys[t.key()].Served = served
+		}
 	}
 	d.p.Release(Booking{&t.task, &w.Worker, d.load(w) == load}, served)
 }
@@ -353,6 +363,9 @@ func (d *driver) reload() {
 	d.p.SetTime(d.now)
 	for _, q := range d.store.queues {
 		d.p.LoadQueue(q)
+	}
+	for name, served := range d.store.shares {
+		d.p.LoadShare(ShareRecord{name, served})
 	}
 	for _, k := range d.store.keys {
 		d.p.LoadKey(k)

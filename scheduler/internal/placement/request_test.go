@@ -79,7 +79,7 @@ func (m *model) toReserve(t *modelTask) (best *modelWorker) {
 	}
 	for _, w := range m.workers {
 		r := m.reserved[w]
-		if r != nil && r.queue() == t.queue() && r.JobLimit == t.JobLimit && slices.Equal(r.Needs, t.Needs) && r.Request.Key() == t.Request.Key() {
+		if r != nil && r.queue() == t.queue() && r.JobLimit == t.JobLimit && r.Share == t.Share && slices.Equal(r.Needs, t.Needs) && r.Request.Key() == t.Request.Key() {
 			return nil
 		}
 		if suits(w, t) && !w.capacity.Drain && w.capacity.Slots > 0 {

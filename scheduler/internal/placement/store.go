@@ -1,11 +1,13 @@
 package placement
 
-// Store keeps the durable part of queues and keys.
+// Store keeps the durable part of queues, keys and shares.
 type Store interface {
 	PutQueue(QueueRecord)
 	DeleteQueue(name string)
 	PutKey(KeyRecord)
 	DeleteKey(queue, name string)
+	PutShare(ShareRecord)
+	DeleteShare(Share)
 }
 
 // QueueRecord is the durable part of a queue that is paused or has limits.
@@ -42,7 +44,7 @@ func (p *Placement) touchLimiter(l *limiter) {
 	}
 }
 
-// Settle writes the changed queues and keys to the Store.
+// Settle writes the changed queues, keys and shares to the Store.
 func (p *Placement) Settle() {
 	for _, q := range p.dirtyQueues {
 		q.dirty = false
@@ -63,11 +65,20 @@ func (p *Placement) Settle() {
 			k.stored = false
 		}
 	}
-	p.dirtyQueues, p.dirtyKeys = p.dirtyQueues[:0], p.dirtyKeys[:0]
+	for _, s := range p.dirtyShares {
+		s.dirty = false
+		if s.subqueues > 0 {
+			p.store.PutShare(s.ShareRecord)
+			s.stored = true
+		}
+	}
+	p.dirtyQueues, p.dirtyKeys, p.dirtyShares = p.dirtyQueues[:0], p.dirtyKeys[:0], p.dirtyShares[:0]
 }
 
-// Unsettled returns the number of queues and keys that have changed since the last Settle.
-func (p *Placement) Unsettled() int { return len(p.dirtyQueues) + len(p.dirtyKeys) }
+// Unsettled returns the number of queues, keys and shares that have changed since the last Settle.
+func (p *Placement) Unsettled() int {
+	return len(p.dirtyQueues) + len(p.dirtyKeys) + len(p.dirtyShares)
+}
 
 // LoadQueue adds a queue from the Store, before any task joins.
 func (p *Placement) LoadQueue(r QueueRecord) {
@@ -79,6 +90,11 @@ func (p *Placement) LoadQueue(r QueueRecord) {
 func (p *Placement) LoadKey(r KeyRecord) {
 	k := p.openKey(p.openQueue(r.Queue), r.Name)
 	k.stored, k.limiter.next, k.served = true, r.Next, r.Served
+}
+
+// LoadShare adds a share from the Store, before any task joins.
+func (p *Placement) LoadShare(r ShareRecord) {
+	p.shares[r.Share] = &share{ShareRecord: r, stored: true}
 }
 
 // Loaded blocks the queues, keys and jobs whose limits are reached. Call it when all records, tasks and

@@ -19,6 +19,7 @@ type Demand struct {
 	Queue    string   // empty means DefaultQueue
 	Key      string   // empty: the limits of keys do not apply
 	JobLimit JobLimit
+	Share    Share
 	Request  Request
 	Avoid    []Avoid // see avoid.go
 }
@@ -36,8 +37,8 @@ func (p *Placement) Join(t *Task, d Demand) {
 }
 
 func (p *Placement) bucketFor(d Demand) *bucket {
-	r, j := p.openRequest(&d.Request), p.openJob(d.JobLimit)
-	if len(d.Needs) == 0 && d.Queue == "" && d.Key == "" && r == nil && j == nil && len(d.Avoid) == 0 {
+	r, j, s := p.openRequest(&d.Request), p.openJob(d.JobLimit), p.openShare(d.Share)
+	if len(d.Needs) == 0 && d.Queue == "" && d.Key == "" && r == nil && j == nil && s == nil && len(d.Avoid) == 0 {
 		return p.defaultBucket
 	}
 	q := p.defaultBucket.subqueue.queue
@@ -48,7 +49,7 @@ func (p *Placement) bucketFor(d Demand) *bucket {
 	if d.Key != "" {
 		k = p.openKey(q, d.Key)
 	}
-	return p.openBucket(subqueueKey{q, p.openNeedsSet(d.Needs, newAvoidance(d.Avoid, r)), r, j}, k)
+	return p.openBucket(subqueueKey{q, p.openNeedsSet(d.Needs, newAvoidance(d.Avoid, r)), r, j, s}, k)
 }
 
 // Leave is the opposite of Join. The task must be neither a candidate nor booked. Leave does nothing

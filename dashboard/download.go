@@ -1,0 +1,152 @@
+package dashboard
+
+import (
+	"archive/tar"
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"net/http"
+	"time"
+
+	"farm/tasks"
+)
+
+// MaxDownloads is the number of downloads that a server sends at the same time. Further ones wait.
+const MaxDownloads = 4
+
+// download is a file with the results or the created files of a finished job.
+type download struct {
+	extension, contentType string
+	write                  func(context.Context, *tasks.Client, *tasks.Job, io.Writer) error
+}
+
+// serveDownload streams a download. Browsers save it, and never show it.
+func (s *Server) serveDownload(w http.ResponseWriter, r *http.Request, d download, v *visit) {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	defer context.AfterFunc(v.ctx, cancel)()
+	job, err := s.beginDownload(ctx, v)
+	if err != nil {
+		http.Error(w, err.Error(), statusOf(err))
+		return
+	}
+	defer func() { <-s.downloads }()
+	w.Header().Set("Content-Type", d.contentType)
+	w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": job.ID + d.extension}))
+	out := &pacedWriter{w: w}
+	buffered := bufio.NewWriter(out)
+	if err = d.write(ctx, v.client, job, buffered); err == nil {
+		err = buffered.Flush()
+	}
+	switch {
+	case err != nil && out.begun:
+		panic(http.ErrAbortHandler) // breaks the connection, so that the browser does not take the file for complete
+	case err != nil:
+		w.Header().Del("Content-Disposition")
+		http.Error(w, err.Error(), statusOf(err))
+	}
+}
+
+// beginDownload returns the job of a download, and takes an element of s.downloads.
+func (s *Server) beginDownload(ctx context.Context, v *visit) (*tasks.Job, error) {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
+	job, err := v.client.Job(ctx, v.arg("id"))
+	switch {
+	case err != nil:
+		return nil, err
+	case job.Finished.IsZero():
+		return nil, fmt.Errorf("%w: job %s has not ended", tasks.ErrConflict, job.ID)
+	}
+	select {
+	case s.downloads <- struct{}{}:
+		return job, nil
+	case <-ctx.Done():
+		return nil, fmt.Errorf("%w: the dashboard is busy with %d other downloads", tasks.ErrUnavailable, MaxDownloads)
+	}
+}
+
+// pacedWriter gives each write its own time, so that a download can take longer than a page.
+type pacedWriter struct {
+	w     http.ResponseWriter
+	begun bool
+}
+
+func (p *pacedWriter) Write(b []byte) (int, error) {
+	p.begun = true
+	_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(sendTimeout)) // not every ResponseWriter has deadlines
+	return p.w.Write(b)
+}
+
+// resultLine is an input with its outcome, as "farm job results --with-inputs" prints it.
+type resultLine struct {
+	Input  json.RawMessage `json:"input"`
+	Result json.RawMessage `json:"result"`
+	Error  *resultError    `json:"error"`
+}
+
+type resultError struct {
+	Kind    string   `json:"kind"`
+	Message string   `json:"message"`
+	Stack   []string `json:"stack,omitempty"`
+}
+
+func writeResults(ctx context.Context, c *tasks.Client, job *tasks.Job, w io.Writer) error {
+	lines := json.NewEncoder(w)
+	lines.SetEscapeHTML(false)
+	for r, err := range c.JobResultsWith(ctx, job.ID, tasks.ResultOptions{}) {
+		if err != nil {
+			return unlessAllSent(err)
+		}
+		line := resultLine{Input: r.Input, Result: r.Value}
+		if e := r.Error; e != nil {
+			line.Error = &resultError{e.Kind, e.Message, e.Stack}
+		}
+		if err := lines.Encode(line); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unlessAllSent returns nil for the errors that follow a job's last result. The page shows that a job lacks the end of its input, and
+// the archive has a folder for files with the same name.
+func unlessAllSent(err error) error {
+	if errors.Is(err, tasks.ErrFileConflict) || errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+func writeFiles(ctx context.Context, c *tasks.Client, job *tasks.Job, w io.Writer) error {
+	out := archive{tar.NewWriter(w), job.Finished.Truncate(time.Second)}
+	for _, err := range c.JobResultsWith(ctx, job.ID, tasks.ResultOptions{EachFile: out}) {
+		if err := unlessAllSent(err); err != nil {
+			return err
+		}
+	}
+	return out.Close()
+}
+
+// archive is a tar archive of created files.
+type archive struct {
+	*tar.Writer
+	modified time.Time
+}
+
+// ReceiveFile implements tasks.FileReceiver.
+func (a archive) ReceiveFile(f tasks.CreatedFile, content io.Reader) error {
+	h := &tar.Header{Typeflag: tar.TypeReg, Name: f.Path, Size: f.Size, Mode: int64(f.Mode.Perm()), ModTime: a.modified}
+	if f.Mode.IsDir() {
+		h.Typeflag, h.Name = tar.TypeDir, f.Path+"/"
+	}
+	if err := a.WriteHeader(h); err != nil {
+		return err
+	}
+	_, err := io.Copy(a, content)
+	return err
+}

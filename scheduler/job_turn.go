@@ -1,0 +1,58 @@
+package scheduler
+
+import (
+	"strings"
+
+	"farm/internal/chunk"
+	"farm/internal/wire"
+	"farm/scheduler/internal/placement"
+)
+
+// The jobs of different tokens take turns, see owner.go in internal/placement. The record Y/<hash> remembers the last turn of a share.
+
+const sharePrefix = "Y/"
+
+// shareOf returns the share of a task of the job. It must stay the same while the task is live. j can be nil.
+func (j *Job) shareOf(t *TaskRecord, level uint64) placement.Share {
+	if j == nil || j.By == "" || level < fairTokens {
+		return placement.Share{}
+	}
+	s := placement.Share{Owner: j.By, Queue: t.Options.queue()}
+	if o := t.Options; o != nil {
+		s.Needs = strings.Join(o.Needs, "\x00")
+		s.Counted = o.Requires != nil && len(o.Requires.Counted) > 0
+	}
+	return s
+}
+
+// beginTurns gives the live tasks their shares when the farm has reached the level fairTokens.
+func beginTurns(s *State) {
+	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Job != "" && t.placing.Joined() }) {
+		s.placement.SetShare(&t.placing, s.jobs[t.Job].shareOf(t, s.Level), t.State == Running)
+	}
+}
+
+func appendShare(b []byte, s placement.Share) []byte {
+	return wire.AppendBool(wire.AppendString(wire.AppendString(wire.AppendString(b, s.Owner), s.Queue), s.Needs), s.Counted)
+}
+
+func shareKey(s placement.Share) string {
+	hash := chunk.HashOf(appendShare(nil, s))
+	return sharePrefix + string(hash[:])
+}
+
+func (r queueRecords) PutShare(s placement.ShareRecord) {
+	r.rec.Put(shareKey(s.Share), wire.AppendUint(appendShare([]byte{recordVersion}, s.Share), s.Served))
+}
+
+func (r queueRecords) DeleteShare(s placement.Share) { r.rec.Delete(shareKey(s)) }
+
+func (l queueList) loadShare(b []byte) error {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != recordVersion {
+		return &VersionError{"record of a turn", v, recordVersion}
+	}
+	s := placement.Share{Owner: r.String(), Queue: r.String(), Needs: r.String(), Counted: r.Bool()}
+	l.placement.LoadShare(placement.ShareRecord{Share: s, Served: r.Uint()})
+	return r.Done()
+}

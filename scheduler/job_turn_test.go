@@ -1,0 +1,179 @@
+package scheduler
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"farm/internal/dev/seeds"
+	"farm/internal/resources"
+)
+
+// lab is a farm with several users, whose tasks end in the order of their start.
+type lab struct {
+	*State
+	t       *testing.T
+	tokens  map[string]string
+	running []string
+}
+
+func newLab(t *testing.T, level uint64, slots uint32) *lab {
+	s := newSecuredState(t)
+	l := &lab{State: s.State, t: t, tokens: map[string]string{}}
+	for _, name := range []string{"a", "b", "c"} {
+		l.tokens[name] = s.create(adminGrant(name, Fingerprint{}), 0)
+	}
+	l.Level = level
+	l.do(&WorkerUp{Worker: "w", Incarnation: 1, Slots: slots, Offer: Offer{Amounts: resources.Amounts{CPUs: slots}}})
+	return l
+}
+
+// do applies a command to the state, and to a copy that has just been loaded. Both must start the same tasks.
+func (l *lab) do(c Command) {
+	l.t.Helper()
+	loaded := mustLoad(l.settled())
+	l.Effects()
+	if r := l.Step(c); r.Code != OK || loaded.Step(c) != r {
+		l.t.Fatalf("%+v: %+v", c, r)
+	}
+	for _, e := range l.effects {
+		if e.Kind == Assigned {
+			l.running = append(l.running, e.Task.ID)
+		}
+	}
+	if got, want := loaded.take(), l.take(); !slices.Equal(got, want) {
+		l.t.Fatalf("%+v: effects %q, after loading %q", c, want, got)
+	}
+}
+
+// submit opens a job with n tasks. The first letter of its ID is the user.
+func (l *lab) submit(job string, n int, o TaskOptions) {
+	l.t.Helper()
+	token := l.tokens[job[:1]]
+	l.do(&As{token, &OpenJob{ID: job}})
+	for i := range n {
+		l.do(&As{token, &Submit{ID: fmt.Sprint(job, ".", i), Job: job, Kind: Run, Options: &o}})
+	}
+}
+
+// finish ends up to n tasks, and returns their first letters.
+func (l *lab) finish(n int) (users string) {
+	l.t.Helper()
+	for ; n > 0 && len(l.running) > 0; n-- {
+		x := l.Task(takeFirst(&l.running))
+		users += x.ID[:1]
+		l.do(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: x.Incarnation, Status: Success, Duration: 100 * second})
+	}
+	return users
+}
+
+func cpus(n uint32) TaskOptions {
+	return TaskOptions{Requires: &Requirements{Amounts: resources.Amounts{CPUs: n}}}
+}
+
+func TestJobsOfTokensTakeTurns(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		level    uint64
+		ann, bob TaskOptions
+		want     string
+	}{
+		{"released", 3, TaskOptions{}, TaskOptions{}, "aaaaaabbb"},
+		{"plain", 4, TaskOptions{}, TaskOptions{}, "abababaaa"},
+		{"queues", 4, TaskOptions{Queue: "x"}, TaskOptions{Queue: "y"}, "abababaaa"},
+		{"keys", 4, TaskOptions{Key: "k"}, TaskOptions{Key: "k"}, "abababaaa"},
+		{"requests", 4, cpus(1), TaskOptions{}, "abababaaa"},
+	} {
+		l := newLab(t, c.level, 1)
+		l.submit("a", 6, c.ann)
+		l.submit("b", 3, c.bob)
+		if got := l.finish(100); got != c.want {
+			t.Errorf("%s: the order is %s, want %s", c.name, got, c.want)
+		}
+		for key := range l.settled() {
+			if strings.HasPrefix(key, sharePrefix) {
+				t.Errorf("%s: a turn is still stored", c.name)
+			}
+		}
+	}
+}
+
+func TestTurnsBeginWithTheirLevel(t *testing.T) {
+	l := newLab(t, 3, 1)
+	l.submit("a", 5, TaskOptions{})
+	l.submit("b", 2, TaskOptions{})
+	before := l.finish(2)
+	l.do(&RaiseLevel{fairTokens})
+	if got := before + " " + l.finish(100); got != "aa ababa" {
+		t.Errorf("the order is %s", got)
+	}
+}
+
+func TestTurnsKeepOtherOrders(t *testing.T) {
+	l := newLab(t, 4, 1)
+	l.submit("a1", 3, TaskOptions{})
+	l.submit("a2", 1, TaskOptions{})
+	l.do(&As{l.tokens["c"], &Submit{ID: "outside", Kind: Run}})
+	l.submit("b", 1, TaskOptions{})
+	l.do(&As{l.tokens["a"], &Submit{ID: "urgent", Job: "a2", Kind: Run, Priority: 1}})
+	var order []string
+	for len(l.running) > 0 {
+		order = append(order, l.running[0])
+		l.finish(1)
+	}
+	if want := []string{"a1.0", "urgent", "b.0", "a1.1", "a1.2", "a2.0", "outside"}; !slices.Equal(order, want) {
+		t.Errorf("the order is %q, want %q", order, want)
+	}
+}
+
+// A newcomer gets half of the slots and no more, however much the other user has run before.
+func TestTurnsHaveNoMemory(t *testing.T) {
+	l := newLab(t, 4, 4)
+	l.submit("a", 60, TaskOptions{})
+	l.finish(30)
+	l.submit("b", 30, TaskOptions{})
+	l.finish(4)
+	if got := l.finish(20); strings.Count(got, "a") != 10 {
+		t.Errorf("the order is %s", got)
+	}
+}
+
+// A task that needs the whole worker gets its turn too, although the small tasks of another user were first.
+func TestLargeRequestGetsItsTurn(t *testing.T) {
+	l := newLab(t, 4, 4)
+	l.submit("a", 20, cpus(1))
+	l.submit("b", 1, cpus(4))
+	if got := l.finish(6); got != "aaaaba" {
+		t.Errorf("the order is %s", got)
+	}
+}
+
+// Whatever the jobs ask for, all their tasks run, and a loaded state decides the same after each command.
+func TestTurnsInRandomHistories(t *testing.T) {
+	for seed := range seeds.Range(10, 200) {
+		rnd := rand.New(rand.NewPCG(seed, 4))
+		l := newLab(t, 3+seed%2, 1+rnd.Uint32N(4))
+		for i := range 8 {
+			o := cpus(1 + rnd.Uint32N(l.Worker("w").Slots))
+			if rnd.IntN(2) == 0 {
+				o.Requires = nil
+			}
+			o.Queue, o.Key = []string{"", "q"}[rnd.IntN(2)], []string{"", "", "k", "l"}[rnd.IntN(4)]
+			job := fmt.Sprintf("%c%d", 'a'+rnd.IntN(3), i)
+			l.submit(job, 1+rnd.IntN(6), o)
+			if l.Level >= JobLimits && rnd.IntN(3) == 0 {
+				l.do(&LimitJob{job, 1})
+			}
+			if i == 3 && l.Level < fairTokens {
+				l.do(&RaiseLevel{fairTokens})
+			}
+			l.finish(rnd.IntN(4))
+		}
+		l.finish(100)
+		if len(l.tasks) > 0 {
+			t.Fatalf("seed %d: %d tasks never start", seed, len(l.tasks))
+		}
+	}
+}
