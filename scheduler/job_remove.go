@@ -111,7 +111,7 @@ func removeJob(s *State, c *RemoveJob) Result {
 		return noRoom("%d jobs are being removed, which is the limit", len(s.removals))
 	}
 	x := &removal{job: j.ID, by: j.By, created: j.Created, began: s.Clock, entry: s.finished.firstSince(j.Created)}
-	if r := x.allowed(s); r.Code != OK {
+	if r := removalAllowed(s, x); r.Code != OK {
 		return r
 	}
 	s.finished.remove(listedJob, j.ID, j.Finished)
@@ -124,12 +124,12 @@ func removeJob(s *State, c *RemoveJob) Result {
 		s.releaseFinished(t)
 	}
 	s.removals.add(x)
-	x.step(s)
+	stepRemoval(s, x)
 	return Result{Code: OK}
 }
 
-// allowed checks that no live task would go with the job, or needs a task that would.
-func (x *removal) allowed(s *State) Result {
+// removalAllowed checks that no live task would go with the job, or needs a task that would.
+func removalAllowed(s *State, x *removal) Result {
 	if live := s.live.where(x.owns); len(live) > 0 {
 		return refuse(Conflict, "job %s has submitted task %s, which has not ended: wait for it, or cancel it first", x.job, live[0].ID)
 	}
@@ -150,20 +150,20 @@ func (x *removal) allowed(s *State) Result {
 // removeMore continues the first removal.
 func removeMore(s *State) {
 	if len(s.removals) > 0 {
-		s.removals[0].step(s)
+		stepRemoval(s, s.removals[0])
 	}
 }
 
-// step does about removalWork.
-func (x *removal) step(s *State) {
+// stepRemoval does about removalWork.
+func stepRemoval(s *State, x *removal) {
 	for work := 0; work < removalWork && x.stage != removalDone; {
 		switch x.stage {
 		case removingListed:
-			work += x.removeListed(s)
+			work += removeListed(s, x)
 		case removingKept:
-			work += x.removeKept(s)
+			work += removeKept(s, x)
 		default:
-			work += x.removeRecords(s)
+			work += removeRecords(s, x)
 		}
 	}
 	if x.stage != removalDone {
@@ -176,7 +176,7 @@ func (x *removal) step(s *State) {
 }
 
 // removeListed searches one page of the list of finished tasks, and returns its work.
-func (x *removal) removeListed(s *State) (work int) {
+func removeListed(s *State, x *removal) (work int) {
 	f := &s.finished
 	x.entry = max(x.entry, f.first)
 	if x.entry >= f.next {
@@ -206,7 +206,7 @@ func (x *removal) removeListed(s *State) (work int) {
 }
 
 // removeKept searches some tasks with their own retention period, and returns its work.
-func (x *removal) removeKept(s *State) (work int) {
+func removeKept(s *State, x *removal) (work int) {
 	keys := firstKeys(s.rec, "k/", x.key)
 	for _, key := range keys {
 		if work >= removalWork {
@@ -226,7 +226,7 @@ func (x *removal) removeKept(s *State) (work int) {
 }
 
 // removeRecords removes some of the other records of the job, and returns their number.
-func (x *removal) removeRecords(s *State) (work int) {
+func removeRecords(s *State, x *removal) (work int) {
 	for _, prefix := range []string{"e/" + x.job + "/", orderPrefix(x.job)} {
 		for _, key := range firstKeys(s.rec, prefix, "") {
 			s.rec.Delete(key)

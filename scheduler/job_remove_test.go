@@ -54,6 +54,7 @@ func TestRemovalOfLargeJob(t *testing.T) {
 
 func TestRemovalNeedsTheRightsOfCancelling(t *testing.T) {
 	s := newSecuredState(t)
+	s.want(OK, "", &RaiseLevel{RemovedJobs})
 	bob := s.create(Grant{Name: "bob", Role: RoleRun, Namespaces: []string{"b"}, Queues: allNames}, 0)
 	reader := s.create(Grant{Name: "reader", Role: RoleRead, Namespaces: allNames, Queues: allNames, Handlers: allNames}, 0)
 	for id, token := range map[string]string{"admin": s.admin, "bob": bob} {

@@ -21,12 +21,15 @@ type lab struct {
 
 func newLab(t *testing.T, level uint64, slots uint32) *lab {
 	s := newSecuredState(t)
-	l := &lab{State: s.State, t: t, tokens: map[string]string{}}
+	l := &lab{t: t, tokens: map[string]string{}}
 	for _, name := range []string{"a", "b", "c"} {
 		l.tokens[name] = s.create(adminGrant(name, Fingerprint{}), 0)
 	}
+	l.State = s.State
 	l.Level = level
 	l.do(&WorkerUp{Worker: "w", Incarnation: 1, Slots: slots, Offer: Offer{Amounts: resources.Amounts{CPUs: slots}}})
+	l.do(&Submit{ID: "slow", Kind: Run}) // afterwards the worker gets no tasks in advance
+	l.finish(1)
 	return l
 }
 

@@ -95,6 +95,7 @@ func TestRun(t *testing.T) {
 		"Tables": f.testTables, "Advice": f.testAdvice, "Limit": f.testLimit, "Timers": f.testTimers,
 		"Shells": f.testShells,
 		"Attach": f.testAttach,
+		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 	}

@@ -30,7 +30,7 @@ func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
 	}
 	n.store.FSM.View(func(s *scheduler.State) { add(s.OpenJobs()) })
 	from := ""
-	for more := true; more && n.life.Ctx.Err() == nil; {
+	for more := q.State != "open" && q.State != "running"; more && n.life.Ctx.Err() == nil; {
 		n.store.FSM.View(func(s *scheduler.State) {
 			jobs := s.Jobs(from, jobsPerRead)
 			add(jobs)

@@ -116,7 +116,7 @@ func (p *Placement) releaseShare(t *Task, served uint64) {
 // nextOfOwners returns the candidate of the owner whose turn it is. An owner must have one with the priority that can act.
 func (p *Placement) nextOfOwners(priority int32, fair bool) *Task {
 	var best *Task
-	for _, o := range p.owners { // only minima
+	for _, o := range p.owners { // only maxima
 		if t := p.nextOf(o, priority, fair); t != nil && (best == nil || t.turnBefore(best)) {
 			best = t
 		}

@@ -50,7 +50,7 @@ func cases() []testCase {
 		{"stuck", testStuck}, {"many", testMany}, {"repeated", testRepeated}, {"content", testContent}, {"drain", testDrain}, {"drain is over", testDrainOver},
 		{"does not return", testNotReturning}, {"middleware", testMiddleware}, {"limits", testLimits}, {"name taken", testNameTaken},
 		{"drained worker", testDrainedWorker}, {"labels", testLabels}, {"order of priority", testPriority}, {"delay", testDelay}, {"job", testJob},
-		{"retried job", testRetryJob}, {"backoff", testBackoff}, {"deadline", testDeadline}, {"run at", testRunAt}, {"after", testAfter}, {"keep", testKeep}, {"cron", testCron}, {"cron changes", testCronChanges},
+		{"retried job", testRetryJob}, {"inspected and removed job", testRemoveJob}, {"backoff", testBackoff}, {"deadline", testDeadline}, {"run at", testRunAt}, {"after", testAfter}, {"keep", testKeep}, {"cron", testCron}, {"cron changes", testCronChanges},
 		{"parked", testParked}, {"cancel all", testCancelAll}, {"filter", testFilter}, {"labelled", testLabelled}, {"unique while", testUniqueWhile},
 		{"children", testChildren}, {"invalid text", testInvalidText}, {"any bytes", testAnyBytes}, {"raw result", testRawResult},
 		{"states", testStates}, {"closed client", testClosedClient}, {"unique key without a task", testUniqueGone},

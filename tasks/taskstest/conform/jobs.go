@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -62,4 +63,46 @@ func testRetryJob(t *testing.T, s *suite) {
 	if err != nil || !slices.ContainsFunc(jobs, func(j *tasks.Job) bool { return j.ID == id }) {
 		t.Errorf("the job is not listed: %v", err)
 	}
+}
+
+func testRemoveJob(t *testing.T, s *suite) {
+	ctx, name := t.Context(), newHandlerName()
+	id, err := s.OpenJob(ctx, tasks.JobSpec{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	inspect := func(cause string, leastBytes int64) {
+		t.Helper()
+		if j, err := s.InspectJob(ctx, id); err != nil || j.Waiting.Cause != cause || j.StoredBytes < leastBytes || j.StoredBytes > leastBytes+1000 {
+			t.Fatalf("%+v, %v; want the cause %q and about %d bytes", j, err, cause, leastBytes)
+		}
+	}
+	inspect("input", 0)
+	large := strings.Repeat("x", 10_000)
+	list, err := tasks.SubmitMany(ctx, s.Client, name, []string{large, large}, tasks.Task{Job: id})
+	if err != nil {
+		t.Fatal(err)
+	}
+	inspect("handler", 20_000)
+	if err := s.RemoveJob(ctx, id); !errors.Is(err, tasks.ErrConflict) {
+		t.Fatalf("the removal of an open job: %v", err)
+	}
+	if _, err := s.CancelJob(ctx, id); err != nil {
+		t.Fatal(err)
+	}
+	inspect("", 20_000)
+	if err := s.Drop(ctx, list[0].ID); err != nil {
+		t.Fatal(err)
+	}
+	inspect("", 10_000)
+	if err := s.RemoveJob(ctx, id); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Get(ctx, list[1].ID); !errors.Is(err, tasks.ErrNotFound) || !errors.Is(s.RemoveJob(ctx, id), tasks.ErrNotFound) {
+		t.Fatalf("the job or its task remains: %v", err)
+	}
+	if _, err := s.OpenJob(ctx, tasks.JobSpec{ID: id}); err != nil {
+		t.Fatal(err)
+	}
+	inspect("input", 0)
 }
