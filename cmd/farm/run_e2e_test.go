@@ -96,6 +96,7 @@ func TestRun(t *testing.T) {
 		"Conflicts": f.testConflicts, "Discarded": f.testDiscarded, "FailedRuns": f.testFailedRuns, "Retry": f.testRetry, "InPlace": f.testInPlace,
 		"Shells": f.testShells, "RemainingProcesses": f.testRemainingProcesses, "SilentLosses": f.testSilentLosses,
 		"Attach": f.testAttach,
+		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 	}
