@@ -1792,6 +1792,7 @@ type Work struct {
 	Argv          []string `protobuf:"bytes,500,rep,name=argv,proto3" json:"argv,omitempty"`
 	Env           []string `protobuf:"bytes,501,rep,name=env,proto3" json:"env,omitempty"`                               // further variables of a command, as NAME=VALUE and sorted
 	KeepFiles     bool     `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // the files that the attempt creates belong to its result; the task has at most one input
+	Declared      []byte   `protobuf:"bytes,940,opt,name=declared,proto3" json:"declared,omitempty"`                     // with JobSpec.here: hash of the files on which the result depends; Submit.reuse needs it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1952,6 +1953,13 @@ func (x *Work) GetKeepFiles() bool {
 	return false
 }
 
+func (x *Work) GetDeclared() []byte {
+	if x != nil {
+		return x.Declared
+	}
+	return nil
+}
+
 type Submit struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1996,8 +2004,11 @@ type Submit struct {
 	// Number of lost workers that fails the task. 0: the default; -1: no number does. Nodes ignore this field
 	// below feature level 4.
 	FailAfterLosses int32 `protobuf:"varint,630,opt,name=fail_after_losses,json=failAfterLosses,proto3" json:"fail_after_losses,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// For a program or command with one input of a map: take the result of a kept successful task of the same token
+	// with the same work, if there is one. The farm then needs no input files. From feature level 4.
+	Reuse         bool `protobuf:"varint,940,opt,name=reuse,proto3" json:"reuse,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Submit) Reset() {
@@ -2245,6 +2256,13 @@ func (x *Submit) GetFailAfterLosses() int32 {
 		return x.FailAfterLosses
 	}
 	return 0
+}
+
+func (x *Submit) GetReuse() bool {
+	if x != nil {
+		return x.Reuse
+	}
+	return false
 }
 
 // RetryTask makes a failed or cancelled task run again.
@@ -5243,10 +5261,11 @@ type Task struct {
 	// As in Usage, for the last attempt after its end. A message would cost each task two allocations.
 	Cpu           int64     `protobuf:"varint,470,opt,name=cpu,proto3" json:"cpu,omitempty"`
 	PeakMemory    int64     `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`
-	Files         *Manifest `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`         // as in Complete. The farm keeps the chunks as long as the task
-	Discarded     string    `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"` // one of the files that the task has created, if it does not keep files
-	Notice        string    `protobuf:"bytes,740,opt,name=notice,proto3" json:"notice,omitempty"`       // a sentence of the worker that the user should read once for each job
-	Took          int64     `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`          // time on its worker, for a task of a map; 0 if it is not known
+	Files         *Manifest `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`                             // as in Complete. The farm keeps the chunks as long as the task
+	Discarded     string    `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"`                     // one of the files that the task has created, if it does not keep files
+	Notice        string    `protobuf:"bytes,740,opt,name=notice,proto3" json:"notice,omitempty"`                           // a sentence of the worker that the user should read once for each job
+	Took          int64     `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`                              // time on its worker, for a task of a map; 0 if it is not known
+	ReusedFrom    string    `protobuf:"bytes,940,opt,name=reused_from,json=reusedFrom,proto3" json:"reused_from,omitempty"` // task that has computed the result, if that is another one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5685,6 +5704,13 @@ func (x *Task) GetTook() int64 {
 		return x.Took
 	}
 	return 0
+}
+
+func (x *Task) GetReusedFrom() string {
+	if x != nil {
+		return x.ReusedFrom
+	}
+	return ""
 }
 
 // AttemptLog is the output of one attempt.
@@ -8103,6 +8129,8 @@ type Job struct {
 	FoldCancelled uint64   `protobuf:"varint,527,opt,name=fold_cancelled,json=foldCancelled,proto3" json:"fold_cancelled,omitempty"` // the same for fold_failed
 	Concurrency   uint32   `protobuf:"varint,650,opt,name=concurrency,proto3" json:"concurrency,omitempty"`                          // see LimitJob
 	Unseen        string   `protobuf:"bytes,740,opt,name=unseen,proto3" json:"unseen,omitempty"`                                     // with spec.here: names the workers that have lately not seen its folder, and says why
+	Reuses        bool     `protobuf:"varint,940,opt,name=reuses,proto3" json:"reuses,omitempty"`                                    // its tasks ask for earlier results
+	Reused        uint64   `protobuf:"varint,941,opt,name=reused,proto3" json:"reused,omitempty"`                                    // inputs among done that have got one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8317,6 +8345,20 @@ func (x *Job) GetUnseen() string {
 		return x.Unseen
 	}
 	return ""
+}
+
+func (x *Job) GetReuses() bool {
+	if x != nil {
+		return x.Reuses
+	}
+	return false
+}
+
+func (x *Job) GetReused() uint64 {
+	if x != nil {
+		return x.Reused
+	}
+	return 0
 }
 
 type JobList struct {
@@ -14138,7 +14180,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xfd\x04\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\x9a\x05\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -14159,14 +14201,15 @@ const file_farm_proto_rawDesc = "" +
 	"\x04argv\x18\xf4\x03 \x03(\tR\x04argv\x12\x11\n" +
 	"\x03env\x18\xf5\x03 \x03(\tR\x03env\x12\x1e\n" +
 	"\n" +
-	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x1a7\n" +
+	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x12\x1b\n" +
+	"\bdeclared\x18\xac\a \x01(\fR\bdeclared\x1a7\n" +
 	"\tArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xa8\a\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xbf\a\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -14202,7 +14245,8 @@ const file_farm_proto_rawDesc = "" +
 	"\tresources\x18\xce\x03 \x03(\v2\x1e.farm.v1.Submit.ResourcesEntryR\tresources\x12\x1b\n" +
 	"\bduration\x18\xcf\x03 \x01(\x03R\bduration\x121\n" +
 	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12+\n" +
-	"\x11fail_after_losses\x18\xf6\x04 \x01(\x05R\x0ffailAfterLosses\x1a<\n" +
+	"\x11fail_after_losses\x18\xf6\x04 \x01(\x05R\x0ffailAfterLosses\x12\x15\n" +
+	"\x05reuse\x18\xac\a \x01(\bR\x05reuse\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"5\n" +
@@ -14421,7 +14465,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xa9\r\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xcb\r\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -14487,7 +14531,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1d\n" +
 	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x17\n" +
 	"\x06notice\x18\xe4\x05 \x01(\tR\x06notice\x12\x13\n" +
-	"\x04took\x18\x90\x04 \x01(\x03R\x04took\"\xa7\x01\n" +
+	"\x04took\x18\x90\x04 \x01(\x03R\x04took\x12 \n" +
+	"\vreused_from\x18\xac\a \x01(\tR\n" +
+	"reusedFrom\"\xa7\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
@@ -14703,7 +14749,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xd9\x05\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\x8b\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -14739,7 +14785,9 @@ const file_farm_proto_rawDesc = "" +
 	"\tcancelled\x18\x8e\x04 \x01(\x04R\tcancelled\x12&\n" +
 	"\x0efold_cancelled\x18\x8f\x04 \x01(\x04R\rfoldCancelled\x12!\n" +
 	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\x12\x17\n" +
-	"\x06unseen\x18\xe4\x05 \x01(\tR\x06unseen\"+\n" +
+	"\x06unseen\x18\xe4\x05 \x01(\tR\x06unseen\x12\x17\n" +
+	"\x06reuses\x18\xac\a \x01(\bR\x06reuses\x12\x17\n" +
+	"\x06reused\x18\xad\a \x01(\x04R\x06reused\"+\n" +
 	"\aJobList\x12 \n" +
 	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xf2\x04\n" +
 	"\x06Status\x12\x16\n" +

@@ -43,6 +43,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		held.addTask(t)
 		return s.blobs.chunks.checkComplete(t.LargeResult)
 	})
+	each(reusablePrefix, reusableTasks{s.rec}.check)
 	each(checkpointPrefix, s.checkpoints.checkData)
 	each("h/", func(_ string, b []byte) error {
 		j, err := decodeJob(b)

@@ -40,6 +40,7 @@
 //	scheduleList     the schedules and their next times
 //	finishedList     finished tasks and jobs, in pages
 //	keptTasks        finished tasks with their own retention period
+//	reusableTasks    the successful tasks of each fingerprint
 //	parkedTasks      the number of failed tasks of each queue
 //
 // Package internal/placement chooses the next task and its worker. workerList and queueList pass their
@@ -83,6 +84,7 @@
 //	F                         marks a farm whose list of finished tasks is in pages
 //	F/<page>                  64 entries of the list of finished tasks and jobs, oldest first
 //	k/<task>                  a finished task with its own retention period
+//	r/<hash>                  the newest successful tasks with a fingerprint
 //	C/<task>/<input>          a checkpoint: its attempt, time, size and basis
 //	d/<task>/<input>          the data of a checkpoint
 //	P                         marks a farm that counts parked tasks

@@ -54,6 +54,8 @@ type Job struct {
 	// Concurrency is the number of its attempts that can run at the same time, or 0 for any number. See LimitJob.
 	Concurrency uint32
 
+	Reuse JobReuse
+
 	// Attached has the attachments that its tasks inherit, or is nil.
 	Attached *Attachments
 
@@ -86,6 +88,10 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == limitedVersion {
 		concurrency, v = uint32(r.Uint()), r.Byte()
 	}
+	var reuse JobReuse
+	if v == reusingVersion {
+		reuse, v = JobReuse{Asked: true, Inputs: r.Uint()}, r.Byte()
+	}
 	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
@@ -94,6 +100,7 @@ func decodeJob(b []byte) (*Job, error) {
 	j.CPUMicros, j.PeakKiB = usage.CPUMicros, usage.PeakKiB
 	j.Attached, j.released = attached, released
 	j.Concurrency = concurrency
+	j.Reuse = reuse
 	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
@@ -163,6 +170,9 @@ func (j *Job) append(b []byte) []byte {
 	}
 	if j.Concurrency > 0 {
 		b = wire.AppendUint(append(b, limitedVersion), uint64(j.Concurrency))
+	}
+	if j.Reuse.Asked {
+		b = wire.AppendUint(append(b, reusingVersion), j.Reuse.Inputs)
 	}
 	b = append(b, format)
 	b = wire.AppendString(b, j.ID)

@@ -352,7 +352,7 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement, requir
 	}
 	n := s.copyTask(t, it.ID, it.Body)
 	if requires != nil {
-		n.options().Requires = requires
+		n.options().setRequirements(requires)
 	}
 	n.inheritSetback(t, s.Level)
 	s.setInputs(n, 1) // each input is tried again in a task of its own

@@ -125,6 +125,8 @@ const (
 	lossLimits = 4
 	// JobLimits is the level from which a job can limit its running attempts, see job_limit.go.
 	JobLimits = 4
+	// ReusedResults is the level from which a task can get the result of an earlier one, see task_reuse.go.
+	ReusedResults = 4
 	// ClientFolders is the level from which commands can run in the folder of their client, see worker_folder.go.
 	ClientFolders = 4
 )

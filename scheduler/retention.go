@@ -21,13 +21,14 @@ func (s *State) retainTask(t *TaskRecord, size uint64) {
 		s.checkpoints.remove(t.ID)
 	}
 	kind, keep := byte(listedTask), t.timing().Keep
-	if t.LargeResult != nil || t.holds() || t.OutputFiles() != nil {
+	if t.LargeResult != nil || t.holds() || t.OutputFiles() != nil || t.reusable() {
 		kind = listedLarge
 	}
 	if t.parked() {
 		kind = listedParked
 	}
 	s.parked.add(t, 1)
+	reusableTasks{s.rec}.add(t)
 	if keep == 0 {
 		s.retain(kind, t.ID, size)
 		return
@@ -193,6 +194,7 @@ func (s *State) releaseFinished(t *TaskRecord) {
 func (s *State) deleteFinished(t *TaskRecord) {
 	s.finished.observe().Removed(t.ID, t.Finished)
 	s.blobs.chunks.unpin(t.LargeResult)
+	reusableTasks{s.rec}.remove(t)
 	s.rec.Delete("t/" + t.ID)
 }
 

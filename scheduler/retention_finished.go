@@ -48,7 +48,7 @@ const (
 	listedNothing = 0 // the task or job is live again or was removed
 	listedTask    = 't'
 	listedParked  = 'p' // parked, see retention_parked.go; can have a large result
-	listedLarge   = 'T' // has a large result, attachments or output files, and is not parked
+	listedLarge   = 'T' // has a large result, attachments, output files or a fingerprint, and is not parked
 	listedJob     = 'h'
 )
 

@@ -83,6 +83,9 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		for _, child := range children { // before the task, and perhaps its job, becomes final
 			s.createTask(child, t, t.By)
 		}
+		if len(c.Submits) > 0 && t.Options != nil { // a task that reuses the result would not submit them
+			t.Options.Fingerprint = nil
+		}
 		t.LargeResult = c.LargeResult
 		s.blobs.keepOutputFiles(t, c.Files, s.Clock)
 		s.finish(t, Succeeded, c.Outcome)

@@ -42,6 +42,8 @@ type TaskOptions struct {
 	// FailAfterLosses is the number of lost workers that fails the task, see task_losses.go. 0 means
 	// MaxLosses + 1, and -1 that no number does.
 	FailAfterLosses int32
+	// Fingerprint is nil unless the task can reuse a result, or give its own to others. See task_reuse.go.
+	Fingerprint *Fingerprint
 
 	singledOut bool            // the task runs alone until it loses a worker again, see settleLoss
 	released   bool            // the task no longer holds Attached
@@ -52,23 +54,24 @@ type TaskOptions struct {
 
 // Tags of options. A tag is never used again for another option.
 const (
-	optNeeds      = 1
-	optQueue      = 2
-	optKey        = 3
-	optUnique     = 4
-	optSpan       = 40
-	optSharing    = 50
-	optTrace      = 60
-	optWork       = 70
-	optRequires   = 80
-	optAttached   = 100
-	optReleased   = 101
-	optFiles      = 102
-	optSetbacks   = 110
-	optResumable  = 120
-	optLossLimit  = 130
-	optSingledOut = 131
-	optNewest     = optSingledOut
+	optNeeds       = 1
+	optQueue       = 2
+	optKey         = 3
+	optUnique      = 4
+	optSpan        = 40
+	optSharing     = 50
+	optTrace       = 60
+	optWork        = 70
+	optRequires    = 80
+	optAttached    = 100
+	optReleased    = 101
+	optFiles       = 102
+	optSetbacks    = 110
+	optResumable   = 120
+	optLossLimit   = 130
+	optSingledOut  = 131
+	optFingerprint = 180
+	optNewest      = optFingerprint
 )
 
 // Prefixes of the labels and handlers in TaskOptions.Needs and Worker.Has.
@@ -147,6 +150,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.singledOut {
 		w.put(optSingledOut, nil)
 	}
+	if o.Fingerprint != nil {
+		w.put(optFingerprint, o.Fingerprint.append(w.room[:0]))
+	}
 }
 
 // set decodes the option with a tag.
@@ -174,6 +180,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Attached = readAttachments(r)
 	case optLossLimit:
 		o.FailAfterLosses = int32(r.Int())
+	case optFingerprint:
+		o.Fingerprint = readFingerprint(r)
 	case optSingledOut:
 		o.singledOut = true
 	case optReleased:
@@ -203,7 +211,7 @@ func (o *TaskOptions) None() bool {
 		return false
 	}
 	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none() &&
-		o.Attached == nil && !o.released && o.files == nil && o.setbacks == nil && o.resumable == nil
+		o.Attached == nil && !o.released && o.files == nil && o.setbacks == nil && o.resumable == nil && o.Fingerprint == nil
 }
 
 func (o *TaskOptions) append(b []byte) []byte {
@@ -269,7 +277,7 @@ func (s *State) optionsAllowed(c *Submit) Result {
 	if c.Job != "" && o.Unique != nil {
 		return refuse(Invalid, "a task of a job cannot have a unique key")
 	}
-	if r := o.lossLimitAllowed(s.Level); r.Code != OK {
+	if r := firstRefusal(o.lossLimitAllowed(s.Level), c.fingerprintAllowed(s.Level)); r.Code != OK {
 		return r
 	}
 	return firstRefusal(s.queues.requirementsAllowed(o, s.Level), s.queues.hasRoomFor(o, s.Level))
@@ -291,7 +299,7 @@ func propertiesAllowed(what string, things []string, most int) Result {
 // clone copies the options of a command. The bytes of a command belong to the log.
 func (o *TaskOptions) clone() *TaskOptions {
 	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace, Work: o.Work,
-		Requires: o.Requires, Attached: o.Attached, FailAfterLosses: o.FailAfterLosses}
+		Requires: o.Requires, Attached: o.Attached, FailAfterLosses: o.FailAfterLosses, Fingerprint: o.Fingerprint}
 	if o.Unique != nil {
 		u := *o.Unique
 		c.Unique = &u

@@ -12,6 +12,12 @@ func (s *State) submit(c *Submit, by string) Result {
 		return Result{Code: Duplicate, Order: t.Order}
 	}
 	c = s.withProgram(c, nil)
+	if c.Options.fingerprint() != nil && c.fingerprintAllowed(s.Level).Code == OK {
+		c = c.withWholeFingerprint(s.jobs[c.Job], by)
+		if earlier := reusableFor(s, c); earlier != nil {
+			return submitReusing(s, c, earlier, by)
+		}
+	}
 	if r := s.submitAllowed(c, nil, nil); r.Code != OK {
 		return r
 	}
@@ -20,7 +26,9 @@ func (s *State) submit(c *Submit, by string) Result {
 			return r
 		}
 	}
-	return Result{Code: OK, Order: s.createTask(c, nil, by).Order}
+	t := s.createTask(c, nil, by)
+	noteFingerprint(s, t)
+	return Result{Code: OK, Order: t.Order}
 }
 
 // submitAllowed checks a submission. For a submission by a task, parent is that task, and b has

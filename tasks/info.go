@@ -348,6 +348,7 @@ type Info struct {
 
 	Grants       []string // as in Task
 	CreatedBytes int64    // size of the created files with their names; 0 if it has kept none. See Client.SaveFiles
+	ReusedFrom   string   // task that has computed its result, if that is another one. See Map.Reuse
 	Discarded    string   // name of one file that it has created and lost, because it lacks KeepFiles; usually empty
 	Notice       string   // a sentence of the worker that the user should read once for each job; usually empty
 }
@@ -405,6 +406,7 @@ func newInfo(t *api.Task) *Info {
 	i.readTimes(t)
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())
+	i.ReusedFrom = t.GetReusedFrom()
 	i.Grants, i.created, i.CreatedBytes = grantsIn(t.GetNeeds()), t.GetFiles(), int64(t.GetFiles().GetSize())
 	i.Discarded, i.Notice = t.GetDiscarded(), t.GetNotice()
 	i.Labels, _ = label.SplitCapabilities(t.GetNeeds())
@@ -498,9 +500,16 @@ type Job struct {
 	// seen it, and says why. Only Client.Job returns Unseen, and Client.Jobs neither.
 	Folder, Unseen string
 
-	here       *api.Here
+	here *api.Here
+	// Reuse is as in Map. Reused is the number of inputs among Done that have got the result of an earlier task.
+	Reuse  bool
+	Reused uint64
+
 	cancelling bool // the job is cancelled, but some of its tasks have not ended
 }
+
+// Computed returns the number of inputs that have got their result by running.
+func (j *Job) Computed() uint64 { return j.Done - j.Reused }
 
 func newJob(j *api.Job) *Job {
 	job := &Job{ID: j.GetId(), By: j.GetBy(), State: j.GetState(), Total: j.GetTotal(), Spawned: j.GetSpawned(), Succeeded: j.GetSucceeded(), Failed: j.GetFailed(),
@@ -509,6 +518,7 @@ func newJob(j *api.Job) *Job {
 		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
 	job.Cancelled, job.FoldCancelled = j.GetCancelled(), j.GetFoldCancelled()
 	job.Concurrency = int(j.GetConcurrency())
+	job.Reuse, job.Reused = j.GetReuses(), j.GetReused()
 	if s := j.GetSpec(); s != nil {
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
 		job.here, job.Folder, job.Unseen = s.Here, s.Here.GetFolder().GetPath(), j.GetUnseen()

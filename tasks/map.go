@@ -62,6 +62,10 @@ type Map struct {
 	// With InputFiles or KeepFiles, each input has a task of its own.
 	InputFiles func(input json.RawMessage) ([]string, error) `json:"-"`
 	InputDir   string
+	// Reuse gives an input of a program or command the result and the files of a kept successful task of the same token
+	// that had the same work. Each input then has a task of its own. It needs feature level 4. See docs/jobs.md for
+	// what farm compares, and Job.Reused.
+	Reuse bool
 	// FoldNamespace and FoldCall, if set, name a namespace and a function of Source. farm calls the
 	// function in the namespace with each result, exactly once.
 	FoldNamespace string

@@ -20,7 +20,7 @@ func (s *Map) kind() *kinds.Kind { return kindOf(s.Handler, s.Program, s.Command
 
 // singleInputs reports whether each input has a task of its own.
 func (s *Map) singleInputs() bool {
-	return !s.kind().Has(kinds.Batch) || s.KeepFiles || s.InputFiles != nil
+	return !s.kind().Has(kinds.Batch) || s.KeepFiles || s.InputFiles != nil || s.Reuse
 }
 
 // cellFiles returns the files that the cells of the map can read.
@@ -65,7 +65,7 @@ func (s *Map) checkProgram() error {
 	case s.FoldCall == "" && s.Source != "":
 		return errors.New("a map of a program has Source only for a fold")
 	case s.Chunk > 1 && s.singleInputs():
-		return fmt.Errorf("it has the Chunk %d, but each input with files has a task of its own: leave Chunk out", s.Chunk)
+		return fmt.Errorf("it has the Chunk %d, but each input with files or Reuse has a task of its own: leave Chunk out", s.Chunk)
 	}
 	return nil
 }
@@ -91,6 +91,9 @@ func (m *mapper) check(ctx context.Context) error {
 		if err := m.c.conn.CheckLossLimit(ctx); err != nil {
 			return err
 		}
+	}
+	if err := m.checkReuse(ctx); err != nil {
+		return err
 	}
 	if n := m.spec.Concurrency; n != 0 && n != NoLimit {
 		if err := m.c.checkConcurrency(ctx, n); err != nil {

@@ -90,7 +90,7 @@ func (m *mapper) scanInput(position uint64, input json.RawMessage) (*parcel, []b
 	if err != nil {
 		return nil, nil, invalid(fmt.Errorf("%s: %w", what, err))
 	}
-	if len(paths) == 0 {
+	if len(paths) == 0 || m.spec.Here {
 		return nil, nil, nil
 	}
 	sources := make([]bundle.Source, len(paths))
@@ -115,7 +115,7 @@ func (m *mapper) scanInput(position uint64, input json.RawMessage) (*parcel, []b
 func (m *mapper) checkRoom(ctx context.Context) error {
 	var bytes int64
 	var stored []int64
-	if m.files != nil {
+	if m.files != nil && !m.spec.Reuse { // a reused input needs no room
 		stored = m.files.stored
 	}
 	switch job, err := m.c.Job(ctx, m.ID); {
@@ -223,6 +223,11 @@ func (s *fileSender) add(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if s.declared != nil && !s.found {
+		if err := s.declare(ctx, msg); err != nil {
+			return err
+		}
+	}
 	task := s.newMapTask()
 	if s.flow != nil {
 		if err := s.flow.wait(ctx); err != nil {
@@ -255,8 +260,8 @@ func (s *fileSender) send(ctx context.Context) error {
 			s.calls[i].GetSubmit().Attached = &api.Attachments{Input: p.manifest}
 		}
 	}
-	if err := s.c.doAllAttached(ctx, s.calls, parcels, func(int, *api.Reply) {}); err != nil {
-		return s.explain(err)
+	if err := s.submit(ctx, parcels); err != nil {
+		return err
 	}
 	for _, task := range s.group {
 		s.accepted(task)
@@ -265,26 +270,42 @@ func (s *fileSender) send(ctx context.Context) error {
 	return nil
 }
 
-// read sets the manifests of the group's parcels. If the tasks are new, it also uploads the parcels.
+// submit makes the calls of the group, whose parcels have their manifests.
+func (s *fileSender) submit(ctx context.Context, parcels []*parcel) (err error) {
+	calls := s.calls
+	if s.spec.Reuse && !s.exists {
+		if calls, parcels, err = s.offer(ctx); err != nil || len(calls) == 0 {
+			return s.explain(s.calls, err)
+		}
+		if err := s.c.upload(ctx, parcels, s.progress); err != nil {
+			return err
+		}
+	}
+	return s.explain(calls, s.c.doAllAttached(ctx, calls, parcels, func(int, *api.Reply) {}))
+}
+
+// read sets the manifests of the group's parcels. If the farm will need the parcels, it also uploads them.
 func (s *fileSender) read(ctx context.Context, parcels []*parcel) error {
-	if !s.exists {
+	if !s.exists && !s.spec.Reuse {
 		return s.c.upload(ctx, parcels, s.progress)
 	}
 	for _, p := range parcels {
 		if err := p.describeBundle(ctx); err != nil {
 			return err
 		}
-		s.progress.add(p.size)
+		if s.exists {
+			s.progress.add(p.size)
+		}
 	}
 	return nil
 }
 
-// explain names the input whose task the farm has refused.
-func (s *fileSender) explain(err error) error {
+// explain names the input whose task the farm has refused. err can be nil.
+func (s *fileSender) explain(calls []*api.Call, err error) error {
 	var failed *conn.CallError
 	if !errors.As(err, &failed) {
 		return err
 	}
-	position := s.group[failed.Index].first
+	position := calls[failed.Index].GetSubmit().Work.First
 	return fmt.Errorf("input %d (%.100s): %w", position, s.files.inputs[position], failed.Err)
 }

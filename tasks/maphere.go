@@ -50,7 +50,13 @@ func (m *mapper) loadHere(ctx context.Context) (err error) {
 	if err := argv.CheckEnv(here.Environment()); err != nil {
 		return invalid(err)
 	}
-	return nil
+	if m.spec.Reuse {
+		err = m.loadDeclared(ctx)
+	}
+	if err == nil && m.spec.InputFiles != nil {
+		m.files, err = m.listFiles(ctx)
+	}
+	return err
 }
 
 // openJobHere opens the job of a map with Here. A new job gets a new mark, and an existing one keeps its own.

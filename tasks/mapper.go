@@ -60,6 +60,7 @@ type mapper struct {
 	source      string         // cell of the job, or of its fold
 	template    *argv.Template // of a command
 	attachments attachments    // of the job
+	declared    []byte         // with Here and Reuse: hash of the files of all inputs
 	files       *inputFiles    // nil without Map.InputFiles
 
 	// openJob sets these fields with Map.Here.

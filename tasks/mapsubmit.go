@@ -219,6 +219,7 @@ func (m *mapper) request(wait bool) (*api.Submit, error) {
 	}
 	if err == nil {
 		msg.Work.Divisible = true
+		msg.Reuse, msg.Work.Declared = m.spec.Reuse, m.declared
 	}
 	if err == nil && m.folderNeed != "" {
 		msg.Needs = append(msg.Needs, m.folderNeed)

@@ -140,6 +140,7 @@ func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 	}
 	v.Kind, v.Needs, v.Key = o.Work, o.Needs, o.Key
 	v.Files = transfer.EncodeManifest(t.OutputFiles())
+	v.ReusedFrom = t.ReusedFrom()
 	if o.Sharing != nil {
 		v.Imports, v.RerunBy, v.Blocked = o.ImportNames(), o.Sharing.RerunBy, o.Sharing.Blocked
 	}
@@ -159,6 +160,7 @@ func Job(j *scheduler.Job) *api.Job {
 		FoldFailed: j.FoldFailed, LastFold: j.LastFold, FirstError: j.FirstError, Created: j.Created, Finished: j.Finished,
 		Inputs: j.Inputs, Done: j.Done, Retries: j.Round, Spawned: j.Spawned, By: j.By,
 		Incomplete: incomplete(j), Cancelling: j.Cancelled && j.Finished == 0, CpuMicros: int64(j.CPUMicros), PeakMemory: int64(j.PeakKiB) * resources.KiB}
+	v.Reuses, v.Reused = j.Reuse.Asked, j.Reuse.Inputs
 	switch {
 	case j.Finished != 0 && j.Cancelled:
 		v.State = "cancelled"

@@ -530,6 +530,9 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		case proto.Unmarshal(from.Outcome, &o) == nil:
 			if valueIsResult(s, from) {
 				o.Results = [][]byte{plainjson.OrNull(o.Value)}
+				if from.ReusedFrom() != "" { // the command may have run in a job without a fold
+					o.ResultType = argv.OutputType
+				}
 			}
 			transfer.FoldInputs(a, &o)
 		}

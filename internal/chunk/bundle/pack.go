@@ -39,6 +39,40 @@ type scanned struct {
 // Scan lists files and the content of folders, without reading the files. It follows links. It refuses
 // special files, names that clash, and more than the limits allow. The same file twice counts once.
 func Scan(sources ...Source) (*List, error) {
+	files, err := find(sources)
+	if err != nil {
+		return nil, err
+	}
+	l := &List{files: files}
+	for _, f := range files {
+		if err := l.index.Add(f.Entry); err != nil {
+			return nil, err
+		}
+	}
+	return l, nil
+}
+
+// Dump writes all that a bundle of the sources would contain, but for files of any size. The bytes are only for a hash.
+func Dump(w io.Writer, sources ...Source) (int64, error) {
+	files, err := find(sources)
+	if err != nil {
+		return 0, err
+	}
+	out := &counter{w: w}
+	for _, f := range files {
+		_, err := fmt.Fprintf(out, "%#v\n", f.Entry)
+		if err == nil && f.Kind != Folder {
+			err = f.copyTo(out)
+		}
+		if err != nil {
+			return out.n, err
+		}
+	}
+	return out.n, nil
+}
+
+// find returns the files and empty folders of the sources in the order of a bundle.
+func find(sources []Source) ([]scanned, error) {
 	s := scanner{found: map[string]scanned{}, folders: map[string]bool{}}
 	for _, source := range sources {
 		var err error
@@ -56,17 +90,14 @@ func Scan(sources ...Source) (*List, error) {
 		all = append(all, f)
 	}
 	slices.SortFunc(all, func(a, b scanned) int { return Compare(a.Name, b.Name) })
-	l := &List{files: all[:0]}
+	files := all[:0]
 	for i, f := range all {
 		if f.Kind == Folder && i+1 < len(all) && inside(all[i+1].Name, f.Name) {
 			continue // another source fills it
 		}
-		if err := l.index.Add(f.Entry); err != nil {
-			return nil, err
-		}
-		l.files = append(l.files, f)
+		files = append(files, f)
 	}
-	return l, nil
+	return files, nil
 }
 
 type scanner struct {

@@ -21,8 +21,15 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 			return
 		}
 	}
-	if s.Job != "" {
-		n.store.FSM.View(func(state *scheduler.State) { apiconv.AddSpan(cmd, s.Work, state.Job(s.Job)) })
+	if s.Job != "" || s.Reuse {
+		n.store.FSM.View(func(state *scheduler.State) {
+			apiconv.AddSpan(cmd, s.Work, state.Job(s.Job))
+			err = apiconv.AddFingerprint(state, cmd, s)
+		})
+	}
+	if err != nil {
+		c.Fail(api.Code_INVALID, "%v", err)
+		return
 	}
 	n.values.AddWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)

@@ -77,6 +77,11 @@ func (c *Conn) CheckHere(ctx context.Context) error {
 	return c.requireLevel(ctx, here.Level, here.ErrLevel)
 }
 
+// CheckReuse returns an error unless all nodes can reuse results.
+func (c *Conn) CheckReuse(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.ReuseLevel, taskopts.ErrReuseLevel)
+}
+
 // requireLevel returns ErrInvalid with the given reason if the farm is below a feature level.
 func (c *Conn) requireLevel(ctx context.Context, level uint64, reason error) error {
 	ok, err := c.AtLevel(ctx, level)

@@ -204,6 +204,9 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	}
 	line("inputs", j.Inputs)
 	line("done", j.Done)
+	if j.Reuse {
+		line("reused", reuseText(j)+"; "+unseenByReuse(j))
+	}
 	line("retries", j.Retries)
 	line("tasks", j.Total)
 	line("succeeded", j.Succeeded)

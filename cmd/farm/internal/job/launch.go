@@ -59,6 +59,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 		work.FileFlag(&o.shared),
 		work.KeepFilesFlag(&o.KeepFiles, "farm job results --out-dir"),
 		work.UseFlag(&o.Grants),
+		reuseFlag(&o.Reuse),
 		limitFlag(&o.Concurrency),
 		sshFlag(&o.hosts),
 		&cli.IntFlag{Name: "max-failures", Usage: "cancel the job when more than `N` inputs have failed; -1 means that any number may fail (default: 0)", Destination: &o.maxFailures},
@@ -135,6 +136,8 @@ func (o *jobOptions) openInputs(ctx context.Context) (in datafile.Inputs, err er
 	o.InputFiles, o.InputDir = o.inputs.sweep.filesOf, o.inputs.sweep.dir
 	if len(o.inputs.attached) > 0 {
 		o.InputFiles = o.filesOfInput
+	} else if o.Here && !o.Reuse { // nothing needs the files
+		o.InputFiles = nil
 	}
 	o.KeepFiles = o.KeepFiles || o.outDir != ""
 	if o.Shared, err = work.SharedFiles(o.shared); err != nil {
@@ -202,9 +205,13 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "job", Kind: o.kind(), Handler: o.Handler, Program: o.Program, Labels: o.Labels, Grants: o.Grants})
 	a.tellFewerSlots(ctx, conn, o, in.Total)
 	if o.detach {
-		return a.submitMap(ctx, conn, src, run, in.Total, o)
+		err = a.submitMap(ctx, conn, src, run, in.Total, o)
+	} else {
+		err = a.completeMap(ctx, conn, src, run, results, in.Total, o)
 	}
-	err = a.completeMap(ctx, conn, src, run, results, in.Total, o)
+	if submitted, _ := run.Progress(); o.Reuse && submitted > 0 && ctx.Err() == nil {
+		a.tellOfReuse(ctx, conn, run.ID)
+	}
 	if results.missedFile {
 		work.TellOfPrivateFolder(a.io, o.kind())
 	}

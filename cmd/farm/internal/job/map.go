@@ -121,9 +121,9 @@ func (o *mapOptions) validate() error {
 
 // checkKind refuses the options that the kind of the map lacks.
 func (o *mapOptions) checkKind() error {
-	files := len(o.inputs.sweep.patterns)+len(o.inputs.attached) > 0 || o.outDir != "" || o.KeepFiles
+	files := len(o.inputs.sweep.patterns)+len(o.inputs.attached) > 0 || o.outDir != "" || o.KeepFiles || o.Reuse
 	forPrograms := files || len(o.Grants)+len(o.build.Tags)+len(o.build.Archs) > 0
-	const flags = "--files, --attach, --out-dir, --keep-files, --use, --tags and --arch"
+	const flags = "--files, --attach, --out-dir, --keep-files, --reuse, --use, --tags and --arch"
 	switch folder := work.IsFolder(o.file); {
 	case o.Handler != "" && folder:
 		return cmdline.UsageErrorf("map: %s is a folder, but the fold of a handler is in a file", o.file)
@@ -137,7 +137,7 @@ func (o *mapOptions) checkKind() error {
 	case folder && o.Engine != "" && o.FoldCall == "":
 		return cmdline.UsageErrorf("map: a program is compiled, so --engine is only for its --fold")
 	case files && o.Chunk > 1:
-		return cmdline.UsageErrorf("map: with --files, --attach, --out-dir or --keep-files each input has a task of its own; remove --chunk")
+		return cmdline.UsageErrorf("map: with --files, --attach, --out-dir, --keep-files or --reuse each input has a task of its own; remove --chunk")
 	}
 	return nil
 }

@@ -60,6 +60,7 @@ type TaskJSON struct {
 
 	Uses         []string `json:"uses,omitempty" about:"grants that it needs, as in --use"`
 	CreatedBytes int64    `json:"created_bytes,omitempty" about:"size of the created files that farm keeps"`
+	ReusedFrom   string   `json:"reused_from,omitempty" about:"task that has computed the result, if --reuse has taken it from there"`
 	Discarded    string   `json:"discarded,omitempty" about:"name of one created file, if farm has not kept them"`
 	ProcessJSON           // only in task show
 }
@@ -87,6 +88,7 @@ func Task(i *tasks.Info) TaskJSON {
 		Results: i.Results, Causes: i.Causes, Submitted: Time(i.Submitted), Started: Time(i.Started), Finished: Time(i.Finished),
 		Waiting: i.Waiting, Alone: i.Alone, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked, NotBefore: Time(i.NotBefore), Awaits: i.Awaits}
 	t.CheckpointBytes, t.CheckpointSaved = i.CheckpointBytes, Time(i.CheckpointSaved)
+	t.ReusedFrom = i.ReusedFrom
 	t.UsageJSON, t.Uses, t.CreatedBytes, t.Discarded = usageJSON(i.Usage), i.Grants, i.CreatedBytes, i.Discarded
 	for _, e := range EarlierUsage(i) {
 		t.Earlier = append(t.Earlier, EarlierJSON{e.Number, usageJSON(e.Usage)})
@@ -360,6 +362,7 @@ type JobJSON struct {
 	FirstError string `json:"first_error,omitempty" about:"first unsuccessful task"`
 	Inputs     uint64 `json:"inputs,omitempty" about:"number of inputs"`
 	Done       uint64 `json:"done,omitempty" about:"number of inputs with a result"`
+	Reused     uint64 `json:"reused,omitempty" about:"number of those that --reuse has taken from earlier tasks; the others were computed"`
 	Retries    uint64 `json:"retries,omitempty" about:"number of retries of the job"`
 	Created    string `json:"created" about:"time of its creation"`
 	Finished   string `json:"finished,omitempty" about:"end of its last task"`
@@ -404,7 +407,7 @@ func Failure(f *tasks.InputError) FailureJSON {
 // Job returns the object for a job.
 func Job(j *tasks.Job) JobJSON {
 	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
-		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.Concurrency, j.CPUSeconds, j.PeakMemory,
+		j.Inputs, j.Done, j.Reused, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.Concurrency, j.CPUSeconds, j.PeakMemory,
 		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, nil}
 }
 

@@ -1,0 +1,257 @@
+package scheduler
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/internal/chunk"
+	"farm/internal/wire"
+	"farm/internal/work/kinds"
+)
+
+// A program or command of a job can have a fingerprint. When it succeeds, the state notes it under that fingerprint, for
+// as long as it keeps the task. A later task with the same fingerprint can then ask for its result. It gets a copy of the
+// outcome and references of its own to the files, and succeeds in the command that submits it. From then on, it
+// does not depend on the earlier task.
+
+// Fingerprint identifies the work of a task. Tasks share it, so it never changes. It needs the level ReusedResults.
+type Fingerprint struct {
+	// Sum is a hash. In a command it covers all that the scheduler cannot read: the bodies of the task and of its job. In a
+	// task it also covers the token, the attachments, and what the task asks of its worker.
+	Sum chunk.Hash
+	// Declared is a hash of the files of a command that runs in the folder of its client, or zero. It is not in Sum, so that
+	// a run with other files ends the reuse of the earlier ones, whose outputs it replaces.
+	Declared chunk.Hash
+	// KeepsFiles and ForFold tell whether the result has the created files, and whether it was made for a fold.
+	KeepsFiles, ForFold bool
+	// Reuse asks for the result of an earlier task.
+	Reuse bool
+	// From is the task that has computed the result, if that is another one.
+	From string
+}
+
+func (f *Fingerprint) append(b []byte) []byte {
+	b = wire.AppendBytes(wire.AppendBytes(b, f.Sum[:]), f.Declared[:])
+	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.KeepsFiles), f.ForFold), f.Reuse)
+	return wire.AppendString(b, f.From)
+}
+
+func readFingerprint(r *wire.Reader) *Fingerprint {
+	f := &Fingerprint{}
+	copy(f.Sum[:], r.Bytes())
+	copy(f.Declared[:], r.Bytes())
+	f.KeepsFiles, f.ForFold, f.Reuse, f.From = r.Bool(), r.Bool(), r.Bool(), r.String()
+	return f
+}
+
+// fingerprint returns the fingerprint in the options, or nil.
+func (o *TaskOptions) fingerprint() *Fingerprint {
+	if o == nil {
+		return nil
+	}
+	return o.Fingerprint
+}
+
+// ReusedFrom returns the ID of the task that has computed the result of t, or "" if t has not reused one.
+func (t *TaskRecord) ReusedFrom() string {
+	if f := t.Options.fingerprint(); f != nil {
+		return f.From
+	}
+	return ""
+}
+
+// fingerprintAllowed checks the fingerprint of a submission with options.
+func (c *Submit) fingerprintAllowed(level uint64) Result {
+	switch f := c.Options.Fingerprint; {
+	case f == nil:
+	case level < ReusedResults:
+		return refuse(Invalid, "results can be reused only from feature level %d on", ReusedResults)
+	case f.From != "" || !c.CanReuse():
+		return refuse(Invalid, "this task cannot have a fingerprint")
+	}
+	return Result{Code: OK}
+}
+
+// CanReuse reports whether a submission can have a fingerprint. It must be a program or command with one input of a job,
+// which needs nothing but a worker.
+func (c *Submit) CanReuse() bool {
+	o := c.Options
+	if o == nil || o.Work == "" || c.Job == "" || c.Inputs != 1 || c.Namespace != "" || c.Delay != 0 {
+		return false
+	}
+	return o.workKind().Has(kinds.Bundles) && len(o.After) == 0 && o.At == 0 && o.Deadline == 0 && o.Within == 0
+}
+
+// withWholeFingerprint returns a submission whose fingerprint covers all of its work. j is its open job, or nil.
+func (c *Submit) withWholeFingerprint(j *Job, by string) *Submit {
+	x, o, f := *c, *c.Options, *c.Options.Fingerprint
+	x.Options, o.Fingerprint = &o, &f
+	b := wire.AppendString(wire.AppendString(f.Sum[:len(f.Sum):len(f.Sum)], by), o.Work)
+	b = c.attachmentsIn(j).append(b)
+	b = appendStrings(b, kinds.GrantsIn(o.Needs))
+	b = appendStrings(b, slices.DeleteFunc(slices.Clone(o.Needs), func(need string) bool { return !strings.HasPrefix(need, NeedLabel) }))
+	f.Sum = chunk.HashOf(o.Requires.visible().append(b))
+	return &x
+}
+
+// visible returns the requirements that can change a result: the CPUs and the counted resources. q can be nil.
+func (q *Requirements) visible() *Requirements {
+	var v Requirements
+	if q != nil {
+		v.Amounts = q.Amounts
+	}
+	v.CPUs, v.Memory = max(v.CPUs, 1), 0
+	return &v
+}
+
+// setRequirements replaces the requirements of a new task. Its fingerprint ends if it no longer describes the work.
+func (o *TaskOptions) setRequirements(q *Requirements) {
+	if o.Requires.visible().CPUs != q.visible().CPUs {
+		o.Fingerprint = nil
+	}
+	o.Requires = q
+}
+
+// reusableFor returns the finished task whose result a submission gets, or nil.
+func reusableFor(s *State, c *Submit) *TaskRecord {
+	f := c.Options.Fingerprint
+	if !f.Reuse {
+		return nil
+	}
+	for _, id := range slices.Backward(reusableTasks{s.rec}.list(f.Sum)) {
+		if t := s.Task(id); t.satisfies(f) {
+			return t
+		}
+	}
+	return nil
+}
+
+// satisfies reports whether the result of t has all that a task with the same sum needs. The leader can adapt a small
+// result to a fold, but not a large one.
+func (t *TaskRecord) satisfies(wanted *Fingerprint) bool {
+	has := t.Options.Fingerprint
+	return has.Declared == wanted.Declared && (has.KeepsFiles || !wanted.KeepsFiles) && (has.ForFold || !wanted.ForFold || t.LargeResult == nil)
+}
+
+// noteFingerprint applies the fingerprint of a submitted task that must run.
+func noteFingerprint(s *State, t *TaskRecord) {
+	f := t.Options.fingerprint()
+	if f != nil && f.Reuse {
+		s.jobs[t.Job].Reuse.Asked = true
+	}
+	if f != nil && t.Options.folder() != "" {
+		reusableTasks{s.rec}.put(f.Sum, nil)
+	}
+}
+
+// submitReusing creates a task with the result of an earlier one. The farm need not have its input files.
+func submitReusing(s *State, c *Submit, earlier *TaskRecord, by string) Result {
+	x, o, f := *c, *c.Options, *earlier.Options.Fingerprint
+	if f.From == "" {
+		f.From = earlier.ID
+	}
+	x.Options, o.Attached = &o, c.Options.Attached.withoutInput()
+	if r := s.submitAllowed(&x, nil, nil); r.Code != OK {
+		return r
+	}
+	t := s.createTask(&x, nil, by)
+	s.blobs.keepOutputFiles(t, earlier.OutputFiles(), s.Clock)
+	t.Options.Attached, t.Options.released = c.Options.Attached, c.Options.Attached != nil // for a repeated request
+	s.blobs.dropRepeatedInput(t, c)
+	t.Options.Fingerprint, t.LargeResult, t.inputsDone = &f, earlier.LargeResult, 1
+	j := s.jobs[t.Job]
+	j.Reuse = JobReuse{Asked: true, Inputs: j.Reuse.Inputs + 1}
+	s.finish(t, Succeeded, bytes.Clone(earlier.Outcome))
+	return Result{Code: OK, Order: t.Order}
+}
+
+// withoutInput returns the attachments without the files of the input. a and the result can be nil.
+func (a *Attachments) withoutInput() *Attachments {
+	if a == nil || len(a.Program) == 0 && a.Shared == nil {
+		return nil
+	}
+	return &Attachments{Program: a.Program, Shared: a.Shared}
+}
+
+// JobReuse is the part of a job's record that counts reused results.
+type JobReuse struct {
+	Asked  bool   // a task of the job has asked for an earlier result
+	Inputs uint64 // inputs that have got one; they are among Job.Done
+}
+
+// reusingVersion is the mark before the format of a job's record with JobReuse.Asked.
+const reusingVersion = 41
+
+// reusableTasks has a record r/<sum> with the IDs of the newest successful tasks that have this sum, the oldest first.
+type reusableTasks struct{ rec Records }
+
+const (
+	reusablePrefix = "r/"
+	// maxReusable is the number of tasks in one record. The earlier ones serve when the newest is removed or lacks files.
+	maxReusable = 8
+)
+
+func reusableKey(sum chunk.Hash) string { return reusablePrefix + string(sum[:]) }
+
+func decodeReusable(b []byte) ([]string, error) {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != recordVersion {
+		return nil, &VersionError{"record of reusable tasks", v, recordVersion}
+	}
+	ids := readStrings(r)
+	return ids, r.Done()
+}
+
+func (l reusableTasks) list(sum chunk.Hash) []string {
+	b := l.rec.Get(reusableKey(sum))
+	if b == nil {
+		return nil
+	}
+	ids, err := decodeReusable(b)
+	if err != nil {
+		panic("scheduler: reusable tasks: " + err.Error())
+	}
+	return ids
+}
+
+func (l reusableTasks) put(sum chunk.Hash, ids []string) {
+	if len(ids) == 0 {
+		l.rec.Delete(reusableKey(sum))
+		return
+	}
+	l.rec.Put(reusableKey(sum), appendStrings([]byte{recordVersion}, ids))
+}
+
+// reusable reports whether a finished task can give its result to others.
+func (t *TaskRecord) reusable() bool { return t.State == Succeeded && t.Options.fingerprint() != nil }
+
+// add notes a task that has just become final, if it is reusable.
+func (l reusableTasks) add(t *TaskRecord) {
+	if t.reusable() {
+		sum := t.Options.Fingerprint.Sum
+		ids := append(l.list(sum), t.ID)
+		l.put(sum, ids[max(len(ids)-maxReusable, 0):])
+	}
+}
+
+// remove forgets a finished task.
+func (l reusableTasks) remove(t *TaskRecord) {
+	if t.reusable() {
+		sum := t.Options.Fingerprint.Sum
+		l.put(sum, slices.DeleteFunc(l.list(sum), func(id string) bool { return id == t.ID }))
+	}
+}
+
+// check returns an error unless a record names only tasks that belong there.
+func (l reusableTasks) check(key string, b []byte) error {
+	ids, err := decodeReusable(b)
+	for _, id := range ids {
+		t, err := decodeTask(l.rec.Get("t/" + id))
+		if err != nil || !t.reusable() || reusableKey(t.Options.Fingerprint.Sum) != key {
+			return fmt.Errorf("there is no successful task %s with this fingerprint", id)
+		}
+	}
+	return err
+}
