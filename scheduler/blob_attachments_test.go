@@ -124,7 +124,12 @@ func (g *fileTraffic) command() Command {
 	case n < 17:
 		return &Submit{ID: task, Kind: Run, Retries: 1, Options: g.options()}
 	case n < 24:
-		return &Submit{ID: task, Kind: Run, Job: job, Inputs: 1, Options: g.options()}
+		c := &Submit{ID: task, Kind: Run, Job: job, Inputs: 1, Options: g.options()}
+		if n < 20 { // few fingerprints, so that they meet
+			c.Options = workOptions(kinds.Program, nil)
+			c.Options.Fingerprint = &WorkFingerprint{KeepsFiles: n == 17, Reuse: true}
+		}
+		return c
 	case n < 40:
 		return g.report()
 	case n < 42:
@@ -255,7 +260,7 @@ func TestFilesAreReleased(t *testing.T) {
 		}
 		endEverything(s)
 		for key := range s.settled() {
-			if key == fileBytesKey || slices.Contains([]string{holdPrefix, sparePrefix, "p/", "c/"}, key[:min(2, len(key))]) {
+			if key == fileBytesKey || slices.Contains([]string{holdPrefix, sparePrefix, reusablePrefix, "p/", "c/"}, key[:min(2, len(key))]) {
 				t.Fatalf("seed %d: the record %q remains", seed, key)
 			}
 		}

@@ -43,7 +43,7 @@ type TaskOptions struct {
 	// MaxLosses + 1, and -1 that no number does.
 	FailAfterLosses int32
 	// Fingerprint is nil unless the task can reuse a result, or give its own to others. See task_reuse.go.
-	Fingerprint *Fingerprint
+	Fingerprint *WorkFingerprint
 
 	singledOut bool            // the task runs alone until it loses a worker again, see settleLoss
 	released   bool            // the task no longer holds Attached
@@ -181,7 +181,7 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 	case optLossLimit:
 		o.FailAfterLosses = int32(r.Int())
 	case optFingerprint:
-		o.Fingerprint = readFingerprint(r)
+		o.Fingerprint = readWorkFingerprint(r)
 	case optSingledOut:
 		o.singledOut = true
 	case optReleased:

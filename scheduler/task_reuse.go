@@ -16,8 +16,8 @@ import (
 // outcome and references of its own to the files, and succeeds in the command that submits it. From then on, it
 // does not depend on the earlier task.
 
-// Fingerprint identifies the work of a task. Tasks share it, so it never changes. It needs the level ReusedResults.
-type Fingerprint struct {
+// WorkFingerprint identifies the work of a task. Tasks share it, so it never changes. It needs the level ReusedResults.
+type WorkFingerprint struct {
 	// Sum is a hash. In a command it covers all that the scheduler cannot read: the bodies of the task and of its job. In a
 	// task it also covers the token, the attachments, and what the task asks of its worker.
 	Sum chunk.Hash
@@ -32,14 +32,14 @@ type Fingerprint struct {
 	From string
 }
 
-func (f *Fingerprint) append(b []byte) []byte {
+func (f *WorkFingerprint) append(b []byte) []byte {
 	b = wire.AppendBytes(wire.AppendBytes(b, f.Sum[:]), f.Declared[:])
 	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.KeepsFiles), f.ForFold), f.Reuse)
 	return wire.AppendString(b, f.From)
 }
 
-func readFingerprint(r *wire.Reader) *Fingerprint {
-	f := &Fingerprint{}
+func readWorkFingerprint(r *wire.Reader) *WorkFingerprint {
+	f := &WorkFingerprint{}
 	copy(f.Sum[:], r.Bytes())
 	copy(f.Declared[:], r.Bytes())
 	f.KeepsFiles, f.ForFold, f.Reuse, f.From = r.Bool(), r.Bool(), r.Bool(), r.String()
@@ -47,7 +47,7 @@ func readFingerprint(r *wire.Reader) *Fingerprint {
 }
 
 // fingerprint returns the fingerprint in the options, or nil.
-func (o *TaskOptions) fingerprint() *Fingerprint {
+func (o *TaskOptions) fingerprint() *WorkFingerprint {
 	if o == nil {
 		return nil
 	}
@@ -130,7 +130,7 @@ func reusableFor(s *State, c *Submit) *TaskRecord {
 
 // satisfies reports whether the result of t has all that a task with the same sum needs. The leader can adapt a small
 // result to a fold, but not a large one.
-func (t *TaskRecord) satisfies(wanted *Fingerprint) bool {
+func (t *TaskRecord) satisfies(wanted *WorkFingerprint) bool {
 	has := t.Options.Fingerprint
 	return has.Declared == wanted.Declared && (has.KeepsFiles || !wanted.KeepsFiles) && (has.ForFold || !wanted.ForFold || t.LargeResult == nil)
 }

@@ -94,7 +94,7 @@ func TestRun(t *testing.T) {
 		"Folds": f.testFolds, "FollowAndCancel": f.testFollowAndCancel, "OutputLimit": f.testOutputLimit, "LikeParallel": f.testLikeParallel,
 		"Tables": f.testTables, "Advice": f.testAdvice, "Limit": f.testLimit, "Timers": f.testTimers,
 		"Shells": f.testShells,
-		"Attach": f.testAttach,
+		"Attach": f.testAttach, "Reuse": f.testReuse, "ReuseAfterEdits": f.testReuseAfterEdits, "ReuseHere": f.testReuseHere,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 	}

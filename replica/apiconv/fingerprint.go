@@ -29,7 +29,7 @@ func AddFingerprint(s *scheduler.State, c *scheduler.Submit, q *api.Submit) erro
 	return nil
 }
 
-func fingerprintOf(s *scheduler.State, c *scheduler.Submit, q *api.Submit) (*scheduler.Fingerprint, error) {
+func fingerprintOf(s *scheduler.State, c *scheduler.Submit, q *api.Submit) (*scheduler.WorkFingerprint, error) {
 	job, w := s.Job(c.Job), q.Work
 	switch {
 	case s.Level < scheduler.ReusedResults:
@@ -44,7 +44,7 @@ func fingerprintOf(s *scheduler.State, c *scheduler.Submit, q *api.Submit) (*sch
 	if spec.Here != nil && q.Reuse && len(w.Declared) == 0 {
 		return nil, errors.New("a command in the folder of its client can reuse a result only if it declares files")
 	}
-	f := &scheduler.Fingerprint{KeepsFiles: w.KeepFiles, ForFold: spec.FoldCall != ""}
+	f := &scheduler.WorkFingerprint{KeepsFiles: w.KeepFiles, ForFold: spec.FoldCall != ""}
 	if len(w.Declared) > 0 {
 		f.Declared = chunk.HashOf(w.Declared)
 	}

@@ -1,0 +1,153 @@
+package main
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// reuseScript prints and writes all that it can see of its files.
+const reuseScript = `#!/bin/sh
+grep -q fail "$1" && exit 3
+echo "$@" "$COLOUR" $(cat "$1" "$1.idx" reuse/table)
+{ cat "$1"; echo "$2"; } >"$1.out"
+`
+
+// filesBelow returns the contents of the files in a folder.
+func filesBelow(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
+		if err == nil && !e.IsDir() {
+			files[name] = readFileIn(t, dir, name)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+// writeAged is like writeTree, but gives the files a time that is the given number of hours ago.
+func writeAged(t *testing.T, dir string, hours int, files map[string]string) {
+	t.Helper()
+	writeTree(t, dir, files)
+	for name := range files {
+		if err := os.Chtimes(filepath.Join(dir, name), time.Time{}, time.Now().Add(-time.Duration(hours)*time.Hour)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func writeScript(t *testing.T, dir, name, text string) {
+	t.Helper()
+	writeTree(t, dir, map[string]string{name: text})
+	if err := os.Chmod(filepath.Join(dir, name), 0o700); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// After each random edit, a job with --reuse has the outcome of a fresh one, and computes exactly the unknown inputs.
+func (f commandFarm) testReuseAfterEdits(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(42, 3))
+	data, index, known := map[string]string{"a": "0", "b": "fail", "c": "0"}, map[string]string{}, map[string]bool{}
+	var shared [4]int // the versions of the script, the shared file, the argument and the variable
+	for round := range 14 {
+		name := string(rune('a' + rnd.IntN(6)))
+		switch edit := rnd.IntN(8); {
+		case round < 2:
+		case edit < 3:
+			data[name] = fmt.Sprint(rnd.IntN(2))
+		case edit < 4:
+			index[name] = fmt.Sprint(rnd.IntN(2))
+		case edit < 5 && name != "c":
+			delete(data, name)
+		default:
+			shared[rnd.IntN(len(shared))] ^= 1
+		}
+		if err := os.RemoveAll(filepath.Join(f.dir, "reuse")); err != nil {
+			t.Fatal(err)
+		}
+		writeAged(t, f.dir, 9, map[string]string{"reuse/table": fmt.Sprint(shared[1])})
+		writeScript(t, f.dir, "reuse/script", fmt.Sprint(reuseScript, "echo ", shared[0]))
+		var reused, computed int
+		for name, text := range data {
+			writeAged(t, f.dir, 2, map[string]string{"reuse/" + name + ".in": text})
+			writeAged(t, f.dir, 1, map[string]string{"reuse/" + name + ".in.idx": index[name]})
+			switch key := fmt.Sprint(name, " ", text, " ", index[name], shared); {
+			case text == "fail":
+			case known[key]:
+				reused++
+			default:
+				known[key] = true
+				computed++
+			}
+		}
+		line := fmt.Sprintf("--max-failures -1 --files reuse/*.in --attach {}.idx --file reuse/table=reuse/table --env COLOUR=%d -- reuse/script {} %d", shared[3], shared[2])
+		got, want := f.run(t, "", "run --reuse --out-dir reuse/got "+line), f.run(t, "", "run --out-dir reuse/want "+line)
+		got.has(t, want.code, fmt.Sprintf("reused %d input", reused), fmt.Sprintf(", computed %d", computed))
+		if got.out != want.out || !maps.Equal(filesBelow(t, f.dir+"/reuse/got"), filesBelow(t, f.dir+"/reuse/want")) {
+			t.Fatalf("round %d with %v: %+v; want %+v", round, slices.Sorted(maps.Keys(data)), got, want)
+		}
+	}
+}
+
+func (f commandFarm) testReuse(t *testing.T) {
+	// Each run prints its own ID, which shows where a result comes from.
+	run := func(flags string) commandResult {
+		return f.run(t, "", "run "+flags+" --shell --", `echo $FARM_TASK; echo made >{n}.made; echo said >&2`)
+	}
+	run("--id plain --grid n=1,2").prints(t, "plain.0\nplain.1\n")
+	moved := run("--id moved --reuse --memory 1G --grid n=3,2,1")
+	moved.prints(t, "moved.0\nplain.1\nplain.0\n")
+	moved.has(t, 0, "said\nsaid\n", "discarded", "reused 2 inputs, computed 1; farm cannot see")
+	f.run(t, "", "job show moved").printsPart(t, "2 inputs, computed 1; farm cannot see")
+	f.run(t, "", "task show moved.1").printsPart(t, "plain.1")
+	run("--id kept --reuse --keep-files --grid n=1").prints(t, "kept.0\n")
+	run("--id away --reuse --keep-files --detach --grid n=1").has(t, 0, "reused 1 input, computed 0")
+	f.run(t, "", "task remove --job kept --state succeeded").has(t, 0)
+	f.run(t, "", "job results --out-dir away away").prints(t, "kept.0\n")
+	wantFile(t, filepath.Join(f.dir, "away/1.made"), "made\n")
+	run("--id away --reuse --keep-files --grid n=1").prints(t, "kept.0\n")
+
+	f.run(t, "", "run --grid n=5,6 -- echo {n}0{#}").prints(t, "501\n602\n")
+	f.run(t, "", "run --reuse --grid n=6,5 -- echo {n}0{#}").prints(t, "601\n502\n")
+	folded := f.run(t, "", "run --reuse --grid n=5..7 --fold reused:Add --fold-source folds.go -- echo {n}0{#}")
+	folded.prints(t, "1806\n")
+	folded.has(t, 0, "reused 2 inputs, computed 1")
+
+	token := strings.TrimSpace(f.run(t, "", "token create --role run --allow commands stranger").out)
+	writeTree(t, f.dir, map[string]string{"stranger.token": token})
+	run("--token-file stranger.token --id strange --reuse --grid n=1").prints(t, "strange.0\n")
+}
+
+func (f commandFarm) testReuseHere(t *testing.T) {
+	writeTree(t, f.dir, map[string]string{"local/a.in": "a", "local/b.in": "b", "local/a.in.idx": "", "local/b.in.idx": ""})
+	script := "#!/bin/sh\ncat $1 $1.idx | tee $1.out\n"
+	writeScript(t, f.dir, "local/script", script)
+	check := func(out, counts string) {
+		t.Helper()
+		r := f.run(t, "", "run --here --reuse --files local/*.in --attach {}.idx -- local/script")
+		r.prints(t, out)
+		r.has(t, 0, counts)
+	}
+	check("ab", "reused 0 inputs, computed 2")
+	check("ab", "reused 2 inputs, computed 0; farm cannot see changes of installed programs or of undeclared files, and does not restore deleted outputs")
+	for _, index := range []string{"!", ""} { // the second edit undoes the first, whose output it must replace
+		writeTree(t, f.dir, map[string]string{"local/b.in.idx": index})
+		check("ab"+index, "reused 1 input, computed 1")
+		wantFile(t, filepath.Join(f.dir, "local/b.in.out"), "b"+index)
+	}
+	writeScript(t, f.dir, "local/script", script+"echo\n")
+	check("a\nb\n", "reused 0 inputs, computed 2")
+	f.run(t, "", "run --here --reuse --grid n=1 -- echo").has(t, exitUsage, "--files, --attach or --file")
+	f.run(t, "", "run --here --files local/*.in --attach {}.none -- echo").has(t, exitUsage, "there is no file")
+}

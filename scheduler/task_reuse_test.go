@@ -1,0 +1,135 @@
+package scheduler
+
+import (
+	"fmt"
+	"testing"
+
+	"farm/internal/chunk"
+	"farm/internal/resources"
+	"farm/internal/work/kinds"
+)
+
+// reuseScene is a secured farm with one worker, in which each task has a job of its own.
+type reuseScene struct {
+	*securedState
+	alice, bob string
+}
+
+func newReuseScene(t *testing.T, level uint64) *reuseScene {
+	s := &reuseScene{securedState: newSecuredState(t)}
+	s.want(OK, "", &RaiseLevel{level})
+	s.alice, s.bob = s.admin, s.create(Grant{Name: "bob", Role: RoleAdmin, Namespaces: allNames, Queues: allNames, Handlers: allNames}, 0)
+	s.want(OK, "", &WorkerUp{Worker: "n1", Incarnation: 1, Slots: 64, Has: runsEverything})
+	return s
+}
+
+// reusing returns a command that asks for an earlier result. change can be nil.
+func reusing(id string, change func(*TaskOptions)) *Submit {
+	o := workOptions(kinds.Command, nil)
+	o.Fingerprint = &WorkFingerprint{Sum: chunk.Hash{1}, Reuse: true}
+	if change != nil {
+		change(o)
+	}
+	return &Submit{ID: id, Job: id, Kind: Run, Inputs: 1, Options: o}
+}
+
+// submit submits a task, and checks from which task it has its result.
+func (s *reuseScene) submit(token, id, from string, change func(*TaskOptions)) {
+	s.t.Helper()
+	s.want(OK, token, &OpenJob{ID: id, Work: string(kinds.Command)})
+	s.want(OK, token, reusing(id, change))
+	s.want(OK, token, &SealJob{ID: id, Inputs: 1})
+	s.State = mustLoad(s.settled())
+	t, j, reused := s.Task(id), s.Job(id), uint64(min(len(from), 1))
+	if t.ReusedFrom() != from || t.State.Final() != (from != "") || j.Reuse.Inputs != reused || j.Done != reused {
+		s.t.Errorf("task %s is %v with the result of %q, want that of %q; its job is %+v", id, t.State, t.ReusedFrom(), from, j)
+	}
+	if err := checkFiles(s.State); err != nil {
+		s.t.Error(err)
+	}
+}
+
+func (s *reuseScene) end(id string, c Complete) {
+	s.t.Helper()
+	c.Task, c.Attempt, c.Worker, c.Incarnation, c.Outcome = id, s.Task(id).Attempt, "n1", 1, []byte(id)
+	s.want(OK, "", &c)
+}
+
+var succeeded = Complete{Status: Success, InputsDone: 1}
+
+func TestReuseNeedsTheLevel(t *testing.T) {
+	s := newReuseScene(t, ReusedResults-1)
+	s.want(OK, s.alice, &OpenJob{ID: "a", Work: string(kinds.Command)})
+	s.want(Invalid, s.alice, reusing("a", nil))
+}
+
+func TestReuseComparesTheWork(t *testing.T) {
+	s := newReuseScene(t, ReusedResults)
+	s.submit(s.alice, "failed", "", nil)
+	s.submit(s.alice, "parent", "", nil)
+	s.end("failed", Complete{Status: Permanent})
+	s.end("parent", Complete{Status: Success, InputsDone: 1, Submits: []*Submit{{ID: "parent/1", Kind: Run}}})
+	s.submit(s.alice, "first", "", func(o *TaskOptions) { o.Fingerprint.Reuse = false })
+	s.end("first", succeeded)
+	s.submit(s.bob, "foreign", "", nil)
+	s.want(OK, "", uploadOf("file"))
+	for i, change := range []func(*TaskOptions){
+		func(o *TaskOptions) { o.Fingerprint.Reuse = false },
+		func(o *TaskOptions) { o.Fingerprint.Sum[0]++ },
+		func(o *TaskOptions) { o.Fingerprint.Declared[0]++ },
+		func(o *TaskOptions) { o.Fingerprint.KeepsFiles = true },
+		func(o *TaskOptions) { o.Attached = &Attachments{Input: manifestOf("file")} },
+		func(o *TaskOptions) { o.Attached = &Attachments{Shared: manifestOf("file")} },
+		func(o *TaskOptions) { o.Needs = append(o.Needs, "label:a=b") },
+		func(o *TaskOptions) { o.Needs = append([]string{"grant:network"}, o.Needs...) },
+		func(o *TaskOptions) { o.Requires = &Requirements{Amounts: resources.Amounts{CPUs: 2}} },
+	} {
+		s.submit(s.alice, fmt.Sprint("other", i), "", change)
+	}
+	s.submit(s.alice, "same", "first", func(o *TaskOptions) {
+		o.Queue, o.Fingerprint.ForFold, o.Requires = "q", true, &Requirements{Amounts: resources.Amounts{CPUs: 1, Memory: 1 << 30}}
+	})
+	if got := string(s.Task("same").Outcome); got != "first" || s.Job("same").Finished == 0 || s.Job("first").Reuse.Asked || !s.Job("foreign").Reuse.Asked {
+		t.Errorf("the outcome is %q, and the job %+v", got, s.Job("same"))
+	}
+}
+
+// The files of a result last as long as any task that has them, and the input files are not needed again.
+func TestReusedResultHasALifeOfItsOwn(t *testing.T) {
+	s := newReuseScene(t, ReusedResults)
+	withFiles := func(o *TaskOptions) {
+		o.Fingerprint.KeepsFiles, o.Attached = true, &Attachments{Input: manifestOf("in")}
+	}
+	s.want(OK, "", uploadOf("in"))
+	s.submit(s.alice, "a", "", withFiles)
+	s.want(OK, "", uploadOf("out"))
+	s.end("a", Complete{Status: Success, InputsDone: 1, Files: manifestOf("out")})
+	s.submit(s.alice, "b", "a", withFiles)
+	s.want(Duplicate, s.alice, reusing("b", withFiles))
+	s.want(OK, s.alice, &RemoveTask{"b"})
+	s.submit(s.alice, "c", "a", withFiles)
+	s.want(OK, s.alice, &RemoveTask{"a"})
+	s.submit(s.alice, "d", "a", withFiles)
+	if s.Task("d").OutputFiles() == nil || s.Part(uploadOf("out").Hash) == nil {
+		t.Error("the files are gone")
+	}
+	endEverything(s.State)
+	s.want(OK, s.alice, &OpenJob{ID: "e", Work: string(kinds.Command)})
+	s.want(Missing, s.alice, reusing("e", withFiles))
+	if s.Part(uploadOf("out").Hash) != nil || s.rec.Get("t/d") != nil {
+		t.Error("the files or the task remain")
+	}
+}
+
+// A retry gives its result to later tasks, unless it had other CPUs.
+func TestReuseOfARetry(t *testing.T) {
+	for cpus, from := range []string{"a/r1", "a/r1", ""} {
+		s := newReuseScene(t, ReusedResults)
+		s.submit(s.alice, "a", "", nil)
+		s.end("a", Complete{Status: Permanent})
+		s.want(OK, "", &WorkerOffers{Worker: "n1", Incarnation: 1, Offer: Offer{Amounts: resources.Amounts{CPUs: 8, Memory: 1 << 40}}})
+		s.want(OK, s.alice, &Replace{Job: "a", Round: 1, Task: "a", Items: []Replacement{{ID: "a/r1"}}, Last: true, CPUs: uint32(cpus)})
+		s.end("a/r1", succeeded)
+		s.submit(s.alice, "b", from, nil)
+	}
+}
