@@ -125,6 +125,10 @@ const (
 	lossLimits = 4
 	// JobLimits is the level from which a job can limit its running attempts, see job_limit.go.
 	JobLimits = 4
+	// RemovedJobs is the level from which jobs can be removed, see job_remove.go.
+	RemovedJobs = 4
+	// pacedJobs is the level from which a job records its Pace.
+	pacedJobs = 4
 	// ReusedResults is the level from which a task can get the result of an earlier one, see task_reuse.go.
 	ReusedResults = 4
 	// ClientFolders is the level from which commands can run in the folder of their client, see worker_folder.go.

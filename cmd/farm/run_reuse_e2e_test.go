@@ -102,18 +102,17 @@ func (f commandFarm) testReuseAfterEdits(t *testing.T) {
 
 func (f commandFarm) testReuse(t *testing.T) {
 	// Each run prints its own ID, which shows where a result comes from.
-	run := func(flags string) commandResult {
-		return f.run(t, "", "run "+flags+" --shell --", `echo $FARM_TASK; echo made >{n}.made; echo said >&2`)
-	}
+	const script = `echo $FARM_TASK; echo made >{n}.made; echo said >&2`
+	run := func(flags string) commandResult { return f.run(t, "", "run "+flags+" --shell --", script) }
 	run("--id plain --grid n=1,2").prints(t, "plain.0\nplain.1\n")
-	moved := run("--id moved --reuse --memory 1G --grid n=3,2,1")
+	moved := run("--id moved --reuse --memory 1GiB --grid n=3,2,1")
 	moved.prints(t, "moved.0\nplain.1\nplain.0\n")
 	moved.has(t, 0, "said\nsaid\n", "discarded", "reused 2 inputs, computed 1; farm cannot see")
 	f.run(t, "", "job show moved").printsPart(t, "2 inputs, computed 1; farm cannot see")
 	f.run(t, "", "task show moved.1").printsPart(t, "plain.1")
 	run("--id kept --reuse --keep-files --grid n=1").prints(t, "kept.0\n")
 	run("--id away --reuse --keep-files --detach --grid n=1").has(t, 0, "reused 1 input, computed 0")
-	f.run(t, "", "task remove --job kept --state succeeded").has(t, 0)
+	f.run(t, "", "job remove kept").has(t, 0)
 	f.run(t, "", "job results --out-dir away away").prints(t, "kept.0\n")
 	wantFile(t, filepath.Join(f.dir, "away/1.made"), "made\n")
 	run("--id away --reuse --keep-files --grid n=1").prints(t, "kept.0\n")
@@ -125,8 +124,14 @@ func (f commandFarm) testReuse(t *testing.T) {
 	folded.has(t, 0, "reused 2 inputs, computed 1")
 
 	token := strings.TrimSpace(f.run(t, "", "token create --role run --allow commands stranger").out)
-	writeTree(t, f.dir, map[string]string{"stranger.token": token})
-	run("--token-file stranger.token --id strange --reuse --grid n=1").prints(t, "strange.0\n")
+	stranger := farmProcess(t.Context(), f.dir, "run", "--id", "strange", "--reuse", "--grid", "n=1", "--shell", "--", script)
+	stranger.Env = append(stranger.Env, "FARM_TOKEN="+token)
+	if out, err := stranger.Output(); err != nil || string(out) != "strange.0\n" {
+		t.Errorf("another token gets %q, %v", out, err)
+	}
+	if owner := f.run(t, "", "job show --json strange").out; !strings.Contains(owner, "stranger") {
+		t.Errorf("the job of the other token: %s", owner)
+	}
 }
 
 func (f commandFarm) testReuseHere(t *testing.T) {
