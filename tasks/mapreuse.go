@@ -101,7 +101,7 @@ func hashFiles(ctx context.Context, other []byte, paths []string) ([]byte, error
 	_, _ = fmt.Fprintf(h, "%x %q\n", other, paths) // a hash has no errors
 	sources := make([]bundle.Source, len(paths))
 	for i, path := range paths {
-		sources[i] = bundle.Source{Name: strconv.Itoa(i), Path: path}
+		sources[i] = bundle.Source{Name: strconv.Itoa(i), Path: path, Project: true}
 	}
 	_, err := interruptible{ctx, dump(sources)}.WriteTo(h)
 	if ctx.Err() != nil {

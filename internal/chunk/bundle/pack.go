@@ -20,12 +20,15 @@ type Source struct {
 	Path    string
 	Content []byte // of the file, if Path is empty
 	Name    string // in the bundle; "." puts the content of a folder at the top
+	// Project leaves out .git at the top of a folder, and the data of local farms, which has keys, at any depth.
+	Project bool
 }
 
 // List is a bundle whose files are still on disk.
 type List struct {
-	index Index
-	files []scanned // for each entry
+	index   Index
+	files   []scanned // for each entry
+	omitted []string
 }
 
 // scanned is a file or an empty folder as Scan has found it.
@@ -39,12 +42,11 @@ type scanned struct {
 // Scan lists files and the content of folders, without reading the files. It follows links. It refuses
 // special files, names that clash, and more than the limits allow. The same file twice counts once.
 func Scan(sources ...Source) (*List, error) {
-	files, err := find(sources)
+	l, err := find(sources)
 	if err != nil {
 		return nil, err
 	}
-	l := &List{files: files}
-	for _, f := range files {
+	for _, f := range l.files {
 		if err := l.index.Add(f.Entry); err != nil {
 			return nil, err
 		}
@@ -54,12 +56,12 @@ func Scan(sources ...Source) (*List, error) {
 
 // Dump writes all that a bundle of the sources would contain, but for files of any size. The bytes are only for a hash.
 func Dump(w io.Writer, sources ...Source) (int64, error) {
-	files, err := find(sources)
+	l, err := find(sources)
 	if err != nil {
 		return 0, err
 	}
 	out := &counter{w: w}
-	for _, f := range files {
+	for _, f := range l.files {
 		_, err := fmt.Fprintf(out, "%#v\n", f.Entry)
 		if err == nil && f.Kind != Folder {
 			err = f.copyTo(out)
@@ -71,11 +73,12 @@ func Dump(w io.Writer, sources ...Source) (int64, error) {
 	return out.n, nil
 }
 
-// find returns the files and empty folders of the sources in the order of a bundle.
-func find(sources []Source) ([]scanned, error) {
+// find returns the list of the sources without its index.
+func find(sources []Source) (*List, error) {
 	s := scanner{found: map[string]scanned{}, folders: map[string]bool{}}
 	for _, source := range sources {
 		var err error
+		s.project = source.Project
 		if source.Path == "" {
 			err = s.add(scanned{Entry: Entry{source.Name, File, int64(len(source.Content))}, content: source.Content})
 		} else {
@@ -90,19 +93,22 @@ func find(sources []Source) ([]scanned, error) {
 		all = append(all, f)
 	}
 	slices.SortFunc(all, func(a, b scanned) int { return Compare(a.Name, b.Name) })
-	files := all[:0]
+	l := &List{files: all[:0]}
+	l.omitted = slices.DeleteFunc(s.omitted, func(name string) bool { return s.folders[name] || s.found[name].Name != "" })
 	for i, f := range all {
 		if f.Kind == Folder && i+1 < len(all) && inside(all[i+1].Name, f.Name) {
 			continue // another source fills it
 		}
-		files = append(files, f)
+		l.files = append(l.files, f)
 	}
-	return files, nil
+	return l, nil
 }
 
 type scanner struct {
 	found   map[string]scanned // by name
 	folders map[string]bool    // names of those that are not empty
+	project bool               // of the present source
+	omitted []string
 }
 
 // scan adds a file or a folder. above lists the folders through which the scan has come.
@@ -130,6 +136,13 @@ func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.F
 		return fmt.Errorf("%q is a link to a folder that contains it; remove the link", folder)
 	}
 	children, err := os.ReadDir(folder)
+	children = slices.DeleteFunc(children, func(c fs.DirEntry) bool {
+		omit := s.project && (c.Name() == ".farm" || c.Name() == ".git" && len(above) == 0)
+		if omit {
+			s.omitted = append(s.omitted, path.Join(name, c.Name()))
+		}
+		return omit
+	})
 	switch {
 	case err != nil:
 		return err
@@ -190,6 +203,9 @@ func Describe(mode fs.FileMode) string {
 
 // Entries returns the entries in the order of the bundle.
 func (l *List) Entries() []Entry { return l.index.Entries() }
+
+// Omitted returns the names that the bundle lacks because of Source.Project.
+func (l *List) Omitted() []string { return l.omitted }
 
 // Size returns the number of bytes that WriteTo writes.
 func (l *List) Size() int64 { return l.index.Size() }
