@@ -15,6 +15,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk/bundle"
 	"farm/internal/work/kinds"
+	"farm/internal/work/venv"
 )
 
 // MaxBundle is the greatest size in bytes of the shared files of a program or command together, of the
@@ -134,7 +135,7 @@ func (f folderContent) provides(sources []bundle.Source, program string) bool {
 			_, err := os.Stat(path.Join(s.Path, name))
 			return err == nil
 		}
-		return inside(s.Name) && (s.Name != name || s.Path == "" || environmentOf(s.Path) == "")
+		return inside(s.Name) && (s.Name != name || s.Path == "" || venv.Of(s.Path) == "")
 	})
 }
 

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path"
 	"path/filepath"
 	"strings"
 
 	"farm/internal/work/argv"
 	"farm/internal/work/shell"
+	"farm/internal/work/venv"
 )
 
 var errShells = errors.New("only a Command has Shell or Bash, and only one of them")
@@ -59,25 +59,9 @@ func (t *Task) commandArgs() ([]string, error) {
 	return args, argv.Check(args)
 }
 
-// environmentOf returns the folder of the virtual environment whose interpreter or activation a program is, or "". Such a
-// file alone would silently use the packages of the worker.
-func environmentOf(program string) string {
-	base := path.Base(program)
-	if !strings.HasPrefix(base, "python") && !strings.HasPrefix(base, "pypy") && base != "activate" && base != "R" && base != "Rscript" {
-		return ""
-	}
-	folder := path.Join(path.Dir(program), "..")
-	for _, sign := range []string{"pyvenv.cfg", "conda-meta"} {
-		if _, err := os.Stat(path.Join(folder, sign)); err == nil {
-			return folder
-		}
-	}
-	return ""
-}
-
 // checkEnvironment returns an error if a program cannot travel without its virtual environment.
 func checkEnvironment(program string) error {
-	if folder := environmentOf(program); folder != "" {
+	if folder := venv.Of(program); folder != "" {
 		return fmt.Errorf("%s belongs to the virtual environment %s, whose packages do not travel with it: use --here, or its absolute path if the workers have that", program, folder)
 	}
 	return nil

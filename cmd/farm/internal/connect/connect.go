@@ -62,6 +62,9 @@ func (c *Connection) Close() {
 	}
 }
 
+// StartedFarm reports whether this command has started the farm, whose workers then have its environment.
+func (c *Connection) StartedFarm() bool { return c.local }
+
 // LetFarmStop ends the claim of a connection from ConnectRunning on a local farm. A command that runs until it is
 // stopped calls it, because a command that starts this farm waits for all claims before it ends.
 func (c *Connection) LetFarmStop() {

@@ -201,6 +201,9 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 		return err
 	}
 	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "job", Kind: o.kind(), Handler: o.Handler, Program: o.Program, Labels: o.Labels, Grants: o.Grants})
+	if _, setsPath := o.Env["PATH"]; len(o.Command) > 0 && !o.Here && !setsPath && (!conn.StartedFarm() || len(o.hosts) > 0) {
+		work.WarnOfEnvironment(a.io, o.Command, o.Shell || o.Bash)
+	}
 	a.tellFewerSlots(ctx, conn, o, in.Total)
 	if o.detach {
 		return a.submitMap(ctx, conn, src, run, in.Total, o)
