@@ -359,7 +359,7 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, c *Replace, i int, requ
 	}
 	n := s.copyTask(t, it.ID, it.Body)
 	if requires != nil {
-		n.options().Requires = requires
+		n.options().setRequirements(requires)
 	}
 	n.Timeout = cmp.Or(c.Timeout, n.Timeout)
 	if len(c.Checkpoints) > 0 {

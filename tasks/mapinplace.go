@@ -20,11 +20,11 @@ import (
 // A map can write its files over those of its inputs. When it is continued, these inputs differ from the ones in
 // the job. They count as the same if each of their files is exactly what their own task has created.
 
-// submitGroup makes the calls of the group. parcels are those of its inputs that have files.
-func (s *fileSender) submitGroup(ctx context.Context, parcels []*parcel) error {
+// compareGroup makes the calls of a group whose tasks exist. parcels are those of its inputs that have files.
+func (s *fileSender) compareGroup(ctx context.Context, parcels []*parcel) error {
 	ignore := func(int, *api.Reply) {}
 	err := s.c.doAllAttached(ctx, s.calls, parcels, ignore)
-	if !s.exists || !s.spec.KeepFiles || !errors.Is(err, ErrConflict) {
+	if !s.spec.KeepFiles || !errors.Is(err, ErrConflict) {
 		return err
 	}
 	for i := range s.calls {
