@@ -19,13 +19,23 @@ import (
 // noLandlockEnv makes the test binary and its children run as on a kernel without Landlock.
 const noLandlockEnv = "FARM_TEST_NO_LANDLOCK"
 
+// noMountsEnv makes them run as on a system that lets the sandbox mount nothing.
+const noMountsEnv = "FARM_TEST_NO_MOUNTS"
+
 func init() {
-	if os.Getenv(noLandlockEnv) == "" {
-		return
+	if os.Getenv(noLandlockEnv) != "" {
+		removeCall(unix.SYS_LANDLOCK_CREATE_RULESET)
 	}
+	if os.Getenv(noMountsEnv) != "" {
+		removeCall(unix.SYS_MOUNT)
+	}
+}
+
+// removeCall makes a system call fail with ENOSYS, also in children.
+func removeCall(number uint32) {
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS},
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: 1, K: unix.SYS_LANDLOCK_CREATE_RULESET},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: 1, K: number},
 		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)},
 		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
 	}

@@ -92,7 +92,7 @@ func TestRun(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"Inputs": f.testInputs, "Files": f.testFiles, "Environment": f.testEnvironment, "Output": f.testOutput, "Failures": f.testFailures,
 		"Folds": f.testFolds, "FollowAndCancel": f.testFollowAndCancel, "OutputLimit": f.testOutputLimit, "LikeParallel": f.testLikeParallel,
-		"Tables": f.testTables, "Advice": f.testAdvice, "Limit": f.testLimit, "Timers": f.testTimers,
+		"Tables": f.testTables, "Advice": f.testAdvice, "Limit": f.testLimit, "Timers": f.testTimers, "PrivateFolder": f.testPrivateFolder,
 		"Shells": f.testShells,
 		"Attach": f.testAttach,
 	} {
@@ -241,38 +241,24 @@ func (f commandFarm) testFollowAndCancel(t *testing.T) {
 	await(t, "the answer of the command to SIGTERM", func() bool { return strings.Contains(f.run(t, "", "logs long.0").out, "bye") })
 }
 
-// testLikeParallel runs everyday uses of GNU parallel with both programs.
-func (f commandFarm) testLikeParallel(t *testing.T) {
-	needTools(t, "parallel", "awk", "gzip")
-	const paths = "a/b.c/d.tar.gz\n/top\n.rc\nwith space/it's $HOME.txt\ndir/\n"
-	for _, c := range []struct{ stdin, parallel, farm string }{
-		{paths, `echo`, `--in - -- echo`},
-		{paths, `echo {#} {} {.} {/} {//} {/.}`, `-- echo {#} {} {.} {/} {//} {/.}`},
-		{"", `wc -l ::: in/*.txt`, `--files 'in/*.txt' -- wc -l`},
-		{"", `--tag sort -r ::: in/*.txt`, `--tag --files 'in/*.txt' -- sort -r`},
-		{"", `'gzip -nc < {}' ::: in/*.txt`, `--files 'in/*.txt' --shell -- 'gzip -nc < {}'`},
-		{"", `'echo {/.}: $(tr a-z A-Z < {} | head -1)' ::: in/*.txt`, `--files 'in/*.txt' --shell -- 'echo {/.}: $(tr a-z A-Z < {} | head -1)'`},
-		{"", `-q awk '{print $2}' {} ::: in/*.txt`, `--files 'in/*.txt' -- awk '{print $2}' {}`},
-		{"", `--tag echo {2}-{1} ::: a b ::: 1 2 3`, `--tag --grid x=a,b --grid n=1..3 -- echo {n}-{x}`},
-		{"", `--header : --colsep , echo {name} {rate} :::: params.csv`, `--in params.csv -- echo {name} {rate}`},
-		{"a\tb c\nd\te\n", `--colsep '\t' echo {2} {1}`, `--format tsv --header none -- echo {2} {1}`},
-		{"3\n4\n", `'echo $(({} * {}))'`, `--shell -- 'echo $(({} * {}))'`},
-		{"echo a | tr a b\nprintf c\n", ``, `-- sh -c {}`},
-	} {
-		var outputs []string
-		for _, line := range []string{"parallel --will-cite -k " + c.parallel, `"$0" run ` + c.farm} {
-			cmd := exec.CommandContext(t.Context(), "sh", "-c", line, os.Args[0])
-			var errs strings.Builder
-			cmd.Dir, cmd.Stdin, cmd.Stderr = f.dir, strings.NewReader(c.stdin), &errs
-			cmd.Env = append(farmProcess(t.Context(), f.dir).Env, "PARALLEL_HOME="+t.TempDir(), "PARALLEL_SHELL=/bin/sh", "LC_ALL=C")
-			out, err := cmd.Output()
-			if err != nil || len(out) == 0 {
-				t.Errorf("%s: %v, %s", line, err, &errs)
-			}
-			outputs = append(outputs, string(out))
-		}
-		if outputs[0] != outputs[1] {
-			t.Errorf("parallel %s prints %q, and farm %q", c.parallel, outputs[0], outputs[1])
-		}
+// A run in a private folder says when that folder is the cause of a surprise.
+func (f commandFarm) testPrivateFolder(t *testing.T) {
+	writeTree(t, f.dir, map[string]string{"kept/1": "", "kept/2": "", "thumbs/old": ""})
+	r := f.run(t, "", "run --files kept/* -- rm {}")
+	r.has(t, 0, `removed only its private copy of "kept/1"`, "--here")
+	if strings.Count(r.err, "private copy") != 1 || !fileExists(f.dir+"/kept/1") {
+		t.Errorf("%+v", r)
+	}
+	f.run(t, "", "run --files kept/1 --out-dir moved -- mv {} other").has(t, 0, "wrote 1 file")
+	f.run(t, "", "run --shell --", "sh fit.sh 2>&-").has(t, exitFailed, `"fit.sh" exists here`, "--here", "--file fit.sh sends")
+	f.run(t, "", "run --files kept/1 -- cp {} thumbs/{/}").has(t, exitFailed, `"thumbs" exists here`, "--here")
+	writeTree(t, f.dir, map[string]string{"read.sh": "cat kept/2"})
+	f.run(t, "", "run --file read.sh -- sh read.sh").has(t, exitFailed, "--here", "--file kept/2=kept/2")
+	if r := f.run(t, "", "run --files kept/1 -- grep word {}"); strings.Contains(r.err, "--here") {
+		t.Errorf("%+v", r)
+	}
+	f.run(t, "", "run --here --files kept/* -- rm {}").has(t, 0)
+	if fileExists(f.dir + "/kept/1") {
+		t.Error("the file remains")
 	}
 }

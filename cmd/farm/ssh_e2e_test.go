@@ -169,6 +169,8 @@ func (f sshFarm) testJobs() {
 	r.printsPart(f.T, "lab1-")
 	r.has(f.T, 0, "farm: lab1: copying farm")
 	wantFile(f.T, f.dir+"/out/copy", "one\n")
+	f.wait(f.start("run --here --ssh lab1 --label via=ssh --files in/*.dat -- cp {} {/}")).has(f.T, 0)
+	wantFile(f.T, f.dir+"/a.dat", "one\n")
 	f.wait(f.start("map --ssh lab1 --label via=ssh --call Square --in numbers.jsonl square.go")).check(f.T, 0, "4\n9\n", "")
 	if files, _ := filepath.Glob(f.bin + "/cache/farm/bin/*"); len(files) != 1 {
 		f.Errorf("the host has the files %q", files)

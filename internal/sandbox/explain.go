@@ -114,6 +114,9 @@ func (c confinement) ruleFor(line string) string {
 	words := strings.FieldsFunc(line, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("'\"`‘’:,()", r) })
 	words = words[1:min(len(words), maxSuspects)] // the first one names the tool
 	for _, path := range slices.Backward(words) {
+		if slices.ContainsFunc(denials, func(d string) bool { return slices.Contains(strings.Fields(d), strings.ToLower(path)) }) {
+			continue // as a path, it would be a new entry of the working directory
+		}
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(c.dir, path)
 		}

@@ -125,6 +125,9 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	if !a.Work.KeepFiles {
 		a.LostFile = folder.Created(x.ctx)
 	}
+	if name := folder.Removed(); name != "" && folder.Created(x.ctx) == "" { // otherwise it may have been replaced, as by gzip
+		a.Notice = fmt.Sprintf("warning: the command has removed only its private copy of %.200q, and your file remains; --here runs it on your own files", name)
+	}
 	report := x.report(value)
 	if a.KeepsFiles(report) {
 		if err := a.Collect(x.ctx, x.cfg.Dir, folder, &report); err != nil {

@@ -94,7 +94,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 			}
 		}
 		bar.End()
-		return results.failedInputsError(run.ID, failed, o.InputFiles != nil || len(o.Shared) > 0)
+		return results.failedInputsError(run.ID, failed, !o.Here && (o.InputFiles != nil || len(o.Shared) > 0))
 	}
 	if o.FoldCall == "" {
 		return nil

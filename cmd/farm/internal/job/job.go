@@ -194,6 +194,8 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	line("kind", j.Kind)
 	line("call", j.Call)
 	line("command", j.Command)
+	line("folder", console.Visible(j.Folder))
+	line("not seen", console.Visible(j.Unseen))
 	line("program", view.SizeText(j.ProgramBytes))
 	line("shared", view.SizeText(j.SharedBytes))
 	if j.KeepFiles {

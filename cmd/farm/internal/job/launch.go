@@ -38,6 +38,9 @@ type jobOptions struct {
 	// check is called when the farm is connected, before the job starts. It can be nil.
 	check func(context.Context, *connect.Connection) error
 
+	// findUnsent returns a path of this machine that a failed input may have lacked, or "". It can be nil.
+	findUnsent func(tasks.InputResult) string
+
 	stopReading func() // ends a read of the inputs that waits for a pipe
 
 	addr   string
@@ -205,9 +208,7 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 		return a.submitMap(ctx, conn, src, run, in.Total, o)
 	}
 	err = a.completeMap(ctx, conn, src, run, results, in.Total, o)
-	if results.missedFile {
-		work.TellOfPrivateFolder(a.io, o.kind())
-	}
+	a.tellOfPlace(ctx, conn, o, run.ID, results)
 	return results.endError(run.ID, err)
 }
 

@@ -40,6 +40,9 @@ func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most i
 	defer func() { err = cmp.Or(err, r.lines.flush()) }()
 	for o, err := range outcomes {
 		r.missedFile = r.missedFile || o.Error != nil && wording.MissesFile(o.Error.Message)
+		if o.Error != nil && r.firstFailure == nil {
+			r.firstFailure = new(o)
+		}
 		if r.takeBeside(o, err) {
 			continue
 		}

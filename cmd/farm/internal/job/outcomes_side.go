@@ -15,6 +15,7 @@ import (
 // sideOutcomes counts what happens beside the results of the inputs. None of it ends the results early.
 type sideOutcomes struct {
 	discarded    bool // the user knows that files are discarded
+	noticed      bool // the user has read a notice of a worker
 	conflicts    int  // files whose names belong to other ones
 	failedJoined int  // joined tasks that have failed or were cancelled
 }
@@ -31,6 +32,10 @@ func (r *resultFile) takeBeside(o tasks.InputResult, err error) (done bool) {
 	if o.Discarded != "" && !r.side.discarded {
 		work.TellDiscarded(r.io, o.Task, o.Discarded)
 		r.side.discarded = true
+	}
+	if o.Notice != "" && !r.side.noticed {
+		r.io.Message("%s", console.Visible(o.Notice))
+		r.side.noticed = true
 	}
 	for _, c := range o.Conflicts {
 		r.side.conflicts++

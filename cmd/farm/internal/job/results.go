@@ -71,9 +71,10 @@ type resultFile struct {
 
 	side sideOutcomes
 
-	missedFile    bool // an input has failed for lack of a file
-	cancelled     int  // inputs without a result that were cancelled, and have not failed
-	empty, filled int  // numbers of the results that are {}, and of the others except null and ""
+	missedFile    bool               // an input has failed for lack of a file
+	firstFailure  *tasks.InputResult // nil unless an input has failed
+	cancelled     int                // inputs without a result that were cancelled, and have not failed
+	empty, filled int                // numbers of the results that are {}, and of the others except null and ""
 }
 
 // noResults returns a file that drops the results.

@@ -88,6 +88,7 @@ func (a *actions) runCommand() *cli.Command {
 				}
 				return o.checkLine(position, input)
 			}
+			o.findUnsent = o.unsentPath
 			return asJobError(a.launch(c.Context, &o.jobOptions, src))
 		},
 	}

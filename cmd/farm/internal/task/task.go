@@ -174,6 +174,7 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON) {
 	}
 	line("created", view.SizeText(i.CreatedBytes))
 	line("discarded", console.Visible(i.Discarded))
+	line("notice", console.Visible(i.Notice))
 	if i.Kind == string(kinds.Command) && i.Value != nil {
 		if out, err := tasks.CommandOutput(i.Value); err == nil {
 			line("output", fmt.Sprintf("%d bytes; \"farm task wait %s\" prints them", len(out), i.ID))

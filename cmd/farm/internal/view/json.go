@@ -61,6 +61,7 @@ type TaskJSON struct {
 	Uses         []string `json:"uses,omitempty" about:"grants that it needs, as in --use"`
 	CreatedBytes int64    `json:"created_bytes,omitempty" about:"size of the created files that farm keeps"`
 	Discarded    string   `json:"discarded,omitempty" about:"name of one created file, if farm has not kept them"`
+	Notice       string   `json:"notice,omitempty" about:"a remark of the worker, for example that the command has run without the sandbox"`
 	ProcessJSON           // only in task show
 }
 
@@ -88,6 +89,7 @@ func Task(i *tasks.Info) TaskJSON {
 		Waiting: i.Waiting, Alone: i.Alone, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked, NotBefore: Time(i.NotBefore), Awaits: i.Awaits}
 	t.CheckpointBytes, t.CheckpointSaved = i.CheckpointBytes, Time(i.CheckpointSaved)
 	t.UsageJSON, t.Uses, t.CreatedBytes, t.Discarded = usageJSON(i.Usage), i.Grants, i.CreatedBytes, i.Discarded
+	t.Notice = i.Notice
 	for _, e := range EarlierUsage(i) {
 		t.Earlier = append(t.Earlier, EarlierJSON{e.Number, usageJSON(e.Usage)})
 	}
@@ -380,6 +382,9 @@ type JobJSON struct {
 	ProgramBytes int64  `json:"program_bytes,omitempty" about:"size of their program for all architectures"`
 	SharedBytes  int64  `json:"shared_bytes,omitempty" about:"size of the files of --file of their program or command"`
 
+	Folder string `json:"folder,omitempty" about:"folder in which its commands run with --here; not in job list"`
+	Unseen string `json:"unseen,omitempty" about:"names the workers that have lately not seen that folder, and says why; only in job show"`
+
 	Options *taskopts.JSON `json:"options,omitempty" about:"options of the first task of a map, while farm keeps that task; only in job show"`
 }
 
@@ -405,7 +410,7 @@ func Failure(f *tasks.InputError) FailureJSON {
 func Job(j *tasks.Job) JobJSON {
 	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
 		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.Concurrency, j.CPUSeconds, j.PeakMemory,
-		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, nil}
+		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, j.Folder, j.Unseen, nil}
 }
 
 // IDJSON is the ID of a task.

@@ -31,6 +31,9 @@ func TellOfPrivateFolder(streams *console.Streams, kind kinds.Name) {
 		streams.Message("a %s runs in a private folder on a worker, without your files: --file sends a file or folder to every task, "+
 			"--files one file to each input of a job, and --use asks for a folder that the worker grants", kind)
 	}
+	if kind == kinds.Command {
+		streams.Message(`"farm run --here" runs it in your folder instead`)
+	}
 }
 
 // OutDirFlag returns the flag for the folder into which created files are written.

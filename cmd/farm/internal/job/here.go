@@ -1,0 +1,110 @@
+package job
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+
+	"farm/cmd/farm/internal/connect"
+	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/work"
+	"farm/internal/work/argv"
+	"farm/internal/work/wording"
+	"farm/tasks"
+)
+
+// tellOfPlace says after the end of a job how the place of its runs has affected them.
+func (a *actions) tellOfPlace(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, results *resultFile) {
+	if o.Here {
+		if j, err := conn.Job(ctx, job); err == nil && j.Unseen != "" {
+			a.io.Message("some workers have not taken part: %s", console.Visible(j.Unseen))
+		}
+		return
+	}
+	path := ""
+	if o.findUnsent != nil && results.firstFailure != nil {
+		path = o.findUnsent(*results.firstFailure)
+	}
+	switch {
+	case path != "":
+		a.io.Message("%q exists here, but not in the private folder of the run: --here runs the command in your folder, and %s sends a copy",
+			path, console.Visible(argv.Quote([]string{"--file", fileValue(path)})))
+	case results.missedFile:
+		work.TellOfPrivateFolder(a.io, o.kind())
+	}
+}
+
+// fileValue returns the value of --file with which a run finds a file under its relative path.
+func fileValue(path string) string {
+	if filepath.Base(path) == path {
+		return path
+	}
+	return path + "=" + path
+}
+
+// maxSuspects is the greatest number of words that unsentPath looks up.
+const maxSuspects = 256
+
+// unsentPath returns a relative path that a failed run may have lacked: its command line or its complaint names it, and it
+// exists here but has not travelled. It returns "" if there is none.
+func (o *runOptions) unsentPath(failed tasks.InputResult) string {
+	input := failed.Input
+	if len(input) == 0 {
+		input = json.RawMessage("null")
+	}
+	line, err := o.template.Expand(input, int64(failed.Position)+1)
+	if err != nil || failed.Error.Kind != "exit" {
+		return ""
+	}
+	suspects := slices.Concat(line[1:], splitWords(strings.Join(line[1:], " ")))
+	for complaint := range strings.Lines(failed.Error.Message) {
+		if wording.MissesFile(complaint) {
+			suspects = append(suspects, splitWords(complaint)...)
+		}
+	}
+	sent := slices.Collect(maps.Keys(o.Shared))
+	if o.InputFiles != nil {
+		own, _ := o.InputFiles(input) // the job has started with them
+		sent = append(sent, own...)
+	}
+	for _, word := range suspects[:min(len(suspects), maxSuspects)] {
+		if path := o.localPath(word); path != "" && !slices.ContainsFunc(sent, func(s string) bool { return overlap(filepath.Clean(s), path) }) {
+			return path
+		}
+	}
+	return ""
+}
+
+// splitWords splits a script or a message into the texts that can be paths.
+func splitWords(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("'\"`‘’:,;=|&<>()", r) })
+}
+
+// localPath returns a word as a clean path if it names something below the current folder, or else the folder in which a command
+// would create it. It returns "" for other words, and for programs, which travel by themselves.
+func (o *runOptions) localPath(word string) string {
+	path := filepath.Clean(word)
+	if !filepath.IsLocal(path) || path == "." {
+		return ""
+	}
+	if info, err := os.Stat(path); err == nil {
+		if !info.IsDir() && info.Mode()&0o111 != 0 && strings.Contains(word, "/") {
+			return ""
+		}
+		return path
+	}
+	if folder := filepath.Dir(path); folder != "." && !o.KeepFiles && work.IsFolder(folder) {
+		return folder
+	}
+	return ""
+}
+
+// overlap reports whether two clean paths are the same, or one lies in the other.
+func overlap(a, b string) bool {
+	return a == "." || strings.HasPrefix(a+"/", b+"/") || strings.HasPrefix(b+"/", a+"/")
+}

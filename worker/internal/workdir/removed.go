@@ -1,0 +1,27 @@
+package workdir
+
+import (
+	"errors"
+
+	"golang.org/x/sys/unix"
+)
+
+// maxExamined is the number of input files, and of shared files, that Removed examines.
+const maxExamined = 16
+
+// Removed returns the name of one file or folder of Prepare that the call has removed, or "" if it finds none.
+func (f *Folder) Removed() string {
+	for _, all := range []map[string]*placed{f.input, f.shared} {
+		examined := 0
+		for name := range all {
+			if _, err := stampAt(unix.AT_FDCWD, f.path+"/"+name); errors.Is(err, unix.ENOENT) {
+				return name
+			}
+			examined++
+			if examined == maxExamined {
+				break
+			}
+		}
+	}
+	return ""
+}
