@@ -88,6 +88,7 @@ func (s *State) Advance(now int64) {
 	s.health.review(s.workers.list, s.Clock)
 	s.workers.expireUnseen(s.Clock)
 	s.failOverdue()
+	removeMore(s)
 	s.expireKept()
 	s.expireFiles()
 	s.blobs.chunks.expire(s.Clock)
@@ -153,7 +154,7 @@ func (s *State) NextDeadline() (at int64) {
 	if due := s.nextFileExpiry(); due != 0 {
 		next(due)
 	}
-	if len(s.folding) > 0 {
+	if len(s.folding) > 0 || len(s.removals) > 0 {
 		next(s.Clock)
 	}
 	return at
@@ -188,6 +189,8 @@ func (s *State) Step(c Command) Result {
 		r = s.cancelJob(c)
 	case *LimitJob:
 		r = limitJob(s, c)
+	case *RemoveJob:
+		r = removeJob(s, c)
 	case *Replace:
 		r = s.replace(c)
 	case *Tick:

@@ -25,12 +25,12 @@ const stallTime = 8 * time.Second
 // seriesLevel is the feature level from which a worker gets transactions in advance.
 const seriesLevel = 3
 
-// capabilities returns what the worker states in its Hello. The third worker knows no series.
+// capabilities returns what the worker states in its Hello. The third worker knows no series and no folders.
 func (k *worker) capabilities() []string {
 	if k.id == "w3" {
 		return k.has
 	}
-	return append(slices.Clone(k.has), kinds.LevelCapability(seriesLevel))
+	return append(slices.Clone(k.has), kinds.LevelCapability(seriesLevel), kinds.LevelCapability(scheduler.ClientFolders))
 }
 
 // ---- generated events ----

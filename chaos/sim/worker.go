@@ -318,7 +318,7 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 	}
 	k.useCheckpoints(x)
 	k.w.checker.started[attemptID{k.id, k.incarnation, a.Task, a.Number}] = true
-	if k.sickAttempt(x) {
+	if k.blindAttempt(x) || k.sickAttempt(x) {
 		return
 	}
 	d := k.w.randomDuration(k.rnd, k.w.plan.Task/2, 2*k.w.plan.Task)

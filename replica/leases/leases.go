@@ -503,10 +503,9 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
 	a.MayBlameWorker = s.Level >= scheduler.SickWorkers
 	if t.Options != nil {
-		a.Kind = t.Options.Work
+		a.Kind, a.Folder = t.Options.Work, kinds.FolderIn(t.Options.Needs)
 		if a.Kind != "" {
 			a.Attached, a.By, a.Grants = apiconv.Attachments(t.Options.Attached), t.By, kinds.GrantsIn(t.Options.Needs)
-			a.Folder = kinds.FolderIn(t.Options.Needs)
 		}
 		a.Resources, a.Duration = apiconv.Required(t.Options.Requires)
 	}
