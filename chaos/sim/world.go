@@ -56,6 +56,7 @@ type EventCounts struct {
 	Booked    int // attempts with requirements
 	Passed    int // steps in which tasks passed a large request
 	Faulted   int // reports that blamed their worker
+	Unseen    int // reports of a folder that the worker did not see
 	SetAside  int // entries after which a worker was set aside
 }
 
@@ -84,6 +85,7 @@ func (s *EventCounts) add(o EventCounts) {
 	s.Booked += o.Booked
 	s.Passed += o.Passed
 	s.Faulted += o.Faulted
+	s.Unseen += o.Unseen
 	s.SetAside += o.SetAside
 	s.Snapshots += o.Snapshots
 }
