@@ -30,7 +30,7 @@ func checkWorkers(s *State) error {
 			return fmt.Errorf("worker %s has load %d, %d is counted", w.ID, load, w.place.Load())
 		}
 		hasRoom := !w.Drain && !w.Silent() && !w.place.Exclusive && load < int(w.Slots)*(1+w.ahead())
-		for _, c := range waiting(s) {
+		for _, c := range candidates(s) {
 			if s.full == "" && hasRoom && fitting(w, c) && !avoids(s, w, c) && s.canStart(c) {
 				return fmt.Errorf("worker %s has room and what %s needs, which waits", w.ID, c.ID)
 			}
@@ -47,8 +47,8 @@ func checkWorkers(s *State) error {
 	return nil
 }
 
-// waiting returns the candidates.
-func waiting(s *State) []*TaskRecord {
+// candidates returns the candidates.
+func candidates(s *State) []*TaskRecord {
 	return s.live.where(func(t *TaskRecord) bool { return t.placing.IsCandidate() })
 }
 
@@ -137,7 +137,7 @@ func checkReady(s *State) error {
 			return fmt.Errorf("namespace %s is a candidate without a reason", n.Name)
 		}
 	}
-	if is := len(waiting(s)); want != is {
+	if is := len(candidates(s)); want != is {
 		return fmt.Errorf("there are %d candidates, want %d", is, want)
 	}
 	if len(s.workerless) != 0 {

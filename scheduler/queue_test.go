@@ -242,7 +242,7 @@ func (f *flow) check(s *State) error {
 			}
 		}
 	}
-	for _, c := range waiting(s) {
+	for _, c := range candidates(s) {
 		name, key := namesOf(c)
 		of(name).units++
 		if key != "" {
@@ -280,7 +280,7 @@ func (f *flow) check(s *State) error {
 			delete(is, id)
 		}
 		byKeysOrJobs := 0
-		for _, c := range waiting(s) {
+		for _, c := range candidates(s) {
 			if name, _ := namesOf(c); name == q.Name && !s.canStart(c) {
 				byKeysOrJobs++
 			}

@@ -246,7 +246,7 @@ func TestLimitedWorkersInRandomHistories(t *testing.T) {
 }
 
 func checkMachinesAreUsed(s *State, barred *int) error {
-	for _, t := range waiting(s) {
+	for _, t := range candidates(s) {
 		*barred += len(t.barred())
 		for _, w := range s.workers.list {
 			permitted := w.By == "" || within(&s.Token(w.By).Grant, t) && !slices.Contains(t.barred(), w.By)
