@@ -47,7 +47,7 @@ func checkWorkers(s *State) error {
 	return nil
 }
 
-// candidates returns the candidates.
+// candidates returns the tasks that wait for a worker or a limit.
 func candidates(s *State) []*TaskRecord {
 	return s.live.where(func(t *TaskRecord) bool { return t.placing.IsCandidate() })
 }
