@@ -151,7 +151,7 @@ func (set *needsSet) cause(workers []*Worker) (cause waiting.Cause, remedy strin
 		return waiting.Draining, endDraining
 	case offered(needs...):
 		return waiting.Token, "start a worker with a token that applies to this work"
-	case missingFolder(needs, workers) != "":
+	case missingFolder(needs, workers) != "": // also if workers without its labels may see the folder
 		return waiting.Folder, "start a worker that sees the folder, or run the command without --here"
 	}
 	// A need counts as missing unless a worker has it together with the kind of work or the handler.

@@ -21,7 +21,7 @@ import (
 // tellOfPlace says after the end of a job how the place of its runs has affected them.
 func (a *actions) tellOfPlace(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, results *resultFile) {
 	if o.Here {
-		if j, err := conn.Job(ctx, job); err == nil && j.Unseen != "" {
+		if j, err := conn.Job(ctx, job); err == nil && j.Unseen != "" && !o.detach {
 			a.io.Message("some workers have not taken part: %s", console.Visible(j.Unseen))
 		}
 		return
