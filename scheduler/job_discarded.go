@@ -33,6 +33,11 @@ func countDiscarded(s *State, t *TaskRecord, d DiscardedFiles) {
 	if d == (DiscardedFiles{}) || s.Level < AccountedFiles {
 		return
 	}
+	if f := t.Options.fingerprint(); f != nil {
+		own := *f
+		own.Discarded = d
+		t.Options.Fingerprint = &own
+	}
 	if j := s.jobs[t.Job]; j != nil {
 		j.Discarded.Count += min(d.Count, math.MaxInt64-j.Discarded.Count)
 		j.Discarded.More = j.Discarded.More || d.More

@@ -137,6 +137,7 @@ func Draw(seed uint64) *Plan {
 	d.addResources()
 	d.addSickness()
 	d.addJobLimits()
+	d.addFolders()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan
 }

@@ -151,6 +151,8 @@ func (set *needsSet) cause(workers []*Worker) (cause waiting.Cause, remedy strin
 		return waiting.Draining, endDraining
 	case offered(needs...):
 		return waiting.Token, "start a worker with a token that applies to this work"
+	case missingFolder(needs, workers) != "": // also if workers without its labels may see the folder
+		return waiting.Folder, "start a worker that sees the folder, or run the command without --here"
 	}
 	// A need counts as missing unless a worker has it together with the kind of work or the handler.
 	kind := slices.DeleteFunc(slices.Clone(needs), func(n string) bool { return allowedKind(n) == "" && !kinds.Hosted([]string{n}) })
@@ -202,6 +204,8 @@ func describeNeeds(needs []string) string {
 		out[i] = strings.Replace(n, ":", " ", 1)
 		if allowedKind(n) != "" {
 			out[i] = "--allow " + allowedKind(n)
+		} else if kinds.IsFolderNeed(n) {
+			out[i] = "the folder of --here"
 		}
 	}
 	return strings.Join(out, ", ")
