@@ -78,6 +78,10 @@ func (g *fileTraffic) report() Command {
 		return &Tick{}
 	}
 	t := running[g.rnd.IntN(len(running))]
+	if g.rnd.IntN(4) == 0 {
+		access := CheckpointAccess{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: t.Incarnation, Input: g.rnd.Uint32N(2)}
+		return &SaveCheckpoint{CheckpointAccess: access, Number: uint64(g.s.Clock), Data: []byte("data"), Files: g.value()}
+	}
 	c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: t.Incarnation, Epoch: t.Epoch, Status: Success, InputsDone: 1}
 	if t.FoldOf == "" {
 		c.Files = g.value()
