@@ -230,7 +230,7 @@ func TestFilesAreReleased(t *testing.T) {
 		start.want(OK, "", &WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: runsEverything})
 		s, twin := start.State, mustLoad(start.settled())
 		g := &fileTraffic{rand.New(rand.NewPCG(seed, 27)), s}
-		for step := range 600 {
+		for step := range 800 {
 			now := s.Clock + g.rnd.Int64N(second)
 			if g.rnd.IntN(80) == 0 {
 				now += Retention / 2
@@ -270,7 +270,7 @@ func TestFilesAreReleased(t *testing.T) {
 		}
 	}
 	for _, want := range []string{"Submit ok", "Submit missing", "Submit duplicate", "Complete ok", "Complete missing", "Complete stale", "Retry ok",
-		"RemoveTask ok", "Replace ok", "SealJob ok", "CancelJob ok", "PutSchedule ok", "ChangeSchedule ok"} {
+		"RemoveTask ok", "Replace ok", "SealJob ok", "CancelJob ok", "PutSchedule ok", "ChangeSchedule ok", "SaveCheckpoint ok"} {
 		if accepted["*scheduler."+want] < seeds.Count(2, 5) {
 			t.Errorf("%s has occurred %d times", want, accepted["*scheduler."+want])
 		}

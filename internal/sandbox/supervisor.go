@@ -202,7 +202,8 @@ func (s *supervisor) run(o order) (goOn bool) {
 			rest = remainder{Linger: r.Linger, since: time.Now(), cpu: last.Usage.CPU}
 			patience = time.After(r.Linger.Idle)
 		case <-patience:
-			if patience = rest.extend(last.Usage.CPU); patience == nil {
+			patience = rest.extend(last.Usage.CPU)
+			if patience == nil {
 				stop(r.Grace)
 			}
 		case <-grace:
