@@ -136,7 +136,7 @@ func runPage(t *testing.T, page, bin string) {
 
 // needsOfPages has a shell command for each page that not every machine can run. If it fails, the shell
 // of the page ends with exitSkipped.
-var needsOfPages = map[string]string{"programs.md": allows + "program", "commands.md": runsCommands, "parallel.md": runsCommands}
+var needsOfPages = map[string]string{"programs.md": allows + "program", "commands.md": runsCommands, "here.md": runsCommands, "parallel.md": runsCommands}
 
 const (
 	allows       = "farm worker list -o '{{.allows}}' | grep "
@@ -194,7 +194,7 @@ func TestPagesOnAFarm(t *testing.T) {
 	if _, err := localfarm.Build(bin); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "commands", "transactions", "backup", "security",
+	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "commands", "here", "transactions", "backup", "security",
 		"coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/river", "coming-from/asynq"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}

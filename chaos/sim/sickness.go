@@ -67,7 +67,8 @@ func (k *worker) sickAttempt(x *execution) bool {
 
 // sickReport returns the report of an attempt on a sick worker.
 func (k *worker) sickReport(x *execution) attempts.Report {
-	ending := map[string]api.Ending{sickFailing: api.Ending_FAILURE, sickFull: api.Ending_UNFIT, sickSignalled: api.Ending_DISTURBED}[x.sickness]
+	ending := map[string]api.Ending{sickFailing: api.Ending_FAILURE, sickFull: api.Ending_UNFIT, sickSignalled: api.Ending_DISTURBED,
+		sickBlind: api.Ending_ELSEWHERE}[x.sickness]
 	r := &api.Complete{Task: x.Task, Attempt: x.Number, Epoch: x.Assign.Epoch, Base: x.Base, Ending: ending, Cause: x.sickness}
 	if x.work.shares() { // as in worker.report
 		r.Cause = x.view.fingerprint()
@@ -114,6 +115,9 @@ func (c *checker) followHealth(k *expectedTask, x *scheduler.Complete, failures 
 		if t.State == scheduler.Succeeded {
 			c.followCure(k, x.Worker)
 		}
+	}
+	if x.Status == scheduler.Elsewhere {
+		c.followElsewhere(k, x, failures)
 	}
 	if !slices.Contains(mishaps, x.Status) {
 		return

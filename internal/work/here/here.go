@@ -59,7 +59,7 @@ func Check(h *api.Here) error {
 // workers from another one.
 func Need(job string, h *api.Here) string {
 	sum := sha256.Sum256([]byte(job + "\x00" + h.GetMark().GetPath()))
-	return kinds.FolderNeed("here-" + hex.EncodeToString(sum[:10]))
+	return kinds.FolderNeed(hex.EncodeToString(sum[:10]))
 }
 
 // headerBytes is the size of the part of a mark before those of the inputs.
