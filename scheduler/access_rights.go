@@ -128,7 +128,7 @@ func rightFor(c Command) Right {
 		return MayManage
 	}
 	switch c.(type) {
-	case *Submit, *Cancel, *Retry, *RemoveTask, *OpenJob, *SealJob, *CancelJob, *LimitJob, *Replace, *PutSchedule, *ChangeSchedule:
+	case *Submit, *Cancel, *Retry, *RemoveTask, *OpenJob, *SealJob, *CancelJob, *LimitJob, *LimitFailures, *Replace, *PutSchedule, *ChangeSchedule:
 		return MayRun
 	case *WorkerUp, *Complete, *SaveCheckpoint:
 		return MayWork | MayCompute
@@ -170,6 +170,8 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 	case *CancelJob:
 		return t.CoversJob(s.Job(c.ID))
 	case *LimitJob:
+		return t.CoversJob(s.Job(c.ID))
+	case *LimitFailures:
 		return t.CoversJob(s.Job(c.ID))
 	case *Replace:
 		return t.CoversJob(s.Job(c.Job))

@@ -73,7 +73,9 @@ const (
 	cmdOrderWorker     = 84
 	cmdLimitJob        = 85
 	cmdRenewToken      = 86
-	cmdNewest          = cmdRenewToken
+	cmdLimitFailures   = 87
+	cmdFailedInputs    = 88 // indexes, then a Complete of the type 3, 15, 30, 35, 78 or 81
+	cmdNewest          = cmdFailedInputs
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -146,6 +148,8 @@ type Complete struct {
 	// too. They count, and are folded, if the task does not run again.
 	// For a fold task it is 1 if the task had results to fold.
 	InputsDone uint64
+	// FailedInputs has the indexes of the task's inputs that have failed while others have a result. It needs the level JobRules.
+	FailedInputs []uint32
 	// LargeResult is the manifest of the result if the result is too large for Outcome. It
 	// needs the level LargeResults.
 	LargeResult *chunk.Manifest
@@ -312,6 +316,7 @@ func (c *Complete) AppendTo(b []byte) []byte {
 	if c.Access != nil {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
 	}
+	b = appendFailedInputs(b, c.FailedInputs)
 	if c.Files != nil {
 		b = c.Files.AppendTo(append(b, cmdOutputFiles))
 	}
@@ -450,6 +455,13 @@ func (c *Tick) AppendTo(b []byte) []byte { return append(b, cmdTick) }
 
 // readComplete reads a Complete of any type after its type byte.
 func readComplete(t byte, r *wire.Reader) (*Complete, error) {
+	var failed []uint32
+	if t == cmdFailedInputs {
+		failed, t = readFailedInputs(r), r.Byte()
+		if len(failed) == 0 {
+			return nil, wire.ErrCorrupt
+		}
+	}
 	var files *chunk.Manifest
 	if t == cmdOutputFiles {
 		files = new(chunk.ReadManifest(r))
@@ -466,7 +478,7 @@ func readComplete(t byte, r *wire.Reader) (*Complete, error) {
 		return nil, wire.ErrCorrupt
 	}
 	x := &Complete{Task: r.String(), Attempt: uint32(r.Uint()), Worker: r.String(), Incarnation: r.Uint(), Epoch: r.Uint(), BaseVersion: r.Uint(),
-		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage, Files: files}
+		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage, Files: files, FailedInputs: failed}
 	if t == cmdCompleteIn || t == cmdCompleteSubmits {
 		x.Delta.readParts(r)
 	}
@@ -503,7 +515,7 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 			}
 		}
 		c = x
-	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles:
+	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles, cmdFailedInputs:
 		x, err := readComplete(t, r)
 		if err != nil {
 			return nil, err
@@ -586,6 +598,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &CancelJob{ID: r.String()}
 	case cmdLimitJob:
 		return &LimitJob{ID: r.String(), Concurrency: uint32(r.Uint())}
+	case cmdLimitFailures:
+		return &LimitFailures{ID: r.String(), StopAfter: uint32(r.Uint())}
 	case cmdTick:
 		return &Tick{}
 	case cmdUpload:

@@ -54,6 +54,11 @@ type Job struct {
 	// Concurrency is the number of its attempts that can run at the same time, or 0 for any number. See LimitJob.
 	Concurrency uint32
 
+	// These fields need the level JobRules.
+	Received Spans // see KnowsInputs
+	Stop     Stop
+	Begin    BeginState
+
 	// Attached has the attachments that its tasks inherit, or is nil.
 	Attached *Attachments
 
@@ -86,6 +91,12 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == limitedVersion {
 		concurrency, v = uint32(r.Uint()), r.Byte()
 	}
+	var received Spans
+	var stop Stop
+	var begin BeginState
+	if v == ruledVersion {
+		received, stop, begin, v = readSpans(r), readStop(r), BeginState(r.Byte()), r.Byte()
+	}
 	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
@@ -94,6 +105,7 @@ func decodeJob(b []byte) (*Job, error) {
 	j.CPUMicros, j.PeakKiB = usage.CPUMicros, usage.PeakKiB
 	j.Attached, j.released = attached, released
 	j.Concurrency = concurrency
+	j.Received, j.Stop, j.Begin = received, stop, begin
 	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
@@ -127,6 +139,9 @@ const cancelledVersion = 7
 // cancelledTasksVersion is the mark before the format of a job's record that counts cancelled tasks.
 const cancelledTasksVersion = 35
 
+// ruledVersion is the mark before the rest of the record of a job with Received, Stop or Begin.
+const ruledVersion = 37
+
 // counted reports whether the job counts its inputs. Such a job also records its failed tasks
 // for a retry.
 func (j *Job) counted() bool { return j.Inputs > 0 }
@@ -135,7 +150,7 @@ func (j *Job) counted() bool { return j.Inputs > 0 }
 func (j *Job) format() byte {
 	counts := j.counted() || j.Round > 0 // a job can be cancelled and resumed before its first input
 	switch {
-	case j.AtCancel != EndUnknown || j.Resuming:
+	case j.AtCancel != EndUnknown || j.Resuming || j.Waiting > 0 && !j.Ordered:
 		return cancelledVersion
 	case j.Ordered:
 		return orderedVersion
@@ -163,6 +178,9 @@ func (j *Job) append(b []byte) []byte {
 	}
 	if j.Concurrency > 0 {
 		b = wire.AppendUint(append(b, limitedVersion), uint64(j.Concurrency))
+	}
+	if len(j.Received) > 0 || j.Stop != (Stop{}) || j.Begin != BeginDone {
+		b = append(j.Stop.append(j.Received.append(append(b, ruledVersion))), byte(j.Begin))
 	}
 	b = append(b, format)
 	b = wire.AppendString(b, j.ID)
@@ -220,6 +238,7 @@ func (s *State) openJob(c *OpenJob) Result {
 	j := &Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.access.actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
 	s.jobs[c.ID] = j
 	s.touchJob(j)
+	awaitBegin(s, j)
 	return Result{Code: OK}
 }
 
@@ -227,6 +246,7 @@ func (s *State) sealJob(c *SealJob) Result {
 	j := s.jobs[c.ID]
 	switch {
 	case j == nil && s.rec.Get("h/"+c.ID) != nil:
+		sealStopped(s, c)
 		return Result{Code: Duplicate}
 	case j == nil:
 		return refuse(NotFound, "there is no job %s", c.ID)
@@ -253,6 +273,20 @@ func (s *State) cancelJob(c *CancelJob) Result {
 		}
 		return refuse(NotFound, "there is no job %s", c.ID)
 	}
+	markCancelled(s, j)
+	forgetFailures(s.rec, j) // the limit is no longer the reason for the end
+	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Job == c.ID }) {
+		s.cancelTask(t)
+	}
+	if j.Begin == BeginLive {
+		s.cancelTask(s.tasks[j.ID+BeginSuffix])
+	}
+	s.endJob(j)
+	return Result{Code: OK}
+}
+
+// markCancelled lets an open job end as cancelled. The caller cancels its tasks.
+func markCancelled(s *State, j *Job) {
 	if s.Level >= WholeJobs && !j.Cancelled {
 		j.AtCancel = EndMissing
 		if j.Sealed {
@@ -262,11 +296,6 @@ func (s *State) cancelJob(c *CancelJob) Result {
 	j.Sealed, j.Cancelled, j.Resuming = true, true, false
 	s.touchJob(j)
 	s.stopFolding(j)
-	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Job == c.ID }) {
-		s.cancelTask(t)
-	}
-	s.endJob(j)
-	return Result{Code: OK}
 }
 
 // countJob updates a job when one of its tasks has ended.
@@ -275,6 +304,7 @@ func (s *State) countJob(j *Job, t *TaskRecord) {
 		return // the job is already finished
 	}
 	s.touchJob(j)
+	countForStop(s, j, t)
 	owed := false
 	switch {
 	case t.FoldOf != "" && t.State == Succeeded:
@@ -291,7 +321,7 @@ func (s *State) countJob(j *Job, t *TaskRecord) {
 		j.Failed++
 		if t.inputsDone > 0 {
 			owed = !s.foldResults(j, t)
-		} else if j.Ordered && !j.Cancelled {
+		} else if j.Ordered && !j.cutsOff(t) {
 			s.foldInTurn(j, t, false)
 		}
 	}
@@ -330,7 +360,7 @@ func (s *State) foldResults(j *Job, t *TaskRecord) bool {
 		return true
 	case j.Cancelled:
 		return false
-	case j.Ordered:
+	case j.foldsInTurn():
 		s.foldInTurn(j, t, true)
 		return true
 	}
@@ -355,13 +385,15 @@ func (s *State) endJob(j *Job) {
 	if j.Resuming {
 		return
 	}
-	if j.Ordered && j.Finished == 0 {
+	if j.foldsInTurn() && j.Finished == 0 {
 		s.foldNext(j)
 	}
-	if !j.Sealed || j.Finished != 0 || j.Succeeded+j.Failed < j.Total || j.Folded+j.FoldFailed < j.Folds {
+	endStopped(s, j)
+	if !j.Sealed || j.Begin == BeginLive || j.Finished != 0 || j.Succeeded+j.Failed < j.Total || j.Folded+j.FoldFailed < j.Folds {
 		return
 	}
 	s.countLostResults(j)
+	endFailures(s.rec, j)
 	if !j.Cancelled && j.Failed+j.FoldFailed == 0 { // no retry can open it again
 		s.blobs.releaseJob(j, s.Clock)
 	}

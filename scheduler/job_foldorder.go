@@ -32,7 +32,7 @@ const lastPosition = 1 << 63
 // Span is a range of inputs of a job.
 type Span struct{ First, Count uint64 }
 
-// span returns the inputs of a task in an ordered job. It is empty for other tasks.
+// span returns the inputs of a task in an ordered job, or from the level JobRules in any map. It is empty for other tasks.
 func (t *TaskRecord) span() Span {
 	if t.Options == nil {
 		return Span{}
@@ -85,13 +85,17 @@ func (s *State) loadFinishedSpan(b []byte) error {
 	return err
 }
 
+// foldsInTurn reports whether results wait in records before they get fold tasks. In a job that is not ordered they wait
+// only for the task that begins the fold.
+func (j *Job) foldsInTurn() bool { return j.Ordered || j.Begin != BeginDone || j.Waiting > 0 }
+
 // foldInTurn stores a finished task until its turn. results is false if it has none; the turn
 // then passes to the next one.
 func (s *State) foldInTurn(j *Job, t *TaskRecord, results bool) {
 	span := t.span()
 	position := span.First
 	switch {
-	case span.Count == 0: // not an input of the job
+	case span.Count == 0 || !j.Ordered: // it has no turn
 		position = lastPosition + t.Order
 	case position < j.FoldAt: // retried after its turn
 		position = lastPosition + t.Order
@@ -140,12 +144,15 @@ func (s *State) foldNext(j *Job) {
 // nextFinished returns the record of the next task in the order of inputs, or nil if that task
 // has not finished. If no more inputs can come, it returns the first remaining record.
 func nextFinished(rec Records, j *Job) (key string, b []byte) {
+	if j.holdsFold() {
+		return "", nil
+	}
 	key = orderKey(j.ID, j.FoldAt)
 	b = rec.Get(key)
 	if b != nil {
 		return key, b
 	}
-	if !j.Sealed || j.FoldAt < j.Inputs && j.Succeeded+j.Failed < j.Total {
+	if j.Ordered && (!j.Sealed || j.Stop.Reached || j.FoldAt < j.Inputs && j.Succeeded+j.Failed < j.Total) {
 		return "", nil
 	}
 	key = ""
@@ -156,7 +163,14 @@ func nextFinished(rec Records, j *Job) (key string, b []byte) {
 	return key, b
 }
 
-// foldMore continues the jobs for which foldNext stopped at maxFoldSteps.
+// holdsFold reports whether the job must not fold its next result: the fold has not begun, or the job stops or may stop
+// before that result.
+func (j *Job) holdsFold() bool {
+	mayStop := j.Stop.After > 0 && j.Stop.retried > 0
+	return j.Begin != BeginDone || j.Ordered && (mayStop || j.Stop.Reached && j.FoldAt > j.Stop.At)
+}
+
+// foldMore continues the jobs for which foldNext stopped at maxFoldSteps, or sweep at maxSwept.
 func (s *State) foldMore() {
 	if len(s.folding) == 0 {
 		return
@@ -164,16 +178,19 @@ func (s *State) foldMore() {
 	for _, j := range s.OpenJobs() {
 		if s.folding[j.ID] {
 			delete(s.folding, j.ID)
+			s.stopping = append(s.stopping, j)
 			s.endJob(j) // calls foldNext
 		}
 	}
 }
 
-// loadFolding finds the jobs for which foldNext had stopped at maxFoldSteps when the state was
-// written.
+// loadFolding finds the jobs that foldMore had to continue when the state was written.
 func (s *State) loadFolding() {
 	for _, j := range s.OpenJobs() {
-		if !j.Ordered || j.Resuming || j.foldTasks() >= MaxFoldsAhead {
+		if j.Stop.sweepFrom != 0 {
+			s.folding[j.ID] = true
+		}
+		if !j.foldsInTurn() || j.Resuming || j.foldTasks() >= MaxFoldsAhead {
 			continue
 		}
 		if _, b := nextFinished(s.rec, j); b != nil {
@@ -187,7 +204,7 @@ func (j *Job) foldTasks() uint64 { return j.Folds - j.Waiting - j.Folded - j.Fol
 
 // stopFolding removes the waiting results of a cancelled job. A retry of the job folds them.
 func (s *State) stopFolding(j *Job) {
-	if !j.Ordered {
+	if !j.foldsInTurn() {
 		return
 	}
 	var keys []string

@@ -38,8 +38,16 @@ func (s *State) resumeJob(c *Replace, j *Job) Result {
 	if r := s.nextRoundAllowed(j); r.Code != OK {
 		return r
 	}
+	begin, r := repeatBegin(s, j)
+	if r.Code != OK {
+		return r
+	}
+	forgetFailures(s.rec, j)
 	j.beginRound(c.Round, s.Order, s.Level)
 	s.reopenJob(j)
+	if begin != nil {
+		followBegin(s, j, begin)
+	}
 	s.endRetryStep(j)
 	return Result{Code: OK}
 }
@@ -67,6 +75,7 @@ func (s *State) resumeTask(j *Job, t *TaskRecord) Result {
 // endRetryStep updates a job after a step of its retry.
 func (s *State) endRetryStep(j *Job) {
 	j.Resuming = j.Resuming && s.leftToRetry(j)
+	beginSweep(s, j, 1)
 	s.touchJob(j)
 	s.endJob(j)
 }

@@ -242,6 +242,7 @@ func (s *State) replace(c *Replace) Result {
 		return r
 	}
 	if c.Round != j.Round {
+		forgetFailures(s.rec, j)
 		j.beginRound(c.Round, s.Order, s.Level)
 	}
 	s.reopenJob(j)
@@ -265,6 +266,10 @@ func (s *State) roundAllowed(c *Replace, j *Job, t *TaskRecord) Result {
 		return refuse(Conflict, "job %s is cancelled, and lacks the end of its input", j.ID)
 	case s.Level >= WholeJobs && j.Cancelled && c.Round == j.Round:
 		return refuse(Conflict, "job %s was cancelled during its retry", j.ID)
+	case j.lacksBegin():
+		return refuse(Conflict, "the fold of job %s has not begun", j.ID)
+	case j.Stop.Reached && !j.Resuming && j.Finished == 0:
+		return stillStopping(j)
 	case c.Round == j.Round && c.Round > 0 && t.Order <= j.Mark:
 		return Result{Code: OK}
 	case c.Round != j.Round+1:
@@ -355,6 +360,7 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement, requir
 		n.options().Requires = requires
 	}
 	n.inheritSetback(t, s.Level)
+	j.noteRetried(n, s.Level)
 	s.setInputs(n, 1) // each input is tried again in a task of its own
 	s.addTask(n)
 }

@@ -125,6 +125,9 @@ const (
 	lossLimits = 4
 	// JobLimits is the level from which a job can limit its running attempts, see job_limit.go.
 	JobLimits = 4
+	// JobRules is the level from which a map knows the inputs that it has received, can have a limit of failed inputs, and
+	// waits for the task that begins its fold. See job_received.go, job_stop.go and job_begin.go.
+	JobRules = 4
 )
 
 // RaiseLevel raises the feature level.

@@ -94,12 +94,13 @@ type State struct {
 	workerless []*NamespaceRecord // namespaces whose first task needs no worker
 	commits    []*TaskRecord      // tasks of the kind Commit that are first in their lines
 	extensible []*NamespaceRecord // namespaces whose series may get more transactions
+	stopping   []*Job             // jobs that may have to cancel tasks, see sweep
 
 	// Jobs.
 	jobs       map[string]*Job // open ones
 	unfinished unfinishedTasks
 	unfolded   map[string]bool // finished tasks whose results wait to be folded in order
-	folding    map[string]bool // ordered jobs that can create more fold tasks with the next entry
+	folding    map[string]bool // jobs that can create more fold tasks, or cancel more tasks, with the next entry
 
 	// Finished tasks and jobs.
 	finished finishedList

@@ -39,6 +39,8 @@ type Result struct {
 	Detail string // explanation for people, if Code is neither OK nor Duplicate
 	Order  uint64 // TaskRecord.Order of the task
 	Full   bool   // with Limit: the submission or upload can succeed after others have ended
+	// JobStopped is set with Conflict if the job takes no more inputs, because too many have failed.
+	JobStopped bool
 }
 
 // EffectKind is a kind of action that the leader must take after a command.
@@ -184,6 +186,8 @@ func (s *State) Step(c Command) Result {
 		r = s.cancelJob(c)
 	case *LimitJob:
 		r = limitJob(s, c)
+	case *LimitFailures:
+		r = limitFailures(s, c)
 	case *Replace:
 		r = s.replace(c)
 	case *Tick:

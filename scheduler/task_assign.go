@@ -86,6 +86,8 @@ func (s *State) assignCandidates() (barred bool) {
 // followUp takes one step that needs no worker, and returns false if there is none.
 func (s *State) followUp() bool {
 	switch {
+	case len(s.stopping) > 0:
+		sweep(s, takeFirst(&s.stopping))
 	case len(s.blocked.changed) > 0:
 		s.wake(takeFirst(&s.blocked.changed))
 	case len(s.blocked.handOvers) > 0:

@@ -103,6 +103,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 			s.retryAfterBackoff(t)
 		} else {
 			t.LargeResult = c.LargeResult // results of the inputs that did not fail
+			countFailedInputs(s, t, c.FailedInputs)
 			s.finish(t, Failed, c.Outcome)
 		}
 	}

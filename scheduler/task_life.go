@@ -133,9 +133,13 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	if c.Job != "" {
 		j := s.jobs[c.Job]
 		j.Total++
+		j.receive(c, s.Level)
 		j.Inputs += c.Inputs
 		if parent != nil {
 			j.Spawned++
+		}
+		if j.cutsOff(t) {
+			beginSweep(s, j, s.Order+1)
 		}
 		s.touchJob(j)
 	}
@@ -316,6 +320,8 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.dependencies.end(t)
 	if t.Job != "" {
 		s.countJob(s.jobs[t.Job], t)
+	} else if t.Namespace != "" {
+		noteEndOfBegin(s, t)
 	}
 }
 

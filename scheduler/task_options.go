@@ -26,7 +26,7 @@ type TaskOptions struct {
 	// none.
 	Unique *UniqueKey
 	Timing
-	// Span is the range of inputs of a task in an ordered job.
+	// Span is the range of inputs of a task in an ordered job, or from the level JobRules in any map.
 	Span Span
 	// Sharing is nil unless the task imports namespaces or has waited for a condition.
 	Sharing *Sharing

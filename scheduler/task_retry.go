@@ -95,6 +95,8 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 			return refuse(Conflict, "job %s of the task is no longer kept", t.Job)
 		case j.Cancelled:
 			return refuse(Conflict, "job %s of the task was cancelled", t.Job)
+		case j.Stop.Reached && !j.Resuming:
+			return stillStopping(j)
 		case j.Finished != 0 && len(s.jobs) >= MaxJobs:
 			return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
 		default:
@@ -139,6 +141,10 @@ func (s *State) reopenJobOf(t *TaskRecord) {
 		s.unfinished.remove(j.ID, t.Order)
 	}
 	j.uncountCancelled(t)
+	j.noteRetried(t, s.Level)
+	if !j.Stop.Reached {
+		uncountFailedTask(s, j, t)
+	}
 	if t.FoldOf != "" {
 		j.FoldFailed--
 	} else {

@@ -11,6 +11,11 @@ func (s *State) submit(c *Submit, by string) Result {
 		s.blobs.dropRepeatedInput(t, c)
 		return Result{Code: Duplicate, Order: t.Order}
 	}
+	if c.Job != "" {
+		if r := s.Job(c.Job).inputsAllowed(c); r.Code != OK {
+			return r
+		}
+	}
 	c = s.withProgram(c, nil)
 	if r := s.submitAllowed(c, nil, nil); r.Code != OK {
 		return r

@@ -31,3 +31,14 @@ func CancelledJob(id string, certain bool) string {
 func JobNeedsLevel(id string) string {
 	return fmt.Sprintf("job %s is cancelled and may lack the end of its input, which a farm below feature level 3 does not record: upgrade all nodes to continue the job, or run it again with another ID", id)
 }
+
+// StoppedJob returns the sentence about a job that has reached its limit with the given number of failed inputs. The last
+// one is at position.
+func StoppedJob(id string, position uint64, failed int) string {
+	return fmt.Sprintf("job %s stopped at %s, because more inputs failed than --max-failures %d allows", id, Input(position), failed-1)
+}
+
+// FoldNotBegun returns the sentence about a job whose fold could not get fresh variables in the given task.
+func FoldNotBegun(id, task string) string {
+	return fmt.Sprintf("job %s stopped, because the code of its fold failed in task %s", id, task)
+}

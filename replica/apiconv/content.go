@@ -51,6 +51,7 @@ func otherJob(j *scheduler.Job, c *scheduler.OpenJob) string {
 		difference{"code", old.Source != asked.Source},
 		difference{"function", old.Call != asked.Call},
 		difference{"fold", old.FoldNamespace != asked.FoldNamespace || old.FoldCall != asked.FoldCall},
+		difference{"arguments", len(old.FoldArgs) > 0 && len(asked.FoldArgs) > 0 && !maps.Equal(old.FoldArgs, asked.FoldArgs)}, // releases send none
 		difference{"command line", !slices.Equal(old.Argv, asked.Argv)},
 		difference{"choice of keeping output files", old.KeepFiles != asked.KeepFiles},
 		difference{"files", !maps.EqualFunc(old.Files, asked.Files, bytes.Equal)}), attached...))

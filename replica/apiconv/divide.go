@@ -29,19 +29,21 @@ func MayDivide(c *scheduler.Complete) bool {
 
 // AddParts adds the parts to a report into which the scheduler divides a task of a map. It adds none
 // if the report has the final outcome of each input. A failed trial becomes a report that puts the task off, so
-// that no input fails even if the scheduler cannot divide the task now.
+// that no input fails even if the scheduler cannot divide the task now. AddParts also adds the failed inputs.
 func AddParts(s *scheduler.State, c *scheduler.Complete) {
 	t := s.Task(c.Task)
 	if s.Level < scheduler.DividedTasks || t == nil || t.Job == "" || t.State != scheduler.Running {
 		return
 	}
+	j := s.Job(t.Job)
+	addFailedInputs(s, c)
 	work, err := Work(t)
 	if err != nil || !work.Divisible || len(work.Inputs) < 2 || t.ID != mapTaskID(t.Job, work.First) {
 		return
 	}
 	var o api.Outcome
 	trial := batches.IsTrial(work, c.Attempt)
-	if !trial && (proto.Unmarshal(c.Outcome, &o) != nil || len(o.Failed) > 0 && t.Failures >= t.Retries) {
+	if !trial && (proto.Unmarshal(c.Outcome, &o) != nil || len(o.Failed) > 0 && t.Failures >= t.Retries && !mayStopWithin(j, &o, len(work.Inputs))) {
 		return
 	}
 	first, inputs := work.First, work.Inputs
@@ -66,6 +68,23 @@ func AddParts(s *scheduler.State, c *scheduler.Complete) {
 		c.Parts = append(c.Parts, scheduler.Part{ID: mapTaskID(t.Job, work.First), Body: body, Span: span})
 		work.DividedAfter = 0 // the other parts are new tasks
 	}
+}
+
+// addFailedInputs names the failed inputs in a report whose other inputs have results.
+func addFailedInputs(s *scheduler.State, c *scheduler.Complete) {
+	var o api.Outcome
+	if s.Level < scheduler.JobRules || c.Status == scheduler.Success || c.InputsDone == 0 || proto.Unmarshal(c.Outcome, &o) != nil {
+		return
+	}
+	for _, f := range o.Failed[:min(len(o.Failed), batches.Large)] {
+		c.FailedInputs = append(c.FailedInputs, f.GetIndex())
+	}
+}
+
+// mayStopWithin reports whether the fold of a job may have to end before a result of a batch with n inputs, because
+// an earlier one has failed. A fold takes all results of a task, so that task must be divided.
+func mayStopWithin(j *scheduler.Job, o *api.Outcome, n int) bool {
+	return j != nil && j.Ordered && j.Stop.After > 0 && int(o.Failed[0].GetIndex())+len(o.Failed) < n
 }
 
 // partBounds returns the index of the first input of each part, and then n, the number of inputs.

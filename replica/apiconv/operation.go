@@ -76,6 +76,9 @@ func OperationOf(c *api.Call) *Operation {
 	case *api.Call_LimitJob:
 		return limitJob(op.LimitJob)
 	case *api.Call_ListMapTasks:
+		if op.ListMapTasks.GetCheck() {
+			return &Operation{Reply: checkMapTasks(op.ListMapTasks)}
+		}
 		return &Operation{Reply: listMapTasks(op.ListMapTasks)}
 	case *api.Call_ListFailures:
 		return &Operation{Reply: listFailures(op.ListFailures)}
@@ -225,6 +228,9 @@ func limitJob(q *api.LimitJob) *Operation {
 	return &Operation{Reply: ShowJob(q.GetId()), Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
 		if s.Level < scheduler.JobLimits { // the command would stop the nodes of earlier releases
 			return nil, taskopts.ErrConcurrencyLevel
+		}
+		if q != nil && q.StopAfter != nil {
+			return &scheduler.LimitFailures{ID: q.Id, StopAfter: *q.StopAfter}, nil
 		}
 		return &scheduler.LimitJob{ID: q.GetId(), Concurrency: q.GetConcurrency()}, nil
 	}}

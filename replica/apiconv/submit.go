@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -45,11 +46,11 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 	return c, nil
 }
 
-// AddSpan adds the positions of the task's inputs to the command. Only a job that folds its results
-// in the order of the inputs needs them. j is the job of the task, or nil.
-func AddSpan(c *scheduler.Submit, work *api.Work, j *scheduler.Job) {
-	n := len(mapInputs(work))
-	if j == nil || !j.Ordered || n == 0 {
+// AddSpan adds the positions of the task's inputs to the command. A job that folds its results in the order of the
+// inputs needs them, and from the level JobRules each map.
+func AddSpan(s *scheduler.State, c *scheduler.Submit, work *api.Work) {
+	j, n := s.Job(c.Job), len(mapInputs(work))
+	if j == nil || n == 0 || !j.Ordered && (s.Level < scheduler.JobRules || !strings.HasPrefix(c.ID, c.Job)) {
 		return
 	}
 	if c.Options == nil {

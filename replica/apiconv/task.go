@@ -159,6 +159,7 @@ func Job(j *scheduler.Job) *api.Job {
 		FoldFailed: j.FoldFailed, LastFold: j.LastFold, FirstError: j.FirstError, Created: j.Created, Finished: j.Finished,
 		Inputs: j.Inputs, Done: j.Done, Retries: j.Round, Spawned: j.Spawned, By: j.By,
 		Incomplete: incomplete(j), Cancelling: j.Cancelled && j.Finished == 0, CpuMicros: int64(j.CPUMicros), PeakMemory: int64(j.PeakKiB) * resources.KiB}
+	showRules(v, j)
 	switch {
 	case j.Finished != 0 && j.Cancelled:
 		v.State = "cancelled"

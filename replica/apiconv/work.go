@@ -71,7 +71,7 @@ func workView(t *scheduler.TaskRecord, job *scheduler.Job) (*api.TaskWork, error
 	case !kindOf(t.Options).Has(kinds.Code):
 		spec.Files = nil // they are for the fold
 	case t.FoldOf != "":
-		v.Kind, w.Source, w.Call = "fold", spec.Source, spec.FoldCall
+		v.Kind, w.Source, w.Call, w.Args = "fold", spec.Source, spec.FoldCall, spec.FoldArgs
 	case w.Call != "":
 		v.Kind, w.Source = "call", cmp.Or(w.Source, spec.Source)
 	}

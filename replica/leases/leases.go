@@ -520,7 +520,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		}
 	}
 	if t.FoldOf != "" {
-		a.Fold = true
+		a.Fold, a.Work = true, apiconv.FoldWork(s, t)
 		var o api.Outcome
 		switch from := s.InputOf(t, t.FoldOf); {
 		case from == nil:

@@ -22,7 +22,7 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 		}
 	}
 	if s.Job != "" {
-		n.store.FSM.View(func(state *scheduler.State) { apiconv.AddSpan(cmd, s.Work, state.Job(s.Job)) })
+		n.store.FSM.View(func(state *scheduler.State) { apiconv.AddSpan(state, cmd, s.Work) })
 	}
 	n.values.AddWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)

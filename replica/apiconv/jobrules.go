@@ -1,0 +1,78 @@
+package apiconv
+
+import (
+	"strconv"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"farm/api"
+	"farm/internal/text"
+	"farm/scheduler"
+)
+
+// showRules adds the limit of failed inputs to the description of a job, and the reason why the farm has stopped it.
+func showRules(v *api.Job, j *scheduler.Job) {
+	v.StopAfter, v.KnowsInputs = j.Stop.After, j.Inputs > 0 && j.KnowsInputs()
+	switch {
+	case j.Begin == scheduler.BeginFailed:
+		v.BeginFailed, v.Stopped = true, text.FoldNotBegun(j.ID, j.ID+scheduler.BeginSuffix)
+	case j.Stop.Reached:
+		v.StoppedAt, v.Stopped = new(j.Stop.At), text.StoppedJob(j.ID, j.Stop.At, int(j.Stop.Failed))
+	}
+}
+
+// maxCheckedTasks is the number of tasks that one call of checkMapTasks reads.
+const maxCheckedTasks = 2_000
+
+// checkMapTasks returns a view of the inputs that a map has received. It is an error if the task of one is gone.
+func checkMapTasks(q *api.ListMapTasks) View {
+	return func(s *scheduler.State) *api.Reply {
+		j := s.Job(q.Job)
+		if j == nil {
+			return Failure(api.Code_NOT_FOUND, "there is no job %s", q.Job)
+		}
+		first, more := j.Received.Next(q.First)
+		for n := 0; more && n < maxCheckedTasks; n++ {
+			t := s.Task(mapTaskID(j.ID, first))
+			if t == nil || t.Job != j.ID || t.InputSpan().Count == 0 {
+				return Failure(api.Code_CONFLICT, "job %s cannot be continued, because the task of input %d has expired or was dropped: use another ID, and a longer --keep", j.ID, first)
+			}
+			first, more = j.Received.Next(first + t.InputSpan().Count)
+		}
+		list := &api.TaskList{}
+		if more {
+			list.Next = strconv.FormatUint(first, 10)
+		}
+		for _, p := range j.Received {
+			list.Received = append(list.Received, &api.InputRange{First: p.First, Count: p.Count})
+		}
+		return &api.Reply{Result: &api.Reply_Tasks{Tasks: list}}
+	}
+}
+
+// Numbers of the fields JobSpec.fold_args and Work.args.
+const (
+	foldArgsField = 700
+	workArgsField = 4
+)
+
+// FoldWork returns the encoded Work of a fold task, which has only the arguments of its job. It copies them from the job's
+// body, because decoding that would also copy the code and the files for each task.
+func FoldWork(s *scheduler.State, t *scheduler.TaskRecord) (work []byte) {
+	j := s.Job(t.Job)
+	if j == nil || len(t.Body) > 0 {
+		return t.Body
+	}
+	for rest := j.Body; len(rest) > 0; {
+		field, _, size := protowire.ConsumeField(rest)
+		if size < 0 {
+			return nil
+		}
+		if field == foldArgsField {
+			work = protowire.AppendTag(work, workArgsField, protowire.BytesType)
+			work = append(work, rest[protowire.SizeTag(field):size]...)
+		}
+		rest = rest[size:]
+	}
+	return work
+}
