@@ -107,22 +107,25 @@ const (
 	Reason_MISSING_CHUNKS Reason = 1
 	// With LIMIT: chunks that nothing uses yet fill the room for uploads. Repeat the upload later.
 	Reason_UPLOADS_FULL Reason = 2
-	Reason_UNKNOWN_CALL Reason = 3 // with INVALID: the node does not know the operation, so it is older than the client
+	Reason_UNKNOWN_CALL Reason = 3   // with INVALID: the node does not know the operation, so it is older than the client
+	Reason_JOB_STOPPED  Reason = 700 // with CONFLICT: the farm has stopped the job, which does not take the inputs of this task
 )
 
 // Enum value maps for Reason.
 var (
 	Reason_name = map[int32]string{
-		0: "REASON_UNSPECIFIED",
-		1: "MISSING_CHUNKS",
-		2: "UPLOADS_FULL",
-		3: "UNKNOWN_CALL",
+		0:   "REASON_UNSPECIFIED",
+		1:   "MISSING_CHUNKS",
+		2:   "UPLOADS_FULL",
+		3:   "UNKNOWN_CALL",
+		700: "JOB_STOPPED",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED": 0,
 		"MISSING_CHUNKS":     1,
 		"UPLOADS_FULL":       2,
 		"UNKNOWN_CALL":       3,
+		"JOB_STOPPED":        700,
 	}
 )
 
@@ -4350,12 +4353,13 @@ type JobSpec struct {
 	Engine string `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"` // as in Work; for a fold it matters only if the namespace is empty
 	// Kind and handler of the job's tasks, as in Submit and Work; from feature level 3. If that kind has
 	// no code, source and files are only for the fold.
-	Kind          string       `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
-	Handler       string       `protobuf:"bytes,341,opt,name=handler,proto3" json:"handler,omitempty"`
-	Attached      *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                     // for each task of the job except its folds; without input
-	Argv          []string     `protobuf:"bytes,501,rep,name=argv,proto3" json:"argv,omitempty"`                             // for commands: the line from which those of the tasks are made
-	KeepFiles     bool         `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // as in the Work of each task
-	Parameters    []string     `protobuf:"bytes,524,rep,name=parameters,proto3" json:"parameters,omitempty"`                 // for programs: the names of the parameters of call, if it has several
+	Kind          string            `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
+	Handler       string            `protobuf:"bytes,341,opt,name=handler,proto3" json:"handler,omitempty"`
+	Attached      *Attachments      `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                                                           // for each task of the job except its folds; without input
+	Argv          []string          `protobuf:"bytes,501,rep,name=argv,proto3" json:"argv,omitempty"`                                                                                                   // for commands: the line from which those of the tasks are made
+	KeepFiles     bool              `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"`                                                                       // as in the Work of each task
+	Parameters    []string          `protobuf:"bytes,524,rep,name=parameters,proto3" json:"parameters,omitempty"`                                                                                       // for programs: the names of the parameters of call, if it has several
+	FoldArgs      map[string]string `protobuf:"bytes,700,rep,name=fold_args,json=foldArgs,proto3" json:"fold_args,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // Work.args of the tasks of the fold; from feature level 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4488,6 +4492,13 @@ func (x *JobSpec) GetParameters() []string {
 	return nil
 }
 
+func (x *JobSpec) GetFoldArgs() map[string]string {
+	if x != nil {
+		return x.FoldArgs
+	}
+	return nil
+}
+
 type SealJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4602,9 +4613,11 @@ func (x *GetJob) GetWait() bool {
 
 // LimitJob changes the number of a job's attempts that can run at the same time. It needs feature level 4.
 type LimitJob struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Concurrency   uint32                 `protobuf:"varint,2,opt,name=concurrency,proto3" json:"concurrency,omitempty"` // 0: no limit
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Concurrency uint32                 `protobuf:"varint,2,opt,name=concurrency,proto3" json:"concurrency,omitempty"` // 0: no limit
+	// If set, the call changes this instead: the number of failed inputs that stops the job, or 0 for none.
+	StopAfter     *uint32 `protobuf:"varint,700,opt,name=stop_after,json=stopAfter,proto3,oneof" json:"stop_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4649,6 +4662,13 @@ func (x *LimitJob) GetId() string {
 func (x *LimitJob) GetConcurrency() uint32 {
 	if x != nil {
 		return x.Concurrency
+	}
+	return 0
+}
+
+func (x *LimitJob) GetStopAfter() uint32 {
+	if x != nil && x.StopAfter != nil {
+		return *x.StopAfter
 	}
 	return 0
 }
@@ -6077,10 +6097,11 @@ type TaskList struct {
 	Tasks []*Task                `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	// Value of from for the next call; empty at the end. A list can continue even if it has fewer than
 	// limit tasks.
-	Next          string `protobuf:"bytes,20,opt,name=next,proto3" json:"next,omitempty"`
-	Count         uint64 `protobuf:"varint,220,opt,name=count,proto3" json:"count,omitempty"`       // with SearchTasks.count: number of matching tasks up to next
-	Examined      uint64 `protobuf:"varint,221,opt,name=examined,proto3" json:"examined,omitempty"` // number of tasks whose errors SearchTasks has read
-	Indexing      bool   `protobuf:"varint,222,opt,name=indexing,proto3" json:"indexing,omitempty"` // the node is still building its index, so older finished tasks are missing
+	Next          string        `protobuf:"bytes,20,opt,name=next,proto3" json:"next,omitempty"`
+	Count         uint64        `protobuf:"varint,220,opt,name=count,proto3" json:"count,omitempty"`       // with SearchTasks.count: number of matching tasks up to next
+	Examined      uint64        `protobuf:"varint,221,opt,name=examined,proto3" json:"examined,omitempty"` // number of tasks whose errors SearchTasks has read
+	Indexing      bool          `protobuf:"varint,222,opt,name=indexing,proto3" json:"indexing,omitempty"` // the node is still building its index, so older finished tasks are missing
+	Received      []*InputRange `protobuf:"bytes,700,rep,name=received,proto3" json:"received,omitempty"`  // with ListMapTasks.check: all inputs that the job has received, in ascending order
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6150,6 +6171,66 @@ func (x *TaskList) GetIndexing() bool {
 	return false
 }
 
+func (x *TaskList) GetReceived() []*InputRange {
+	if x != nil {
+		return x.Received
+	}
+	return nil
+}
+
+// InputRange is a range of the inputs of a job.
+type InputRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InputRange) Reset() {
+	*x = InputRange{}
+	mi := &file_farm_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InputRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InputRange) ProtoMessage() {}
+
+func (x *InputRange) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
+func (*InputRange) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *InputRange) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *InputRange) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // SearchTasks lists or counts tasks with the index of a node. Its positions are valid on each node,
 // but not for ListTasks.
 type SearchTasks struct {
@@ -6170,7 +6251,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6182,7 +6263,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6195,7 +6276,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -6262,7 +6343,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6274,7 +6355,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6287,7 +6368,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 type Overview struct {
@@ -6308,7 +6389,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6320,7 +6401,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6333,7 +6414,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -6424,7 +6505,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6436,7 +6517,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6449,7 +6530,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -6535,7 +6616,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6547,7 +6628,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6560,7 +6641,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -6613,7 +6694,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6625,7 +6706,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6638,7 +6719,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -6705,7 +6786,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6717,7 +6798,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6730,7 +6811,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -6787,7 +6868,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6799,7 +6880,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6812,7 +6893,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -6864,7 +6945,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6876,7 +6957,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6889,7 +6970,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -6992,7 +7073,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7004,7 +7085,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7017,7 +7098,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *GetWork) GetTask() string {
@@ -7039,7 +7120,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7051,7 +7132,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7064,7 +7145,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -7104,7 +7185,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7116,7 +7197,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7129,7 +7210,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -7148,7 +7229,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7160,7 +7241,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7173,7 +7254,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -7195,7 +7276,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7207,7 +7288,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7220,7 +7301,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -7262,7 +7343,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7274,7 +7355,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7287,7 +7368,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ItemChange) GetName() string {
@@ -7313,17 +7394,20 @@ func (x *ItemChange) GetChange() string {
 
 // ListMapTasks lists consecutive tasks of a map, with their inputs and without their output.
 type ListMapTasks struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	First         uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`   // position of the first input of the first task
-	Inputs        uint32                 `protobuf:"varint,3,opt,name=inputs,proto3" json:"inputs,omitempty"` // number of inputs after which the list ends
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Job    string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	First  uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`   // position of the first input of the first task
+	Inputs uint32                 `protobuf:"varint,3,opt,name=inputs,proto3" json:"inputs,omitempty"` // number of inputs after which the list ends
+	// Return no tasks, but TaskList.received. The error is CONFLICT if farm no longer has the task of a received input.
+	// Only for a job with knows_inputs.
+	Check         bool `protobuf:"varint,700,opt,name=check,proto3" json:"check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7335,7 +7419,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7348,7 +7432,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -7372,6 +7456,13 @@ func (x *ListMapTasks) GetInputs() uint32 {
 	return 0
 }
 
+func (x *ListMapTasks) GetCheck() bool {
+	if x != nil {
+		return x.Check
+	}
+	return false
+}
+
 type Variable struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Json    []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
@@ -7391,7 +7482,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7403,7 +7494,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7416,7 +7507,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -7485,7 +7576,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7497,7 +7588,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7510,7 +7601,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -7548,7 +7639,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7560,7 +7651,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7573,7 +7664,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Namespace) GetName() string {
@@ -7677,7 +7768,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7689,7 +7780,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7702,7 +7793,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -7725,7 +7816,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7737,7 +7828,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7750,7 +7841,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -7800,7 +7891,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7812,7 +7903,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7825,7 +7916,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -7867,7 +7958,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7879,7 +7970,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7892,7 +7983,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Declaration) GetName() string {
@@ -7945,13 +8036,18 @@ type Job struct {
 	Cancelled     uint64   `protobuf:"varint,526,opt,name=cancelled,proto3" json:"cancelled,omitempty"`                              // cancelled tasks among failed; counted from feature level 3
 	FoldCancelled uint64   `protobuf:"varint,527,opt,name=fold_cancelled,json=foldCancelled,proto3" json:"fold_cancelled,omitempty"` // the same for fold_failed
 	Concurrency   uint32   `protobuf:"varint,650,opt,name=concurrency,proto3" json:"concurrency,omitempty"`                          // see LimitJob
+	StopAfter     uint32   `protobuf:"varint,700,opt,name=stop_after,json=stopAfter,proto3" json:"stop_after,omitempty"`             // see LimitJob
+	Stopped       string   `protobuf:"bytes,701,opt,name=stopped,proto3" json:"stopped,omitempty"`                                   // if the farm has stopped the job: a sentence with the reason
+	StoppedAt     *uint64  `protobuf:"varint,702,opt,name=stopped_at,json=stoppedAt,proto3,oneof" json:"stopped_at,omitempty"`       // if the job has reached stop_after: position of the last input that it runs
+	BeginFailed   bool     `protobuf:"varint,703,opt,name=begin_failed,json=beginFailed,proto3" json:"begin_failed,omitempty"`       // the task that begins the fold has failed, which has stopped the job
+	KnowsInputs   bool     `protobuf:"varint,704,opt,name=knows_inputs,json=knowsInputs,proto3" json:"knows_inputs,omitempty"`       // the job has inputs, and knows their positions. See ListMapTasks.check
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7963,7 +8059,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7976,7 +8072,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Job) GetId() string {
@@ -8154,6 +8250,41 @@ func (x *Job) GetConcurrency() uint32 {
 	return 0
 }
 
+func (x *Job) GetStopAfter() uint32 {
+	if x != nil {
+		return x.StopAfter
+	}
+	return 0
+}
+
+func (x *Job) GetStopped() string {
+	if x != nil {
+		return x.Stopped
+	}
+	return ""
+}
+
+func (x *Job) GetStoppedAt() uint64 {
+	if x != nil && x.StoppedAt != nil {
+		return *x.StoppedAt
+	}
+	return 0
+}
+
+func (x *Job) GetBeginFailed() bool {
+	if x != nil {
+		return x.BeginFailed
+	}
+	return false
+}
+
+func (x *Job) GetKnowsInputs() bool {
+	if x != nil {
+		return x.KnowsInputs
+	}
+	return false
+}
+
 type JobList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // the newest first
@@ -8163,7 +8294,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8175,7 +8306,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8188,7 +8319,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -8227,7 +8358,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8239,7 +8370,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8252,7 +8383,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Status) GetLeader() string {
@@ -8410,7 +8541,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8422,7 +8553,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8435,7 +8566,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Problem) GetKind() string {
@@ -8492,7 +8623,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8504,7 +8635,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8517,7 +8648,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -8558,7 +8689,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8570,7 +8701,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8583,7 +8714,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -8634,7 +8765,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8646,7 +8777,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8659,7 +8790,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -8877,7 +9008,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8889,7 +9020,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8902,7 +9033,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -8947,7 +9078,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8959,7 +9090,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8972,7 +9103,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -9108,7 +9239,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9120,7 +9251,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9133,7 +9264,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SetAside) GetWork() string {
@@ -9182,7 +9313,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9194,7 +9325,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9207,7 +9338,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -9246,7 +9377,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9258,7 +9389,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9271,7 +9402,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -9358,7 +9489,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9370,7 +9501,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9383,7 +9514,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Output) GetTask() string {
@@ -9434,7 +9565,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9446,7 +9577,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9459,7 +9590,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Progress) GetTask() string {
@@ -9520,7 +9651,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9532,7 +9663,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9545,7 +9676,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -9659,7 +9790,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9671,7 +9802,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9684,7 +9815,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -9756,7 +9887,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9768,7 +9899,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9781,7 +9912,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -9823,7 +9954,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9835,7 +9966,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9848,7 +9979,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -9874,7 +10005,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9886,7 +10017,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9899,7 +10030,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -9938,7 +10069,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9950,7 +10081,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9963,7 +10094,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Hello) GetWorker() string {
@@ -10083,7 +10214,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10095,7 +10226,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10108,7 +10239,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -10143,7 +10274,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10155,7 +10286,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10168,7 +10299,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -10193,7 +10324,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10205,7 +10336,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10218,7 +10349,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 type Location struct {
@@ -10234,7 +10365,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10246,7 +10377,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10259,7 +10390,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Location) GetCluster() string {
@@ -10307,7 +10438,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10319,7 +10450,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10332,7 +10463,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Piece) GetData() []byte {
@@ -10356,7 +10487,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10368,7 +10499,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10381,7 +10512,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -10434,7 +10565,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10446,7 +10577,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10459,7 +10590,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Complete) GetTask() string {
@@ -10603,7 +10734,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10615,7 +10746,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10628,7 +10759,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -10685,7 +10816,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10697,7 +10828,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10710,7 +10841,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Item) GetKey() string {
@@ -10752,7 +10883,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10764,7 +10895,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10777,7 +10908,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -10808,7 +10939,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10820,7 +10951,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10833,7 +10964,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -10868,7 +10999,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10880,7 +11011,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10893,7 +11024,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Executable) GetArch() string {
@@ -10920,7 +11051,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10932,7 +11063,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10945,7 +11076,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -10972,7 +11103,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10984,7 +11115,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10997,7 +11128,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -11025,7 +11156,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11037,7 +11168,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11050,7 +11181,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -11083,7 +11214,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11095,7 +11226,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11108,7 +11239,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -11128,7 +11259,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11140,7 +11271,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11153,7 +11284,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -11180,7 +11311,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11192,7 +11323,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11205,7 +11336,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -11232,7 +11363,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11244,7 +11375,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11257,7 +11388,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -11288,7 +11419,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11300,7 +11431,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11313,7 +11444,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -11489,7 +11620,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11501,7 +11632,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11514,7 +11645,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -11568,7 +11699,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11580,7 +11711,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11593,7 +11724,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Assign) GetTask() string {
@@ -11813,7 +11944,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11825,7 +11956,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11838,7 +11969,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Dependency) GetTask() string {
@@ -11890,7 +12021,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11902,7 +12033,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11915,7 +12046,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -11955,7 +12086,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11967,7 +12098,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11980,7 +12111,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Shared) GetOwn() string {
@@ -12029,7 +12160,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12041,7 +12172,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12054,7 +12185,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -12083,7 +12214,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12095,7 +12226,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12108,7 +12239,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -12144,7 +12275,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12156,7 +12287,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12169,7 +12300,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -12205,7 +12336,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12217,7 +12348,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12230,7 +12361,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -12270,7 +12401,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12282,7 +12413,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12295,7 +12426,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Commit) GetId() string {
@@ -12336,7 +12467,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12348,7 +12479,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12361,7 +12492,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -12405,7 +12536,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12417,7 +12548,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12430,7 +12561,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -12472,7 +12603,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12484,7 +12615,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12497,7 +12628,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -12525,7 +12656,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12537,7 +12668,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12550,7 +12681,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -12583,7 +12714,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12595,7 +12726,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12608,7 +12739,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -12667,7 +12798,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12679,7 +12810,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12692,7 +12823,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -12746,7 +12877,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12758,7 +12889,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12771,7 +12902,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 type RemoveRequest struct {
@@ -12783,7 +12914,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12795,7 +12926,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12808,7 +12939,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -12829,7 +12960,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12841,7 +12972,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12854,7 +12985,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -12886,7 +13017,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12898,7 +13029,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12911,7 +13042,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 type TrustReply struct {
@@ -12923,7 +13054,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12935,7 +13066,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12948,7 +13079,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -12972,7 +13103,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12984,7 +13115,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12997,7 +13128,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *Security) GetMode() string {
@@ -13050,7 +13181,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13062,7 +13193,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13075,7 +13206,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Token) GetId() string {
@@ -13181,7 +13312,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13193,7 +13324,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13206,7 +13337,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -13240,7 +13371,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13252,7 +13383,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13265,7 +13396,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -13284,7 +13415,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13296,7 +13427,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13309,7 +13440,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -13328,7 +13459,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13340,7 +13471,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13353,7 +13484,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -13373,7 +13504,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13385,7 +13516,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13398,7 +13529,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *RenewToken) GetId() string {
@@ -13418,7 +13549,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13430,7 +13561,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13443,7 +13574,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -13462,7 +13593,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13474,7 +13605,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13487,7 +13618,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -13511,7 +13642,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13523,7 +13654,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13536,7 +13667,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -13591,7 +13722,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13603,7 +13734,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13616,7 +13747,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -13635,7 +13766,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13647,7 +13778,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13660,7 +13791,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -13673,7 +13804,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13685,7 +13816,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13698,7 +13829,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -13720,7 +13851,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13732,7 +13863,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13745,7 +13876,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *Enroll) GetNode() string {
@@ -13778,7 +13909,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13790,7 +13921,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13803,7 +13934,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -13816,7 +13947,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13828,7 +13959,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13841,7 +13972,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -14183,7 +14314,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"?\n" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
-	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xf6\x03\n" +
+	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xf1\x04\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -14201,21 +14332,28 @@ const file_farm_proto_rawDesc = "" +
 	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x12\x1f\n" +
 	"\n" +
 	"parameters\x18\x8c\x04 \x03(\tR\n" +
-	"parameters\x1a8\n" +
+	"parameters\x12<\n" +
+	"\tfold_args\x18\xbc\x05 \x03(\v2\x1e.farm.v1.JobSpec.FoldArgsEntryR\bfoldArgs\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"H\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\x1a;\n" +
+	"\rFoldArgsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"H\n" +
 	"\aSealJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x17\n" +
 	"\x06inputs\x18\xc0\x02 \x01(\x04R\x06inputs\",\n" +
 	"\x06GetJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04wait\x18\x02 \x01(\bR\x04wait\"<\n" +
+	"\x04wait\x18\x02 \x01(\bR\x04wait\"p\n" +
 	"\bLimitJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
-	"\vconcurrency\x18\x02 \x01(\rR\vconcurrency\"\x1b\n" +
+	"\vconcurrency\x18\x02 \x01(\rR\vconcurrency\x12#\n" +
+	"\n" +
+	"stop_after\x18\xbc\x05 \x01(\rH\x00R\tstopAfter\x88\x01\x01B\r\n" +
+	"\v_stop_after\"\x1b\n" +
 	"\tCancelJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"4\n" +
 	"\fListFailures\x12\x10\n" +
@@ -14353,13 +14491,18 @@ const file_farm_proto_rawDesc = "" +
 	"\bposition\x18\x02 \x01(\x04R\bposition\x12\x14\n" +
 	"\x05input\x18\x03 \x01(\fR\x05input\x12(\n" +
 	"\x05error\x18\x04 \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12\x12\n" +
-	"\x04fold\x18\x05 \x01(\bR\x04fold\"\x94\x01\n" +
+	"\x04fold\x18\x05 \x01(\bR\x04fold\"\xc6\x01\n" +
 	"\bTaskList\x12#\n" +
 	"\x05tasks\x18\x01 \x03(\v2\r.farm.v1.TaskR\x05tasks\x12\x12\n" +
 	"\x04next\x18\x14 \x01(\tR\x04next\x12\x15\n" +
 	"\x05count\x18\xdc\x01 \x01(\x04R\x05count\x12\x1b\n" +
 	"\bexamined\x18\xdd\x01 \x01(\x04R\bexamined\x12\x1b\n" +
-	"\bindexing\x18\xde\x01 \x01(\bR\bindexing\"\xd3\x01\n" +
+	"\bindexing\x18\xde\x01 \x01(\bR\bindexing\x120\n" +
+	"\breceived\x18\xbc\x05 \x03(\v2\x13.farm.v1.InputRangeR\breceived\"8\n" +
+	"\n" +
+	"InputRange\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\"\xd3\x01\n" +
 	"\vSearchTasks\x12&\n" +
 	"\x04list\x18\x01 \x01(\v2\x12.farm.v1.ListTasksR\x04list\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
@@ -14466,11 +14609,12 @@ const file_farm_proto_rawDesc = "" +
 	"ItemChange\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bvariable\x18\x02 \x01(\bR\bvariable\x12\x16\n" +
-	"\x06change\x18\x03 \x01(\tR\x06change\"N\n" +
+	"\x06change\x18\x03 \x01(\tR\x06change\"e\n" +
 	"\fListMapTasks\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x16\n" +
-	"\x06inputs\x18\x03 \x01(\rR\x06inputs\"\xd0\x01\n" +
+	"\x06inputs\x18\x03 \x01(\rR\x06inputs\x12\x15\n" +
+	"\x05check\x18\xbc\x05 \x01(\bR\x05check\"\xd0\x01\n" +
 	"\bVariable\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x18\n" +
@@ -14518,7 +14662,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xc0\x05\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xf7\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -14553,7 +14697,15 @@ const file_farm_proto_rawDesc = "" +
 	"\x04spec\x18\xf7\x03 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x1d\n" +
 	"\tcancelled\x18\x8e\x04 \x01(\x04R\tcancelled\x12&\n" +
 	"\x0efold_cancelled\x18\x8f\x04 \x01(\x04R\rfoldCancelled\x12!\n" +
-	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\"+\n" +
+	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\x12\x1e\n" +
+	"\n" +
+	"stop_after\x18\xbc\x05 \x01(\rR\tstopAfter\x12\x19\n" +
+	"\astopped\x18\xbd\x05 \x01(\tR\astopped\x12#\n" +
+	"\n" +
+	"stopped_at\x18\xbe\x05 \x01(\x04H\x00R\tstoppedAt\x88\x01\x01\x12\"\n" +
+	"\fbegin_failed\x18\xbf\x05 \x01(\bR\vbeginFailed\x12\"\n" +
+	"\fknows_inputs\x18\xc0\x05 \x01(\bR\vknowsInputsB\r\n" +
+	"\v_stopped_at\"+\n" +
 	"\aJobList\x12 \n" +
 	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xf2\x04\n" +
 	"\x06Status\x12\x16\n" +
@@ -15033,12 +15185,13 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"NOT_LEADER\x10\a\x12\n" +
 	"\n" +
-	"\x06DENIED\x10\b*X\n" +
+	"\x06DENIED\x10\b*j\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eMISSING_CHUNKS\x10\x01\x12\x10\n" +
 	"\fUPLOADS_FULL\x10\x02\x12\x10\n" +
-	"\fUNKNOWN_CALL\x10\x03*\x9a\x01\n" +
+	"\fUNKNOWN_CALL\x10\x03\x12\x10\n" +
+	"\vJOB_STOPPED\x10\xbc\x05*\x9a\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aSUCCESS\x10\x01\x12\v\n" +
@@ -15087,7 +15240,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 166)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 168)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -15151,113 +15304,115 @@ var file_farm_proto_goTypes = []any{
 	(*FailureList)(nil),       // 59: farm.v1.FailureList
 	(*Failure)(nil),           // 60: farm.v1.Failure
 	(*TaskList)(nil),          // 61: farm.v1.TaskList
-	(*SearchTasks)(nil),       // 62: farm.v1.SearchTasks
-	(*GetOverview)(nil),       // 63: farm.v1.GetOverview
-	(*Overview)(nil),          // 64: farm.v1.Overview
-	(*QueueActivity)(nil),     // 65: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 66: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 67: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 68: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 69: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 70: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 71: farm.v1.GetWork
-	(*TaskWork)(nil),          // 72: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 73: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 74: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 75: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 76: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 77: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 78: farm.v1.Variable
-	(*NamespaceList)(nil),     // 79: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 80: farm.v1.Namespace
-	(*History)(nil),           // 81: farm.v1.History
-	(*Version)(nil),           // 82: farm.v1.Version
-	(*VariableInfo)(nil),      // 83: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 84: farm.v1.Declaration
-	(*Job)(nil),               // 85: farm.v1.Job
-	(*JobList)(nil),           // 86: farm.v1.JobList
-	(*Status)(nil),            // 87: farm.v1.Status
-	(*Problem)(nil),           // 88: farm.v1.Problem
-	(*LimitUsage)(nil),        // 89: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 90: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 91: farm.v1.NodeInfo
-	(*Mark)(nil),              // 92: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 93: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 94: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 95: farm.v1.WatchRequest
-	(*Event)(nil),             // 96: farm.v1.Event
-	(*Output)(nil),            // 97: farm.v1.Output
-	(*Progress)(nil),          // 98: farm.v1.Progress
-	(*FromWorker)(nil),        // 99: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 100: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 101: farm.v1.CheckpointReply
-	(*Use)(nil),               // 102: farm.v1.Use
-	(*Slots)(nil),             // 103: farm.v1.Slots
-	(*Hello)(nil),             // 104: farm.v1.Hello
-	(*Resources)(nil),         // 105: farm.v1.Resources
-	(*Usage)(nil),             // 106: farm.v1.Usage
-	(*LocateRequest)(nil),     // 107: farm.v1.LocateRequest
-	(*Location)(nil),          // 108: farm.v1.Location
-	(*Piece)(nil),             // 109: farm.v1.Piece
-	(*AttemptRef)(nil),        // 110: farm.v1.AttemptRef
-	(*Complete)(nil),          // 111: farm.v1.Complete
-	(*Condition)(nil),         // 112: farm.v1.Condition
-	(*Item)(nil),              // 113: farm.v1.Item
-	(*Manifest)(nil),          // 114: farm.v1.Manifest
-	(*Attachments)(nil),       // 115: farm.v1.Attachments
-	(*Executable)(nil),        // 116: farm.v1.Executable
-	(*OfferParts)(nil),        // 117: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 118: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 119: farm.v1.PutParts
-	(*PartsKept)(nil),         // 120: farm.v1.PartsKept
-	(*GetParts)(nil),          // 121: farm.v1.GetParts
-	(*PartsFound)(nil),        // 122: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 123: farm.v1.ToWorker
-	(*Instruction)(nil),       // 124: farm.v1.Instruction
-	(*Welcome)(nil),           // 125: farm.v1.Welcome
-	(*Assign)(nil),            // 126: farm.v1.Assign
-	(*Dependency)(nil),        // 127: farm.v1.Dependency
-	(*Load)(nil),              // 128: farm.v1.Load
-	(*Shared)(nil),            // 129: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 130: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 131: farm.v1.Stamp
-	(*Access)(nil),            // 132: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 133: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 134: farm.v1.Commit
-	(*ReadVariables)(nil),     // 135: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 136: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 137: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 138: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 139: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 140: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 141: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 142: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 143: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 144: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 145: farm.v1.TrustReply
-	(*Security)(nil),          // 146: farm.v1.Security
-	(*Token)(nil),             // 147: farm.v1.Token
-	(*CreateToken)(nil),       // 148: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 149: farm.v1.ListTokens
-	(*TokenList)(nil),         // 150: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 151: farm.v1.RemoveToken
-	(*RenewToken)(nil),        // 152: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 153: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 154: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 155: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 156: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 157: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 158: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 159: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 160: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 161: farm.v1.BackupData
-	nil,                       // 162: farm.v1.Work.ArgsEntry
-	nil,                       // 163: farm.v1.Work.FilesEntry
-	nil,                       // 164: farm.v1.Submit.ResourcesEntry
-	nil,                       // 165: farm.v1.JobSpec.FilesEntry
-	nil,                       // 166: farm.v1.Overview.TasksEntry
-	nil,                       // 167: farm.v1.TaskWork.FilesEntry
-	nil,                       // 168: farm.v1.Resources.CountedEntry
+	(*InputRange)(nil),        // 62: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 63: farm.v1.SearchTasks
+	(*GetOverview)(nil),       // 64: farm.v1.GetOverview
+	(*Overview)(nil),          // 65: farm.v1.Overview
+	(*QueueActivity)(nil),     // 66: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 67: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 68: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 69: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 70: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 71: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 72: farm.v1.GetWork
+	(*TaskWork)(nil),          // 73: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 74: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 75: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 76: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 77: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 78: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 79: farm.v1.Variable
+	(*NamespaceList)(nil),     // 80: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 81: farm.v1.Namespace
+	(*History)(nil),           // 82: farm.v1.History
+	(*Version)(nil),           // 83: farm.v1.Version
+	(*VariableInfo)(nil),      // 84: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 85: farm.v1.Declaration
+	(*Job)(nil),               // 86: farm.v1.Job
+	(*JobList)(nil),           // 87: farm.v1.JobList
+	(*Status)(nil),            // 88: farm.v1.Status
+	(*Problem)(nil),           // 89: farm.v1.Problem
+	(*LimitUsage)(nil),        // 90: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 91: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 92: farm.v1.NodeInfo
+	(*Mark)(nil),              // 93: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 94: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 95: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 96: farm.v1.WatchRequest
+	(*Event)(nil),             // 97: farm.v1.Event
+	(*Output)(nil),            // 98: farm.v1.Output
+	(*Progress)(nil),          // 99: farm.v1.Progress
+	(*FromWorker)(nil),        // 100: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 101: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 102: farm.v1.CheckpointReply
+	(*Use)(nil),               // 103: farm.v1.Use
+	(*Slots)(nil),             // 104: farm.v1.Slots
+	(*Hello)(nil),             // 105: farm.v1.Hello
+	(*Resources)(nil),         // 106: farm.v1.Resources
+	(*Usage)(nil),             // 107: farm.v1.Usage
+	(*LocateRequest)(nil),     // 108: farm.v1.LocateRequest
+	(*Location)(nil),          // 109: farm.v1.Location
+	(*Piece)(nil),             // 110: farm.v1.Piece
+	(*AttemptRef)(nil),        // 111: farm.v1.AttemptRef
+	(*Complete)(nil),          // 112: farm.v1.Complete
+	(*Condition)(nil),         // 113: farm.v1.Condition
+	(*Item)(nil),              // 114: farm.v1.Item
+	(*Manifest)(nil),          // 115: farm.v1.Manifest
+	(*Attachments)(nil),       // 116: farm.v1.Attachments
+	(*Executable)(nil),        // 117: farm.v1.Executable
+	(*OfferParts)(nil),        // 118: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 119: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 120: farm.v1.PutParts
+	(*PartsKept)(nil),         // 121: farm.v1.PartsKept
+	(*GetParts)(nil),          // 122: farm.v1.GetParts
+	(*PartsFound)(nil),        // 123: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 124: farm.v1.ToWorker
+	(*Instruction)(nil),       // 125: farm.v1.Instruction
+	(*Welcome)(nil),           // 126: farm.v1.Welcome
+	(*Assign)(nil),            // 127: farm.v1.Assign
+	(*Dependency)(nil),        // 128: farm.v1.Dependency
+	(*Load)(nil),              // 129: farm.v1.Load
+	(*Shared)(nil),            // 130: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 131: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 132: farm.v1.Stamp
+	(*Access)(nil),            // 133: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 134: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 135: farm.v1.Commit
+	(*ReadVariables)(nil),     // 136: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 137: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 138: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 139: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 140: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 141: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 142: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 143: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 144: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 145: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 146: farm.v1.TrustReply
+	(*Security)(nil),          // 147: farm.v1.Security
+	(*Token)(nil),             // 148: farm.v1.Token
+	(*CreateToken)(nil),       // 149: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 150: farm.v1.ListTokens
+	(*TokenList)(nil),         // 151: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 152: farm.v1.RemoveToken
+	(*RenewToken)(nil),        // 153: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 154: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 155: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 156: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 157: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 158: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 159: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 160: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 161: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 162: farm.v1.BackupData
+	nil,                       // 163: farm.v1.Work.ArgsEntry
+	nil,                       // 164: farm.v1.Work.FilesEntry
+	nil,                       // 165: farm.v1.Submit.ResourcesEntry
+	nil,                       // 166: farm.v1.JobSpec.FilesEntry
+	nil,                       // 167: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 168: farm.v1.Overview.TasksEntry
+	nil,                       // 169: farm.v1.TaskWork.FilesEntry
+	nil,                       // 170: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -15267,12 +15422,12 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	30,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	31,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	62,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	63,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	68,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	71,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	73,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	77,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	63,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	64,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	69,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	72,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	74,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	78,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	32,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	33,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	34,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -15283,8 +15438,8 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	40,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	41,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	135, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	134, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	136, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	135, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	42,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	44,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	45,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
@@ -15305,49 +15460,49 @@ var file_farm_proto_depIdxs = []int32{
 	52,  // 42: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	53,  // 43: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	12,  // 44: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	148, // 45: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	149, // 46: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	151, // 47: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	152, // 48: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	153, // 49: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	156, // 50: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	157, // 51: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	158, // 52: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	159, // 53: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	90,  // 54: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	149, // 45: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	150, // 46: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	152, // 47: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	153, // 48: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	154, // 49: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	157, // 50: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	158, // 51: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	159, // 52: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	160, // 53: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	91,  // 54: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	7,   // 55: farm.v1.Reply.error:type_name -> farm.v1.Error
 	54,  // 56: farm.v1.Reply.task:type_name -> farm.v1.Task
 	61,  // 57: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	64,  // 58: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	69,  // 59: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	72,  // 60: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	74,  // 61: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	78,  // 62: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	136, // 63: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	79,  // 64: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	80,  // 65: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	81,  // 66: farm.v1.Reply.history:type_name -> farm.v1.History
-	85,  // 67: farm.v1.Reply.job:type_name -> farm.v1.Job
-	86,  // 68: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	65,  // 58: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	70,  // 59: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	73,  // 60: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	75,  // 61: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	79,  // 62: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	137, // 63: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	80,  // 64: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	81,  // 65: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	82,  // 66: farm.v1.Reply.history:type_name -> farm.v1.History
+	86,  // 67: farm.v1.Reply.job:type_name -> farm.v1.Job
+	87,  // 68: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
 	59,  // 69: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	87,  // 70: farm.v1.Reply.status:type_name -> farm.v1.Status
+	88,  // 70: farm.v1.Reply.status:type_name -> farm.v1.Status
 	25,  // 71: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
 	15,  // 72: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
 	16,  // 73: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	93,  // 74: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	94,  // 74: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	13,  // 75: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	146, // 76: farm.v1.Reply.security:type_name -> farm.v1.Security
-	150, // 77: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	154, // 78: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	147, // 76: farm.v1.Reply.security:type_name -> farm.v1.Security
+	151, // 77: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	155, // 78: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 79: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 80: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	162, // 81: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	163, // 81: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	33,  // 82: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	163, // 83: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	164, // 83: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	8,   // 84: farm.v1.Submit.work:type_name -> farm.v1.Work
 	21,  // 85: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	164, // 86: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	115, // 87: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	165, // 86: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	116, // 87: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	14,  // 88: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	7,   // 89: farm.v1.Refusal.error:type_name -> farm.v1.Error
 	9,   // 90: farm.v1.Schedule.task:type_name -> farm.v1.Submit
@@ -15359,171 +15514,173 @@ var file_farm_proto_depIdxs = []int32{
 	24,  // 96: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	24,  // 97: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	27,  // 98: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	114, // 99: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	113, // 100: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	115, // 99: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	114, // 100: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	43,  // 101: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	165, // 102: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	115, // 103: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	56,  // 104: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	58,  // 105: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	58,  // 106: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	114, // 107: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	114, // 108: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	98,  // 109: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	55,  // 110: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	9,   // 111: farm.v1.Task.options:type_name -> farm.v1.Submit
-	114, // 112: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	56,  // 113: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	106, // 114: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	56,  // 115: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	58,  // 116: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	58,  // 117: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	114, // 118: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	56,  // 119: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	60,  // 120: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	56,  // 121: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	54,  // 122: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	31,  // 123: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	166, // 124: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	65,  // 125: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	66,  // 126: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	67,  // 127: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	66,  // 128: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	70,  // 129: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	106, // 130: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	8,   // 131: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	167, // 132: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	115, // 133: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	75,  // 134: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	76,  // 135: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	114, // 136: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	80,  // 137: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	83,  // 138: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	84,  // 139: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	113, // 140: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	82,  // 141: farm.v1.History.versions:type_name -> farm.v1.Version
-	43,  // 142: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	85,  // 143: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	91,  // 144: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	93,  // 145: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	26,  // 146: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	146, // 147: farm.v1.Status.security:type_name -> farm.v1.Security
-	88,  // 148: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	92,  // 149: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	138, // 150: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	89,  // 151: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	105, // 152: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	105, // 153: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	94,  // 154: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	97,  // 155: farm.v1.Event.output:type_name -> farm.v1.Output
-	98,  // 156: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	54,  // 157: farm.v1.Event.task:type_name -> farm.v1.Task
-	104, // 158: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	111, // 159: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	110, // 160: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	110, // 161: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	97,  // 162: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	98,  // 163: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	103, // 164: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	100, // 165: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	102, // 166: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	7,   // 167: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	110, // 168: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	110, // 169: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	105, // 170: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	168, // 171: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 172: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	113, // 173: farm.v1.Complete.put:type_name -> farm.v1.Item
-	57,  // 174: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 175: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	132, // 176: farm.v1.Complete.access:type_name -> farm.v1.Access
-	112, // 177: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	114, // 178: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	106, // 179: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	114, // 180: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	114, // 181: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	116, // 182: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	114, // 183: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	114, // 184: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	114, // 185: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 186: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 187: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 188: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	124, // 189: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	125, // 190: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	126, // 191: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	110, // 192: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	110, // 193: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	110, // 194: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	110, // 195: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	101, // 196: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	125, // 197: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 198: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	128, // 199: farm.v1.Assign.load:type_name -> farm.v1.Load
-	129, // 200: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	114, // 201: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	127, // 202: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	105, // 203: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	115, // 204: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	114, // 205: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	113, // 206: farm.v1.Load.items:type_name -> farm.v1.Item
-	130, // 207: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	110, // 208: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	131, // 209: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	113, // 210: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	131, // 211: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	133, // 212: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 213: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	113, // 214: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	132, // 215: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 216: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	131, // 217: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	131, // 218: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	137, // 219: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	78,  // 220: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 221: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	138, // 222: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	138, // 223: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 224: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	147, // 225: farm.v1.Security.token:type_name -> farm.v1.Token
-	147, // 226: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	147, // 227: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	155, // 228: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 229: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 230: farm.v1.Farm.One:input_type -> farm.v1.Call
-	95,  // 231: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	160, // 232: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	99,  // 233: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	107, // 234: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	109, // 235: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	117, // 236: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	119, // 237: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	121, // 238: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	139, // 239: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	140, // 240: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	142, // 241: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	141, // 242: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	144, // 243: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 244: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 245: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	96,  // 246: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	161, // 247: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	123, // 248: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	108, // 249: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	109, // 250: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	118, // 251: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	120, // 252: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	122, // 253: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	91,  // 254: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	143, // 255: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	143, // 256: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	143, // 257: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	145, // 258: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	244, // [244:259] is the sub-list for method output_type
-	229, // [229:244] is the sub-list for method input_type
-	229, // [229:229] is the sub-list for extension type_name
-	229, // [229:229] is the sub-list for extension extendee
-	0,   // [0:229] is the sub-list for field type_name
+	166, // 102: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	116, // 103: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	167, // 104: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	56,  // 105: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	58,  // 106: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	58,  // 107: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	115, // 108: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	115, // 109: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	99,  // 110: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	55,  // 111: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	9,   // 112: farm.v1.Task.options:type_name -> farm.v1.Submit
+	115, // 113: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	56,  // 114: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	107, // 115: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	56,  // 116: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	58,  // 117: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	58,  // 118: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	115, // 119: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	56,  // 120: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	60,  // 121: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	56,  // 122: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	54,  // 123: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	62,  // 124: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	31,  // 125: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	168, // 126: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	66,  // 127: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	67,  // 128: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	68,  // 129: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	67,  // 130: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	71,  // 131: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	107, // 132: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	8,   // 133: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	169, // 134: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	116, // 135: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	76,  // 136: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	77,  // 137: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	115, // 138: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	81,  // 139: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	84,  // 140: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	85,  // 141: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	114, // 142: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	83,  // 143: farm.v1.History.versions:type_name -> farm.v1.Version
+	43,  // 144: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	86,  // 145: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	92,  // 146: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	94,  // 147: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	26,  // 148: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	147, // 149: farm.v1.Status.security:type_name -> farm.v1.Security
+	89,  // 150: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	93,  // 151: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	139, // 152: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	90,  // 153: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	106, // 154: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	106, // 155: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	95,  // 156: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	98,  // 157: farm.v1.Event.output:type_name -> farm.v1.Output
+	99,  // 158: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	54,  // 159: farm.v1.Event.task:type_name -> farm.v1.Task
+	105, // 160: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	112, // 161: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	111, // 162: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	111, // 163: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	98,  // 164: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	99,  // 165: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	104, // 166: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	101, // 167: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	103, // 168: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	7,   // 169: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	111, // 170: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	111, // 171: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	106, // 172: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	170, // 173: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 174: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	114, // 175: farm.v1.Complete.put:type_name -> farm.v1.Item
+	57,  // 176: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 177: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	133, // 178: farm.v1.Complete.access:type_name -> farm.v1.Access
+	113, // 179: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	115, // 180: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	107, // 181: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	115, // 182: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	115, // 183: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	117, // 184: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	115, // 185: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	115, // 186: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	115, // 187: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 188: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 189: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 190: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	125, // 191: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	126, // 192: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	127, // 193: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	111, // 194: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	111, // 195: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	111, // 196: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	111, // 197: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	102, // 198: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	126, // 199: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 200: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	129, // 201: farm.v1.Assign.load:type_name -> farm.v1.Load
+	130, // 202: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	115, // 203: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	128, // 204: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	106, // 205: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	116, // 206: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	115, // 207: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	114, // 208: farm.v1.Load.items:type_name -> farm.v1.Item
+	131, // 209: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	111, // 210: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	132, // 211: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	114, // 212: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	132, // 213: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	134, // 214: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 215: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	114, // 216: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	133, // 217: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 218: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	132, // 219: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	132, // 220: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	138, // 221: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	79,  // 222: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 223: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	139, // 224: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	139, // 225: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 226: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	148, // 227: farm.v1.Security.token:type_name -> farm.v1.Token
+	148, // 228: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	148, // 229: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	156, // 230: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 231: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 232: farm.v1.Farm.One:input_type -> farm.v1.Call
+	96,  // 233: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	161, // 234: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	100, // 235: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	108, // 236: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	110, // 237: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	118, // 238: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	120, // 239: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	122, // 240: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	140, // 241: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	141, // 242: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	143, // 243: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	142, // 244: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	145, // 245: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 246: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 247: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	97,  // 248: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	162, // 249: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	124, // 250: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	109, // 251: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	110, // 252: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	119, // 253: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	121, // 254: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	123, // 255: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	92,  // 256: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	144, // 257: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	144, // 258: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	144, // 259: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	146, // 260: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	246, // [246:261] is the sub-list for method output_type
+	231, // [231:246] is the sub-list for method input_type
+	231, // [231:231] is the sub-list for extension type_name
+	231, // [231:231] is the sub-list for extension extendee
+	0,   // [0:231] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -15613,13 +15770,15 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[93].OneofWrappers = []any{
+	file_farm_proto_msgTypes[43].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[83].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[94].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[121].OneofWrappers = []any{
+	file_farm_proto_msgTypes[122].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -15631,14 +15790,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[136].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[137].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   166,
+			NumMessages:   168,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

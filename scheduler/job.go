@@ -278,9 +278,7 @@ func (s *State) cancelJob(c *CancelJob) Result {
 	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Job == c.ID }) {
 		s.cancelTask(t)
 	}
-	if j.Begin == BeginLive {
-		s.cancelTask(s.tasks[j.ID+BeginSuffix])
-	}
+	cancelBegin(s, j)
 	s.endJob(j)
 	return Result{Code: OK}
 }
@@ -394,6 +392,7 @@ func (s *State) endJob(j *Job) {
 	}
 	s.countLostResults(j)
 	endFailures(s.rec, j)
+	delete(s.folding, j.ID)
 	if !j.Cancelled && j.Failed+j.FoldFailed == 0 { // no retry can open it again
 		s.blobs.releaseJob(j, s.Clock)
 	}

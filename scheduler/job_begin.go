@@ -70,6 +70,16 @@ func followBegin(s *State, j *Job, t *TaskRecord) {
 	s.endJob(j)
 }
 
+// cancelBegin cancels the task that begins the fold of a job, unless it belongs to another token.
+func cancelBegin(s *State, j *Job) {
+	if j.Begin != BeginLive {
+		return
+	}
+	if t := beginTask(s, j); t.By == j.By {
+		s.cancelTask(t)
+	}
+}
+
 // lacksBegin reports whether the task that begins the fold has ended without success.
 func (j *Job) lacksBegin() bool { return j.Begin == BeginFailed || j.Begin == BeginCancelled }
 
@@ -80,7 +90,7 @@ func repeatBegin(s *State, j *Job) (t *TaskRecord, r Result) {
 		return nil, Result{Code: OK}
 	}
 	t = beginTask(s, j)
-	if t == nil {
+	if t == nil || t.By != j.By && t.State != Succeeded {
 		return nil, refuse(Conflict, "job %s no longer has the task that begins its fold: use another ID", j.ID)
 	}
 	if t.State == Failed || t.State == Cancelled {

@@ -124,9 +124,9 @@ func (j *Job) inputsAllowed(c *Submit) Result {
 	switch {
 	case j == nil || p.Count == 0:
 	case j.Stop.Reached && p.First > j.Stop.At:
-		r := refuse(Conflict, "job %s has reached its limit of failed inputs, and takes no further ones", j.ID)
-		r.JobStopped = true
-		return r
+		return Result{Code: Conflict, JobStopped: true, Detail: "job " + j.ID + " has reached its limit of failed inputs, and takes no further ones"}
+	case j.Begin == BeginFailed:
+		return Result{Code: Conflict, JobStopped: true, Detail: "job " + j.ID + " takes no inputs, because its fold could not begin"}
 	case j.Received.overlaps(p):
 		return refuse(Conflict, "job %s has already received input %d, and no longer has its task: use another ID", j.ID, p.First)
 	}

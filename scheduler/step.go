@@ -39,7 +39,7 @@ type Result struct {
 	Detail string // explanation for people, if Code is neither OK nor Duplicate
 	Order  uint64 // TaskRecord.Order of the task
 	Full   bool   // with Limit: the submission or upload can succeed after others have ended
-	// JobStopped is set with Conflict if the job takes no more inputs, because too many have failed.
+	// JobStopped is set with Conflict if the job takes no more inputs, because too many have failed or its fold could not begin.
 	JobStopped bool
 }
 

@@ -490,8 +490,17 @@ type Job struct {
 	ProgramBytes, SharedBytes int64
 	// Concurrency is the number of its tasks that can run at the same time, or 0 for any number. See Client.LimitJob.
 	Concurrency int
+	// StopAfter is as in Map, with 0 for no limit. Stopped is empty unless the farm has stopped the job, at this limit or
+	// because its fold could not begin. It is then a sentence with the reason. At the limit, StoppedAt is the position of
+	// the last failed input that counts. It can fall until the job has ended.
+	StopAfter int
+	Stopped   string
+	StoppedAt uint64
 
-	cancelling bool // the job is cancelled, but some of its tasks have not ended
+	cancelling   bool // the job is cancelled, but some of its tasks have not ended
+	limitReached bool // StoppedAt is valid
+	beginFailed  bool // the task that begins the fold has failed
+	knowsInputs  bool // the job knows the positions of its inputs, and has some
 }
 
 func newJob(j *api.Job) *Job {
@@ -501,6 +510,8 @@ func newJob(j *api.Job) *Job {
 		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
 	job.Cancelled, job.FoldCancelled = j.GetCancelled(), j.GetFoldCancelled()
 	job.Concurrency = int(j.GetConcurrency())
+	job.StopAfter, job.Stopped, job.StoppedAt = int(j.GetStopAfter()), j.GetStopped(), j.GetStoppedAt()
+	job.limitReached, job.beginFailed, job.knowsInputs = j != nil && j.StoppedAt != nil, j.GetBeginFailed(), j.GetKnowsInputs()
 	if s := j.GetSpec(); s != nil {
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
 		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles

@@ -8,7 +8,7 @@ import (
 	"farm/internal/taskopts"
 )
 
-// NoLimit is the value of Map.Concurrency that removes the limit of a job which the map continues.
+// NoLimit is the value of Map.Concurrency and Map.StopAfter that removes the limit of a job which the map continues.
 const NoLimit = -1
 
 // LimitJob lets at most n tasks of a job run at the same time, besides those of its fold. 0 and NoLimit remove the limit. Tasks

@@ -72,7 +72,7 @@ type Map struct {
 	Continue bool
 	// Engine executes the code. See Task.Engine. An existing FoldNamespace keeps its own engine.
 	Engine string
-	// Args are named texts that the code can read.
+	// Args are named texts that the code can read, from feature level 4 on also that of the fold.
 	Args map[string]string
 	// Files are the files that the code of each task can read by name, with farm.ReadFile. The
 	// limit is MaxFiles bytes together. The job stores them once for all tasks. For a program or
@@ -88,7 +88,8 @@ type Map struct {
 	Concurrency int
 	// StopAfter stops the job when this many inputs have failed after their retries. The farm then cancels all inputs
 	// behind the last of them, lets the earlier ones finish, and ends the job as cancelled. With 0, a new job never
-	// stops and a continued one keeps its limit; NoLimit removes that. A limit needs feature level 4.
+	// stops and a continued one keeps its limit; NoLimit removes that. The map ends with ErrStopped. For
+	// MapRun.Submit, a limit needs feature level 4 and is at most MaxStopAfter.
 	StopAfter int
 	// Timeout and Retries apply to each input.
 	Timeout  time.Duration
@@ -173,6 +174,8 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 		return nil, err
 	}
 	switch {
+	case job.Stopped != "":
+		return nil, r.c.whyStopped(ctx, job)
 	case job.State == "cancelled":
 		return nil, job.explain(fmt.Errorf("the fold of job %s lacks results: %w", r.ID, ErrCancelled))
 	case job.FoldFailed > 0 && job.FirstError != "":
@@ -194,7 +197,7 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 //
 // Results submits inputs ahead of the results that the loop has taken, but keeps few results in
 // memory. If the loop ends early, because of an error, the context or a break, Results cancels the
-// job. If this program dies, the job continues with the submitted inputs, but does not end. In both
+// job. If the context ends with ErrDetached or this program dies, the job continues with the submitted inputs. In all
 // cases a Map with the same ID and inputs continues it.
 func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
@@ -235,7 +238,8 @@ func (r *MapRun) Check(ctx context.Context) error {
 
 // Submit hands the whole map over to the farm. After a nil error every input is in a durable task,
 // and the job no longer needs this program. Follow it with Client.WaitJob, and read its results
-// with Client.JobResults. If Submit fails, it cancels the job.
+// with Client.JobResults. If Submit fails, it cancels the job, except as Results describes. It never waits
+// for a worker, from feature level 4 on. The error is ErrStopped if the job stops before it has all inputs.
 //
 // Submit does not see results, so Chunk 0 begins with small batches and lets them grow. While the
 // queue is full, Submit waits.
@@ -243,8 +247,7 @@ func (r *MapRun) Submit(ctx context.Context) (*Job, error) {
 	m := newMapper(r)
 	job, err := m.handOver(ctx)
 	if err != nil {
-		m.cancel(err)
-		return nil, &MapError{Job: r.ID, Err: err}
+		return nil, &MapError{Job: r.ID, Err: m.abandon(ctx, err)}
 	}
 	return job, nil
 }

@@ -40,6 +40,8 @@ func (s *Map) check() error {
 	switch {
 	case s.Chunk < 0 || s.Chunk > MaxChunk:
 		return fmt.Errorf("it has the Chunk %d: use 0 to %d", s.Chunk, MaxChunk)
+	case s.StopAfter < NoLimit:
+		return fmt.Errorf("it has the StopAfter %d: use a number of inputs, 0 or NoLimit", s.StopAfter)
 	case k.Has(kinds.Code):
 		return nil
 	case s.Program != nil:
@@ -95,10 +97,21 @@ func (m *mapper) check(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := m.askForRules(ctx); err != nil {
+		return err
+	}
 	if k := m.spec.kind(); k.Name != kinds.Cell {
 		return m.c.conn.CheckKind(ctx, k)
 	}
 	return nil
+}
+
+// askForRules sets farmHasRules, if that matters for the map.
+func (m *mapper) askForRules(ctx context.Context) (err error) {
+	if m.spec.StopAfter > 0 || m.spec.FoldCall != "" {
+		m.farmHasRules, err = m.c.conn.AtLevel(ctx, taskopts.JobRulesLevel)
+	}
+	return err
 }
 
 // load checks the map, and reads what it needs from this machine.
@@ -155,6 +168,9 @@ func (m *mapper) jobSpec() *api.JobSpec {
 		Files: s.cellFiles(), Engine: s.Engine}.message()
 	spec.Kind, spec.Handler, spec.Attached, spec.KeepFiles = s.kind().Stated(), s.Handler, m.attachments.message, s.KeepFiles
 	spec.Parameters = s.Program.parameters(s.Call)
+	if s.FoldCall != "" && m.farmHasRules {
+		spec.FoldArgs = s.Args
+	}
 	spec.Argv = s.Command
 	if s.Shell {
 		spec.Argv = []string{argv.Shell, "-c", strings.Join(s.Command, " ")}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 
 	"farm/api"
 	"farm/internal/taskopts/batches"
@@ -36,6 +37,21 @@ func (m *mapper) compareWithJob(ctx context.Context) error {
 		m.nextBatch()
 		return nil
 	})
+}
+
+// checkReceived asks which inputs the job has received, if it knows them. It returns ErrConflict if farm no longer has
+// the task of one: the map could neither compare that input nor yield its result.
+func (m *mapper) checkReceived(ctx context.Context) error {
+	for first, more := uint64(0), m.job.knowsInputs; more; {
+		r, err := m.c.conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: &api.ListMapTasks{Job: m.ID, First: first, Check: true}}}, false)
+		if err != nil {
+			return err
+		}
+		m.received = r.GetTasks().GetReceived()
+		first, err = strconv.ParseUint(r.GetTasks().GetNext(), 10, 64)
+		more = err == nil
+	}
+	return nil
 }
 
 // continueJob takes the inputs of the tasks that the job already has, and calls submit for each of
@@ -100,9 +116,14 @@ func (m *mapper) refuseExtraInputs(ctx context.Context, inputs <-chan mapInput) 
 	case !known:
 		return incompleteError(text.JobNeedsLevel(m.ID))
 	case m.first < m.job.Inputs && !m.foundAll():
-		return fmt.Errorf("%w: job %s no longer has the task of input %d: use another ID", ErrConflict, m.ID, m.first)
+		return m.taskIsGone()
 	}
 	return m.differentInputs("it has only %d", m.first)
+}
+
+// taskIsGone returns the conflict with a job that has received the next input, but lacks its task.
+func (m *mapper) taskIsGone() error {
+	return fmt.Errorf("%w: job %s no longer has the task of input %d: use another ID", ErrConflict, m.ID, m.first)
 }
 
 // foundAll reports whether the map has found all tasks that the job had when it was opened.
@@ -137,7 +158,15 @@ func (m *mapper) findTask(ctx context.Context, first uint64) (*api.Task, error) 
 // If an earlier client died while it submitted tasks, the farm may have stored one of them without
 // the one before it.
 func (m *mapper) inputsToNextTask(ctx context.Context) (int, error) {
-	if m.foundAll() {
+	for _, r := range m.received {
+		switch {
+		case m.first < r.First:
+			return int(min(r.First-m.first, batches.Large)), nil
+		case m.first < r.First+r.Count:
+			return 0, m.taskIsGone()
+		}
+	}
+	if m.foundAll() || m.received != nil {
 		return 0, nil
 	}
 	for n := 1; n <= batches.Large; n++ {

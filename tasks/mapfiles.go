@@ -256,6 +256,11 @@ func (s *fileSender) send(ctx context.Context) error {
 		}
 	}
 	if err := s.c.doAllAttached(ctx, s.calls, parcels, func(int, *api.Reply) {}); err != nil {
+		if failed, ok := errors.AsType[*conn.CallError](err); ok && s.refusedAsStopped(failed.Err) {
+			for _, task := range s.group[:failed.Index] { // the map ends with their results
+				s.accepted(task)
+			}
+		}
 		return s.explain(err)
 	}
 	for _, task := range s.group {

@@ -43,7 +43,8 @@ import (
 //     submitter never waits for the receiver anywhere else.
 //   - The results of at most maxAwaited tasks are requested at once. The others stay in the farm, so a slow
 //     consumer costs the client little memory.
-//   - A map that ends early cancels its job, unless the job belongs to another map.
+//   - A map that ends early cancels its job, unless the job belongs to another map, the farm has stopped it, or
+//     the map was detached (mapstop.go).
 //
 // MapRun.Submit has no receiver and no flow (handOver). MapRun.Check only compares the inputs with those
 // of the job (compareWithJob). Inputs with files have a submitter of their own (mapfiles.go).
@@ -56,11 +57,16 @@ type mapper struct {
 	maxAwaited int          // number of tasks whose results may be awaited at once
 	keepInputs bool         // each result has its input
 
+	newFold  bool              // the map has a fold, and its job did not exist
+	received []*api.InputRange // inputs of the job when it was opened, if it knows them
+	refused  atomic.Bool       // the job has stopped, and takes no more inputs
+
 	// check and load set these fields.
-	source      string         // cell of the job, or of its fold
-	template    *argv.Template // of a command
-	attachments attachments    // of the job
-	files       *inputFiles    // nil without Map.InputFiles
+	farmHasRules bool           // the farm has taskopts.JobRulesLevel; it is only asked for maps that need that
+	source       string         // cell of the job, or of its fold
+	template     *argv.Template // of a command
+	attachments  attachments    // of the job
+	files        *inputFiles    // nil without Map.InputFiles
 
 	batchSize atomic.Int64 // intended number of inputs in a batch
 
@@ -123,9 +129,16 @@ func mapTaskID(job string, first uint64) string { return fmt.Sprintf("%s.%d", jo
 
 // execute runs the map, and cancels its job if that does not end on its own.
 func (m *mapper) execute(ctx context.Context, yield func(inputEnd) bool) error {
-	finished, err := m.run(ctx, yield)
-	if !finished {
-		m.cancel(err)
+	count := &failureCount{mapper: m, yield: yield}
+	finished, err := m.run(ctx, func(x inputEnd) bool { return count.pass(ctx, x) })
+	if finished {
+		return err
+	}
+	if !count.byFarm {
+		err = m.abandon(ctx, err)
+	}
+	if count.stopped != nil && !count.left {
+		return count.stopped
 	}
 	return err
 }
@@ -136,7 +149,7 @@ func (m *mapper) run(ctx context.Context, yield func(inputEnd) bool) (finished b
 	if err := m.prepare(ctx); err != nil {
 		return true, err // the job does not exist yet
 	}
-	if err := m.openOrResume(ctx); err != nil {
+	if err := m.openOrResume(ctx, true); err != nil {
 		return false, err
 	}
 	m.flow, m.sent = newFlow(m.maxAwaited), make(chan *mapTask, maxUnread)
@@ -180,10 +193,15 @@ func (m *mapper) run(ctx context.Context, yield func(inputEnd) bool) (finished b
 
 // handOver submits all inputs without a look at results, and seals the job.
 func (m *mapper) handOver(ctx context.Context) (*Job, error) {
+	if m.spec.StopAfter > 0 {
+		if err := m.c.checkStopAfter(ctx, m.spec.StopAfter); err != nil {
+			return nil, err
+		}
+	}
 	if err := m.prepare(ctx); err != nil {
 		return nil, err
 	}
-	if err := m.openOrResume(ctx); err != nil {
+	if err := m.openOrResume(ctx, false); err != nil {
 		return nil, err
 	}
 	if err := m.handOverAll(ctx); err != nil {
@@ -192,17 +210,24 @@ func (m *mapper) handOver(ctx context.Context) (*Job, error) {
 	return m.sealJob(ctx)
 }
 
-// initFold executes the program in the fold's namespace, so that its variables have their initial
+// initFold lets the farm execute the program in the fold's namespace, so that its variables have their initial
 // values. If the map continues an earlier one with the same ID, initFold changes nothing.
 func (m *mapper) initFold(ctx context.Context) error {
-	if m.spec.FoldNamespace == "" || m.spec.Continue || m.source == "" && m.template != nil {
+	resets := !m.spec.Continue && (m.source != "" || m.template == nil)
+	if m.spec.FoldNamespace == "" || !resets && !m.farmHasRules {
 		return nil
 	}
 	switch job, err := m.c.Job(ctx, m.ID); {
-	case err == nil && job.Total > 0: // the ID of the task below protects the variables only as long as farm keeps that task
-		return m.c.checkFoldAlone(ctx, job, job.Incomplete != "" || job.resumable())
-	case err != nil && !errors.Is(err, ErrNotFound):
+	case errors.Is(err, ErrNotFound):
+		m.newFold = true
+		m.dropFailedBegin(ctx)
+	case err != nil:
 		return err
+	case resets && job.Total > 0: // the ID of the task below protects the variables only as long as farm keeps that task
+		return m.c.checkFoldAlone(ctx, job, job.Incomplete != "" || job.resumable())
+	}
+	if !resets {
+		return nil
 	}
 	engine := m.spec.Engine
 	if engine != "" { // a namespace with content keeps its own engine
@@ -214,12 +239,26 @@ func (m *mapper) initFold(ctx context.Context) error {
 			engine = ""
 		}
 	}
-	begin := beginID(m.ID)
-	_, err := m.c.Run(ctx, Task{ID: begin, Namespace: m.spec.FoldNamespace, Source: m.source, Engine: engine, Args: m.spec.Args, Files: m.spec.cellFiles(), Timeout: m.spec.Timeout})
+	begin := Task{ID: beginID(m.ID), Namespace: m.spec.FoldNamespace, Source: m.source, Engine: engine, Args: m.spec.Args, Files: m.spec.cellFiles(), Timeout: m.spec.Timeout}
+	if m.farmHasRules { // the job waits for the task
+		_, err := m.c.Submit(ctx, begin)
+		return err
+	}
+	_, err := m.c.Run(ctx, begin)
 	if failed := (*TaskError)(nil); errors.As(err, &failed) {
-		_ = m.c.Drop(ctx, begin) // so that a map with the same ID can start with corrected code
+		_ = m.c.Drop(ctx, begin.ID) // so that a map with the same ID can start with corrected code
 	}
 	return err
+}
+
+// dropFailedBegin removes an unsuccessful task that was to begin the fold of an earlier job with the map's ID. It would stop the new job.
+func (m *mapper) dropFailedBegin(ctx context.Context) {
+	if !m.farmHasRules {
+		return
+	}
+	if i, err := m.c.Get(ctx, beginID(m.ID)); err == nil && (i.State == Failed || i.State == Cancelled) {
+		_ = m.c.Drop(ctx, i.ID) // otherwise the job reports the failure
+	}
 }
 
 // openJob creates the job, or finds the existing one to continue.
@@ -229,6 +268,9 @@ func (m *mapper) openJob(ctx context.Context) error {
 		return err
 	}
 	m.job = job
+	if err := m.checkReceived(ctx); err != nil {
+		return err
+	}
 	if _, err := m.countSlots(ctx); err != nil {
 		return err
 	}
@@ -236,10 +278,17 @@ func (m *mapper) openJob(ctx context.Context) error {
 	return nil
 }
 
-// openOrResume is like openJob, but it also sets the limit, and resumes a cancelled job if the farm can do that.
-func (m *mapper) openOrResume(ctx context.Context) error {
+// openOrResume is like openJob, but it also sets the limits, and resumes a cancelled job if the farm can do that. yields
+// reports whether the map yields the results.
+func (m *mapper) openOrResume(ctx context.Context, yields bool) error {
 	if err := m.openJob(ctx); err != nil {
 		return err
+	}
+	if err := m.limitFailures(ctx, yields); err != nil {
+		return err
+	}
+	if m.job.beginFailed && m.newFold { // the task of this map has failed, so there is nothing to resume
+		return ErrCancelled
 	}
 	if err := m.limitJob(ctx); err != nil || !m.job.resumable() {
 		return err

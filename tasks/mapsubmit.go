@@ -161,6 +161,9 @@ func (m *mapper) extendBatch(input json.RawMessage) {
 // submitBatch submits the current batch. If the client can await its result at once, the submission
 // is answered with the result, and otherwise when the task is durable.
 func (m *mapper) submitBatch(ctx context.Context) error {
+	if m.refused.Load() {
+		return ErrStopped
+	}
 	task := m.newMapTask()
 	now := m.flow.add(task.size)
 	msg, err := m.request(now)
@@ -172,7 +175,12 @@ func (m *mapper) submitBatch(ctx context.Context) error {
 		task.acked = make(chan error, 1)
 		then = func(_ *api.Reply, err error) { task.acked <- err }
 	}
-	call, err := m.c.conn.Start(ctx, submitCall(ctx, msg), now, then)
+	call, err := m.c.conn.Start(ctx, submitCall(ctx, msg), now, func(r *api.Reply, err error) {
+		if m.refusedAsStopped(err) && !now {
+			err = nil // the receiver must first yield the earlier results, and ends with them
+		}
+		then(r, err)
+	})
 	if err != nil {
 		return err
 	}
@@ -251,7 +259,7 @@ func (m *mapper) handOverAll(ctx context.Context) error {
 	if err := m.continueJob(ctx, inputs, send); err != nil {
 		return err
 	}
-	for {
+	for !m.refused.Load() {
 		if err := m.fillBatch(ctx, inputs); err != nil {
 			return err
 		}
@@ -266,6 +274,9 @@ func (m *mapper) handOverAll(ctx context.Context) error {
 		if err := takeToken(ctx, tokens); err != nil {
 			return err
 		}
+	}
+	if m.refused.Load() {
+		return ErrStopped
 	}
 	return nil
 }
@@ -296,6 +307,9 @@ func (m *mapper) handOverBatch(ctx context.Context, tokens chan error) error {
 	_, err = m.c.conn.Start(ctx, submitCall(ctx, msg), false, func(_ *api.Reply, err error) {
 		if err == nil {
 			m.completed.Add(n)
+		}
+		if m.refusedAsStopped(err) {
+			err = nil // the job still needs the earlier submissions
 		}
 		tokens <- err
 	})

@@ -62,7 +62,7 @@ func exitCode(ctx context.Context, err error) int {
 	switch {
 	case err == nil:
 		return cmdline.ExitDone
-	case errors.Is(context.Cause(ctx), cmdline.ErrInterrupted):
+	case errors.Is(context.Cause(ctx), cmdline.ErrInterrupted), is(cmdline.ErrTerminated):
 		return cmdline.ExitInterrupted
 	case errors.Is(err, console.ErrOutput) && errors.Is(err, syscall.EPIPE):
 		return cmdline.ExitNoReader

@@ -49,6 +49,8 @@ func main() {
 			case a.io.PassInterrupt(s):
 			case ctx.Err() != nil: // a second Ctrl-C. Nodes that this process started end with it
 				os.Exit(cmdline.ExitInterrupted)
+			case s == syscall.SIGTERM:
+				cancel(cmdline.ErrTerminated)
 			default:
 				cancel(cmdline.ErrInterrupted)
 			}

@@ -21,6 +21,11 @@ func showRules(v *api.Job, j *scheduler.Job) {
 	}
 }
 
+// JobStopped returns the refusal of a submission for a result with JobStopped.
+func JobStopped(r scheduler.Result) *api.Error {
+	return &api.Error{Code: api.Code_CONFLICT, Reason: api.Reason_JOB_STOPPED, Message: r.Detail}
+}
+
 // maxCheckedTasks is the number of tasks that one call of checkMapTasks reads.
 const maxCheckedTasks = 2_000
 

@@ -192,12 +192,15 @@ func (n *fakeNode) submit(s *api.Submit, reply func(*api.Reply)) {
 		reply(apiconv.Failure(api.Code_INVALID, "%v", err))
 		return
 	}
+	apiconv.AddSpan(n.state, c, s.Work)
 	r := n.step(c)
 	other := ""
 	if r.Code == scheduler.Duplicate && r.Detail == "" {
 		other = apiconv.OtherTask(n.state.Task(s.Id), c)
 	}
 	switch {
+	case r.JobStopped:
+		reply(&api.Reply{Error: apiconv.JobStopped(r)})
 	case r.Code != scheduler.OK && r.Code != scheduler.Duplicate:
 		reply(refused(r))
 	case other != "":

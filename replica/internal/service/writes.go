@@ -83,5 +83,9 @@ func refuse(c *route.Call, r scheduler.Result) {
 		c.FailWith(wording.MissingChunks(r.Detail))
 		return
 	}
+	if r.JobStopped {
+		c.FailWith(apiconv.JobStopped(r))
+		return
+	}
 	c.Refuse(r)
 }

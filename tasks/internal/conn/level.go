@@ -71,6 +71,11 @@ func (c *Conn) CheckJobLimit(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.ConcurrencyLevel, taskopts.ErrConcurrencyLevel)
 }
 
+// CheckStopAfter returns an error unless all nodes can stop a job at a limit of failed inputs.
+func (c *Conn) CheckStopAfter(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.JobRulesLevel, taskopts.ErrStopAfterLevel)
+}
+
 // requireLevel returns ErrInvalid with the given reason if the farm is below a feature level.
 func (c *Conn) requireLevel(ctx context.Context, level uint64, reason error) error {
 	ok, err := c.AtLevel(ctx, level)

@@ -3,6 +3,8 @@ package cmdline
 import (
 	"errors"
 	"fmt"
+
+	"farm/tasks"
 )
 
 // Exit codes. Scripts rely on them.
@@ -29,3 +31,14 @@ var ErrSilent = errors.New("failed")
 
 // ErrInterrupted is the cause of the command's context after Ctrl-C or SIGTERM.
 var ErrInterrupted = errors.New("interrupted")
+
+// ErrTerminated is that cause after a signal other than Ctrl-C. It lets the job of the command go on.
+var ErrTerminated error = terminatedError{}
+
+type terminatedError struct{}
+
+func (terminatedError) Error() string { return ErrInterrupted.Error() }
+
+func (terminatedError) Is(target error) bool {
+	return target == ErrInterrupted || target == tasks.ErrDetached
+}

@@ -24,12 +24,19 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 	defer bar.End()
 	job, err := run.Submit(ctx)
 	bar.End()
+	if errors.Is(err, tasks.ErrStopped) {
+		a.io.Message(`the job took no further inputs; "farm job failures %s" lists the failed ones`, run.ID)
+		if !o.json {
+			fmt.Fprintln(a.io.Out, run.ID)
+		}
+	}
 	if err != nil {
 		return a.mapFailed(ctx, conn, src, run, err)
 	}
 	submitted, _ := run.Progress()
 	a.io.Message("submitted %d %s in %d %s; \"farm job wait %s\" waits for the end, and \"farm job results %[5]s\" prints the results",
 		submitted, console.Plural(int(submitted), "input"), job.Total, console.Plural(int(job.Total), "task"), job.ID)
+	a.tellFailureLimit(job)
 	if o.KeepFiles {
 		a.tellKept(job.ID)
 	}
@@ -51,7 +58,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: end}).line)
 	defer bar.End()
 	failed, err := results.addAll(a.warnOfDiscarded(o.outcomes(ctx, run)), o.maxFailures)
-	if results.lines.flush() != nil { // the last lines can fail after the loop, when the map no longer cancels its job
+	if results.lines.flush() != nil && !detached(ctx) { // the last lines can fail after the loop, when the map no longer cancels its job
 		a.cancelJob(ctx, conn, run.ID)
 	}
 	if err != nil {
@@ -167,6 +174,8 @@ func (a *actions) cancelJob(ctx context.Context, conn *connect.Connection, id st
 
 func (a *actions) mapFailed(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, err error) error {
 	switch {
+	case detached(ctx):
+		a.tellDetached(ctx, conn, run.ID)
 	case ctx.Err() != nil:
 		a.io.Message("cancelled job %s; to continue it, repeat the command with \"--id %[1]s\" among its flags", run.ID)
 	case !errors.Is(err, tasks.ErrIncomplete):

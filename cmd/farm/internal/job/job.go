@@ -190,6 +190,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	}
 	line("id", j.ID)
 	line("state", j.State)
+	line("stopped", j.Stopped)
 	line("incomplete", j.Incomplete)
 	line("kind", j.Kind)
 	line("call", j.Call)
@@ -202,6 +203,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	if j.Concurrency > 0 {
 		line("limit", fmt.Sprintf("%d at once (-j)", j.Concurrency))
 	}
+	line("may fail", failureLimitText(j))
 	line("inputs", j.Inputs)
 	line("done", j.Done)
 	line("retries", j.Retries)
@@ -302,6 +304,9 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 		counts += fmt.Sprintf(`; "farm job failures %s" lists what is missing, and "farm job retry %[1]s" runs it again`, j.ID)
 	}
 	err := fmt.Errorf("job %s %s: %s", j.ID, j.State, counts)
+	if j.Stopped != "" {
+		a.io.Message("%s", j.Stopped)
+	}
 	a.noteIncomplete(j)
 	if !tell {
 		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)

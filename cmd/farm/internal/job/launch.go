@@ -61,7 +61,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 		work.UseFlag(&o.Grants),
 		limitFlag(&o.Concurrency),
 		sshFlag(&o.hosts),
-		&cli.IntFlag{Name: "max-failures", Usage: "cancel the job when more than `N` inputs have failed; -1 means that any number may fail (default: 0)", Destination: &o.maxFailures},
+		&cli.IntFlag{Name: "max-failures", Usage: "stop the job when more than `N` inputs have failed; -1 means that any number may fail (default: 0, and -1 with --detach)", Destination: &o.maxFailures},
 		&cli.StringFlag{Name: "id", Usage: "choose `ID` as the ID of the job. The same command with the same ID continues the job. The same ID with other code or inputs is an error.", Destination: &o.ID},
 		&cli.BoolFlag{Name: "detach", Usage: "submit all inputs and print the ID of the job, instead of waiting for the results. \"farm job results ID\" prints them later", Destination: &o.detach},
 	}, cmdline.OptionFlags(&o.Map))...)
@@ -70,6 +70,10 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 // read reads the flags that have no destination.
 func (o *jobOptions) read(c *cli.Context) error {
 	o.addr, o.json = c.String("addr"), c.Bool("json")
+	if o.detach && !c.IsSet("max-failures") {
+		o.maxFailures = -1
+	}
+	o.StopAfter = stopAfter(o.maxFailures)
 	o.inputs.KeepAll = o.withInputs
 	return o.inputs.read(o.verb, c)
 }
@@ -149,6 +153,10 @@ func (o *jobOptions) printsResults() bool {
 // launch starts the job that o.Map describes. Unless o.detach is set, it also writes the results
 // and waits for the end. src is the cell of the job, or has only the name of its work.
 func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) error {
+	return untilHangup(ctx, func(ctx context.Context) error { return a.runJob(ctx, o, src) })
+}
+
+func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) error {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	o.stopReading = stop
@@ -193,6 +201,7 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 	if err != nil {
 		return err
 	}
+	a.tellEarlierResults(ctx, conn, o)
 	if err := work.CheckLocalFarm(ctx, conn, o.kind()); err != nil {
 		return err
 	}

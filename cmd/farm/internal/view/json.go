@@ -370,6 +370,9 @@ type JobJSON struct {
 
 	Concurrency int `json:"concurrency,omitempty" about:"largest number of its inputs that run at the same time (-j); none: no limit"`
 
+	MaxFailures *int   `json:"max_failures,omitempty" about:"number of inputs that may fail before the farm stops the job; none: any number"`
+	Stopped     string `json:"stopped,omitempty" about:"why the farm has stopped the job"`
+
 	CPUSeconds float64 `json:"cpu_seconds,omitempty" about:"processor time of all attempts of its tasks"`
 	PeakMemory int64   `json:"peak_memory,omitempty" about:"greatest peak memory of these attempts in bytes, without those of the fold"`
 
@@ -401,10 +404,17 @@ func Failure(f *tasks.InputError) FailureJSON {
 	return FailureJSON{f.Task, f.Position, f.Input, f.Fold, &ErrorJSON{e.Kind, e.Message, e.Stack}}
 }
 
+func maxFailures(j *tasks.Job) *int {
+	if j.StopAfter == 0 {
+		return nil
+	}
+	return new(j.StopAfter - 1)
+}
+
 // Job returns the object for a job.
 func Job(j *tasks.Job) JobJSON {
 	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
-		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.Concurrency, j.CPUSeconds, j.PeakMemory,
+		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.Concurrency, maxFailures(j), j.Stopped, j.CPUSeconds, j.PeakMemory,
 		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, nil}
 }
 
