@@ -178,7 +178,7 @@ func (a *actions) mapFailed(ctx context.Context, conn *connect.Connection, src w
 		a.tellDetached(ctx, conn, run.ID)
 	case ctx.Err() != nil:
 		a.io.Message("cancelled job %s; to continue it, repeat the command with \"--id %[1]s\" among its flags", run.ID)
-	case !errors.Is(err, tasks.ErrIncomplete):
+	case !errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrConflict): // the same command would fail again
 		a.noteJobEnd(ctx, conn, run.ID)
 	}
 	if ctx.Err() != nil || errors.Is(err, cmdline.ErrSilent) {

@@ -41,10 +41,10 @@ func (a *actions) mapCommand() *cli.Command {
 			"their first values; --continue keeps the present ones.\n\n" +
 			"The first failed input ends the job. With --max-failures N the job continues until more than N inputs have failed: " +
 			"the output has null for each of them, and the exit code is 1. \"farm job failures\" lists them, and \"farm job retry\" " +
-			"runs them again.\n\n" +
+			"runs them again. With --detach any number may fail, unless you set the flag.\n\n" +
 			"--timeout, --duration and --retries apply to each input. An input that hangs, crashes or exhausts memory fails alone. Each task " +
 			"of FILE.go starts with fresh package variables, so the command warns if FUNC changes one.\n\n" +
-			"Ctrl-C cancels the job. If the command is killed, the job continues with the inputs that it has, but it succeeds only " +
+			"Ctrl-C cancels the job. After any other signal the job continues with the inputs that it has, but it succeeds only " +
 			"after it has received all of them. In both cases the same command with --id continues the job. With --detach the " +
 			"command ends as soon as the farm has all inputs.",
 		Flags: o.flags(append([]cli.Flag{

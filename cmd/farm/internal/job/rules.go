@@ -8,11 +8,11 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/view"
 	"farm/tasks"
 )
 
@@ -50,8 +50,8 @@ func (a *actions) tellEarlierResults(ctx context.Context, conn *connect.Connecti
 		return
 	}
 	if j, err := conn.Job(ctx, o.ID); err == nil && j.Done > 0 { // the map itself reports a farm that does not answer
-		a.io.Message("job %s exists since %s and keeps its %d earlier %s; to compute everything again, use another --id",
-			j.ID, view.Time(j.Created), j.Done, console.Plural(int(j.Done), "result"))
+		a.io.Message("job %s began at %s and keeps %d earlier %s; to compute everything again, use another --id",
+			j.ID, j.Created.Local().Format(time.DateTime), j.Done, console.Plural(int(j.Done), "result"))
 	}
 }
 
