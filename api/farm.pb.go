@@ -171,6 +171,7 @@ const (
 	// The worker cannot start or store this task, and a further try would not change that. The outcome has the error.
 	Ending_UNFIT     Ending = 33
 	Ending_DISTURBED Ending = 34 // a signal or a passing shortage on the worker has ended the attempt
+	Ending_ELSEWHERE Ending = 35 // the worker does not see the folder of Assign.folder; it uses no retry either
 )
 
 // Enum value maps for Ending.
@@ -186,6 +187,7 @@ var (
 		32: "INCOMPLETE",
 		33: "UNFIT",
 		34: "DISTURBED",
+		35: "ELSEWHERE",
 	}
 	Ending_value = map[string]int32{
 		"ENDING_UNSPECIFIED": 0,
@@ -198,6 +200,7 @@ var (
 		"INCOMPLETE":         32,
 		"UNFIT":              33,
 		"DISTURBED":          34,
+		"ELSEWHERE":          35,
 	}
 )
 
@@ -4360,6 +4363,7 @@ type JobSpec struct {
 	KeepFiles     bool              `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"`                                                                       // as in the Work of each task
 	Parameters    []string          `protobuf:"bytes,524,rep,name=parameters,proto3" json:"parameters,omitempty"`                                                                                       // for programs: the names of the parameters of call, if it has several
 	FoldArgs      map[string]string `protobuf:"bytes,700,rep,name=fold_args,json=foldArgs,proto3" json:"fold_args,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // Work.args of the tasks of the fold; from feature level 4
+	Here          *Here             `protobuf:"bytes,740,opt,name=here,proto3" json:"here,omitempty"`                                                                                                   // for commands that run in the folder of the client; from feature level 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4499,6 +4503,143 @@ func (x *JobSpec) GetFoldArgs() map[string]string {
 	return nil
 }
 
+func (x *JobSpec) GetHere() *Here {
+	if x != nil {
+		return x.Here
+	}
+	return nil
+}
+
+// Here describes the folder of a client. The tasks that run there have a need that begins with "folder:".
+type Here struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Folder        *FileID                `protobuf:"bytes,1,opt,name=folder,proto3" json:"folder,omitempty"`
+	Mark          *FileID                `protobuf:"bytes,2,opt,name=mark,proto3" json:"mark,omitempty"` // a file that the client has created for the job, and that has the locks of the inputs
+	Host          string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"` // name of the only machine whose workers may run the tasks; empty: all that see the folder
+	Env           []string               `protobuf:"bytes,4,rep,name=env,proto3" json:"env,omitempty"`   // search paths, home and locale of the client, as NAME=VALUE and sorted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Here) Reset() {
+	*x = Here{}
+	mi := &file_farm_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Here) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Here) ProtoMessage() {}
+
+func (x *Here) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Here.ProtoReflect.Descriptor instead.
+func (*Here) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *Here) GetFolder() *FileID {
+	if x != nil {
+		return x.Folder
+	}
+	return nil
+}
+
+func (x *Here) GetMark() *FileID {
+	if x != nil {
+		return x.Mark
+	}
+	return nil
+}
+
+func (x *Here) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *Here) GetEnv() []string {
+	if x != nil {
+		return x.Env
+	}
+	return nil
+}
+
+// FileID tells a file from its copies.
+type FileID struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"` // absolute
+	Inode         uint64                 `protobuf:"varint,2,opt,name=inode,proto3" json:"inode,omitempty"`
+	Created       int64                  `protobuf:"varint,3,opt,name=created,proto3" json:"created,omitempty"` // 0 if the file system does not say
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileID) Reset() {
+	*x = FileID{}
+	mi := &file_farm_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileID) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileID) ProtoMessage() {}
+
+func (x *FileID) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileID.ProtoReflect.Descriptor instead.
+func (*FileID) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *FileID) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *FileID) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
+func (x *FileID) GetCreated() int64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
 type SealJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4510,7 +4651,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4522,7 +4663,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4535,7 +4676,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{41}
+	return file_farm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SealJob) GetId() string {
@@ -4569,7 +4710,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4581,7 +4722,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4594,7 +4735,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{42}
+	return file_farm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetJob) GetId() string {
@@ -4624,7 +4765,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4636,7 +4777,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4649,7 +4790,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{43}
+	return file_farm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *LimitJob) GetId() string {
@@ -4682,7 +4823,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4694,7 +4835,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4707,7 +4848,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{44}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CancelJob) GetId() string {
@@ -4729,7 +4870,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4741,7 +4882,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4754,7 +4895,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -4788,7 +4929,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4800,7 +4941,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4813,7 +4954,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RetryJob) GetId() string {
@@ -4862,7 +5003,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4874,7 +5015,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4887,7 +5028,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListJobs) GetState() string {
@@ -4914,7 +5055,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4926,7 +5067,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4939,7 +5080,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -4967,7 +5108,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4979,7 +5120,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4992,7 +5133,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -5020,7 +5161,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5032,7 +5173,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5045,7 +5186,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -5124,6 +5265,7 @@ type Task struct {
 	PeakMemory    int64     `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`
 	Files         *Manifest `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`         // as in Complete. The farm keeps the chunks as long as the task
 	Discarded     string    `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"` // one of the files that the task has created, if it does not keep files
+	Notice        string    `protobuf:"bytes,740,opt,name=notice,proto3" json:"notice,omitempty"`       // a sentence of the worker that the user should read once for each job
 	Took          int64     `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`          // time on its worker, for a task of a map; 0 if it is not known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5131,7 +5273,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5143,7 +5285,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5156,7 +5298,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Task) GetId() string {
@@ -5551,6 +5693,13 @@ func (x *Task) GetDiscarded() string {
 	return ""
 }
 
+func (x *Task) GetNotice() string {
+	if x != nil {
+		return x.Notice
+	}
+	return ""
+}
+
 func (x *Task) GetTook() int64 {
 	if x != nil {
 		return x.Took
@@ -5572,7 +5721,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5584,7 +5733,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5597,7 +5746,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -5655,7 +5804,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5667,7 +5816,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5680,7 +5829,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TaskError) GetKind() string {
@@ -5735,6 +5884,7 @@ type Outcome struct {
 	Missing       []*InputError `protobuf:"bytes,157,rep,name=missing,proto3" json:"missing,omitempty"`
 	Whole         *Manifest     `protobuf:"bytes,158,opt,name=whole,proto3" json:"whole,omitempty"`
 	Discarded     string        `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"`
+	Notice        string        `protobuf:"bytes,740,opt,name=notice,proto3" json:"notice,omitempty"`
 	Took          int64         `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5742,7 +5892,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5754,7 +5904,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5767,7 +5917,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -5896,6 +6046,13 @@ func (x *Outcome) GetDiscarded() string {
 	return ""
 }
 
+func (x *Outcome) GetNotice() string {
+	if x != nil {
+		return x.Notice
+	}
+	return ""
+}
+
 func (x *Outcome) GetTook() int64 {
 	if x != nil {
 		return x.Took
@@ -5914,7 +6071,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5926,7 +6083,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5939,7 +6096,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -5967,7 +6124,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5979,7 +6136,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5992,7 +6149,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -6029,7 +6186,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6041,7 +6198,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6054,7 +6211,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Failure) GetTask() string {
@@ -6108,7 +6265,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6120,7 +6277,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6133,7 +6290,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -6189,7 +6346,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6201,7 +6358,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6214,7 +6371,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -6251,7 +6408,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6263,7 +6420,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6276,7 +6433,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -6343,7 +6500,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6355,7 +6512,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6368,7 +6525,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 type Overview struct {
@@ -6389,7 +6546,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6401,7 +6558,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6414,7 +6571,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -6505,7 +6662,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6517,7 +6674,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6530,7 +6687,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -6616,7 +6773,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6628,7 +6785,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6641,7 +6798,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -6694,7 +6851,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6706,7 +6863,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6719,7 +6876,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -6786,7 +6943,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6798,7 +6955,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6811,7 +6968,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -6868,7 +7025,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6880,7 +7037,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6893,7 +7050,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -6945,7 +7102,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6957,7 +7114,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6970,7 +7127,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -7073,7 +7230,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7085,7 +7242,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7098,7 +7255,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GetWork) GetTask() string {
@@ -7120,7 +7277,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7132,7 +7289,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7145,7 +7302,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -7185,7 +7342,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7197,7 +7354,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7210,7 +7367,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -7229,7 +7386,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7241,7 +7398,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7254,7 +7411,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -7276,7 +7433,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7288,7 +7445,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7301,7 +7458,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -7343,7 +7500,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7355,7 +7512,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7368,7 +7525,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ItemChange) GetName() string {
@@ -7407,7 +7564,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7419,7 +7576,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7432,7 +7589,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -7482,7 +7639,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7494,7 +7651,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7507,7 +7664,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -7576,7 +7733,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7588,7 +7745,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7601,7 +7758,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -7639,7 +7796,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7651,7 +7808,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7664,7 +7821,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Namespace) GetName() string {
@@ -7768,7 +7925,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7780,7 +7937,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7793,7 +7950,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -7816,7 +7973,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7828,7 +7985,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7841,7 +7998,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -7891,7 +8048,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7903,7 +8060,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7916,7 +8073,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -7958,7 +8115,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7970,7 +8127,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7983,7 +8140,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Declaration) GetName() string {
@@ -8041,13 +8198,14 @@ type Job struct {
 	StoppedAt     *uint64  `protobuf:"varint,702,opt,name=stopped_at,json=stoppedAt,proto3,oneof" json:"stopped_at,omitempty"`       // if the job has reached stop_after: position of the last input that it runs
 	BeginFailed   bool     `protobuf:"varint,703,opt,name=begin_failed,json=beginFailed,proto3" json:"begin_failed,omitempty"`       // the task that begins the fold has failed, which has stopped the job
 	KnowsInputs   bool     `protobuf:"varint,704,opt,name=knows_inputs,json=knowsInputs,proto3" json:"knows_inputs,omitempty"`       // the job has inputs, and knows their positions. See ListMapTasks.check
+	Unseen        string   `protobuf:"bytes,740,opt,name=unseen,proto3" json:"unseen,omitempty"`                                     // with spec.here: names the workers that have lately not seen its folder, and says why
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8059,7 +8217,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8072,7 +8230,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Job) GetId() string {
@@ -8285,6 +8443,13 @@ func (x *Job) GetKnowsInputs() bool {
 	return false
 }
 
+func (x *Job) GetUnseen() string {
+	if x != nil {
+		return x.Unseen
+	}
+	return ""
+}
+
 type JobList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // the newest first
@@ -8294,7 +8459,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8306,7 +8471,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8319,7 +8484,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -8358,7 +8523,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8370,7 +8535,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8383,7 +8548,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Status) GetLeader() string {
@@ -8541,7 +8706,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8553,7 +8718,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8566,7 +8731,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Problem) GetKind() string {
@@ -8623,7 +8788,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8635,7 +8800,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8648,7 +8813,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -8689,7 +8854,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8701,7 +8866,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8714,7 +8879,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -8765,7 +8930,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8777,7 +8942,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8790,7 +8955,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -9008,7 +9173,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9020,7 +9185,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9033,7 +9198,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -9078,7 +9243,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9090,7 +9255,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9103,7 +9268,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -9239,7 +9404,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9251,7 +9416,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9264,7 +9429,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SetAside) GetWork() string {
@@ -9313,7 +9478,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9325,7 +9490,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9338,7 +9503,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -9377,7 +9542,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9389,7 +9554,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9402,7 +9567,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -9489,7 +9654,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9501,7 +9666,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9514,7 +9679,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Output) GetTask() string {
@@ -9565,7 +9730,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9577,7 +9742,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9590,7 +9755,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Progress) GetTask() string {
@@ -9651,7 +9816,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9663,7 +9828,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9676,7 +9841,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -9790,7 +9955,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9802,7 +9967,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9815,7 +9980,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -9887,7 +10052,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9899,7 +10064,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9912,7 +10077,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -9954,7 +10119,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9966,7 +10131,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9979,7 +10144,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -10005,7 +10170,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10017,7 +10182,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10030,7 +10195,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -10069,7 +10234,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10081,7 +10246,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10094,7 +10259,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Hello) GetWorker() string {
@@ -10214,7 +10379,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10226,7 +10391,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10239,7 +10404,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -10274,7 +10439,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10286,7 +10451,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10299,7 +10464,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -10324,7 +10489,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10336,7 +10501,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10349,7 +10514,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 type Location struct {
@@ -10365,7 +10530,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10377,7 +10542,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10390,7 +10555,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Location) GetCluster() string {
@@ -10438,7 +10603,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10450,7 +10615,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10463,7 +10628,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Piece) GetData() []byte {
@@ -10487,7 +10652,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10499,7 +10664,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10512,7 +10677,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -10565,7 +10730,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10577,7 +10742,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10590,7 +10755,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Complete) GetTask() string {
@@ -10734,7 +10899,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10746,7 +10911,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10759,7 +10924,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -10816,7 +10981,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10828,7 +10993,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10841,7 +11006,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Item) GetKey() string {
@@ -10883,7 +11048,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10895,7 +11060,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10908,7 +11073,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -10939,7 +11104,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10951,7 +11116,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10964,7 +11129,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -10999,7 +11164,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11011,7 +11176,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11024,7 +11189,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Executable) GetArch() string {
@@ -11051,7 +11216,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11063,7 +11228,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11076,7 +11241,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -11103,7 +11268,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11115,7 +11280,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11128,7 +11293,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -11156,7 +11321,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11168,7 +11333,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11181,7 +11346,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -11214,7 +11379,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11226,7 +11391,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11239,7 +11404,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -11259,7 +11424,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11271,7 +11436,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11284,7 +11449,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -11311,7 +11476,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11323,7 +11488,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11336,7 +11501,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -11363,7 +11528,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11375,7 +11540,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11388,7 +11553,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -11419,7 +11584,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11431,7 +11596,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11444,7 +11609,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -11620,7 +11785,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11632,7 +11797,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11645,7 +11810,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -11693,13 +11858,14 @@ type Assign struct {
 	By             string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                  // for programs and commands: token whose rights the task has; empty in an open farm
 	Grants         []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                          // those of the task's needs that begin with "grant:"
 	MayBlameWorker bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"` // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
+	Folder         string                 `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`                                          // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11711,7 +11877,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11724,7 +11890,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Assign) GetTask() string {
@@ -11930,6 +12096,13 @@ func (x *Assign) GetMayBlameWorker() bool {
 	return false
 }
 
+func (x *Assign) GetFolder() string {
+	if x != nil {
+		return x.Folder
+	}
+	return ""
+}
+
 // Dependency contains the result of a task that another task depends on.
 type Dependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -11944,7 +12117,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11956,7 +12129,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11969,7 +12142,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Dependency) GetTask() string {
@@ -12021,7 +12194,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12033,7 +12206,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12046,7 +12219,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -12086,7 +12259,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12098,7 +12271,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12111,7 +12284,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Shared) GetOwn() string {
@@ -12160,7 +12333,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12172,7 +12345,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12185,7 +12358,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -12214,7 +12387,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12226,7 +12399,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12239,7 +12412,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -12275,7 +12448,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12287,7 +12460,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12300,7 +12473,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -12336,7 +12509,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12348,7 +12521,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12361,7 +12534,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -12401,7 +12574,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12413,7 +12586,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12426,7 +12599,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Commit) GetId() string {
@@ -12467,7 +12640,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12479,7 +12652,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12492,7 +12665,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -12536,7 +12709,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12548,7 +12721,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12561,7 +12734,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -12603,7 +12776,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12615,7 +12788,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12628,7 +12801,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -12656,7 +12829,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12668,7 +12841,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12681,7 +12854,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -12714,7 +12887,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12726,7 +12899,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12739,7 +12912,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -12798,7 +12971,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12810,7 +12983,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12823,7 +12996,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -12877,7 +13050,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12889,7 +13062,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12902,7 +13075,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 type RemoveRequest struct {
@@ -12914,7 +13087,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12926,7 +13099,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12939,7 +13112,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -12960,7 +13133,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12972,7 +13145,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12985,7 +13158,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -13017,7 +13190,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13029,7 +13202,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13042,7 +13215,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 type TrustReply struct {
@@ -13054,7 +13227,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13066,7 +13239,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13079,7 +13252,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -13103,7 +13276,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13115,7 +13288,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13128,7 +13301,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Security) GetMode() string {
@@ -13181,7 +13354,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13193,7 +13366,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13206,7 +13379,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Token) GetId() string {
@@ -13312,7 +13485,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13324,7 +13497,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13337,7 +13510,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -13371,7 +13544,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13383,7 +13556,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13396,7 +13569,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -13415,7 +13588,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13427,7 +13600,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13440,7 +13613,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -13459,7 +13632,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13471,7 +13644,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13484,7 +13657,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -13504,7 +13677,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13516,7 +13689,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13529,7 +13702,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *RenewToken) GetId() string {
@@ -13549,7 +13722,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13561,7 +13734,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13574,7 +13747,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -13593,7 +13766,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13605,7 +13778,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13618,7 +13791,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -13642,7 +13815,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13654,7 +13827,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13667,7 +13840,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -13722,7 +13895,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13734,7 +13907,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13747,7 +13920,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -13766,7 +13939,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13778,7 +13951,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13791,7 +13964,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -13804,7 +13977,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13816,7 +13989,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13829,7 +14002,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -13851,7 +14024,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13863,7 +14036,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13876,7 +14049,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Enroll) GetNode() string {
@@ -13909,7 +14082,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13921,7 +14094,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13934,7 +14107,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -13947,7 +14120,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13959,7 +14132,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13972,7 +14145,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -14314,7 +14487,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"?\n" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
-	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xf1\x04\n" +
+	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\x95\x05\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -14333,14 +14506,24 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"parameters\x18\x8c\x04 \x03(\tR\n" +
 	"parameters\x12<\n" +
-	"\tfold_args\x18\xbc\x05 \x03(\v2\x1e.farm.v1.JobSpec.FoldArgsEntryR\bfoldArgs\x1a8\n" +
+	"\tfold_args\x18\xbc\x05 \x03(\v2\x1e.farm.v1.JobSpec.FoldArgsEntryR\bfoldArgs\x12\"\n" +
+	"\x04here\x18\xe4\x05 \x01(\v2\r.farm.v1.HereR\x04here\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\x1a;\n" +
 	"\rFoldArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"H\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"z\n" +
+	"\x04Here\x12'\n" +
+	"\x06folder\x18\x01 \x01(\v2\x0f.farm.v1.FileIDR\x06folder\x12#\n" +
+	"\x04mark\x18\x02 \x01(\v2\x0f.farm.v1.FileIDR\x04mark\x12\x12\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\x12\x10\n" +
+	"\x03env\x18\x04 \x03(\tR\x03env\"L\n" +
+	"\x06FileID\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
+	"\x05inode\x18\x02 \x01(\x04R\x05inode\x12\x18\n" +
+	"\acreated\x18\x03 \x01(\x03R\acreated\"H\n" +
 	"\aSealJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x17\n" +
@@ -14376,7 +14559,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x90\r\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xa9\r\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -14440,7 +14623,8 @@ const file_farm_proto_rawDesc = "" +
 	"\vpeak_memory\x18\xd7\x03 \x01(\x03R\n" +
 	"peakMemory\x12(\n" +
 	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1d\n" +
-	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x13\n" +
+	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x17\n" +
+	"\x06notice\x18\xe4\x05 \x01(\tR\x06notice\x12\x13\n" +
 	"\x04took\x18\x90\x04 \x01(\x03R\x04took\"\xa7\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
@@ -14453,7 +14637,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x03(\tR\x05stack\x12\x10\n" +
-	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xed\x04\n" +
+	"\x03raw\x18\x04 \x01(\fR\x03raw\"\x86\x05\n" +
 	"\aOutcome\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -14476,7 +14660,8 @@ const file_farm_proto_rawDesc = "" +
 	"\fstderr_bytes\x18\x9c\x01 \x01(\x04R\vstderrBytes\x12.\n" +
 	"\amissing\x18\x9d\x01 \x03(\v2\x13.farm.v1.InputErrorR\amissing\x12(\n" +
 	"\x05whole\x18\x9e\x01 \x01(\v2\x11.farm.v1.ManifestR\x05whole\x12\x1d\n" +
-	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x13\n" +
+	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x17\n" +
+	"\x06notice\x18\xe4\x05 \x01(\tR\x06notice\x12\x13\n" +
 	"\x04took\x18\x90\x04 \x01(\x03R\x04took\"L\n" +
 	"\n" +
 	"InputError\x12\x14\n" +
@@ -14662,7 +14847,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xf7\x06\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\x90\a\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -14704,7 +14889,8 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"stopped_at\x18\xbe\x05 \x01(\x04H\x00R\tstoppedAt\x88\x01\x01\x12\"\n" +
 	"\fbegin_failed\x18\xbf\x05 \x01(\bR\vbeginFailed\x12\"\n" +
-	"\fknows_inputs\x18\xc0\x05 \x01(\bR\vknowsInputsB\r\n" +
+	"\fknows_inputs\x18\xc0\x05 \x01(\bR\vknowsInputs\x12\x17\n" +
+	"\x06unseen\x18\xe4\x05 \x01(\tR\x06unseenB\r\n" +
 	"\v_stopped_at\"+\n" +
 	"\aJobList\x12 \n" +
 	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xf2\x04\n" +
@@ -14992,7 +15178,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xfd\x06\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\x96\a\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -15024,7 +15210,8 @@ const file_farm_proto_rawDesc = "" +
 	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12\x0f\n" +
 	"\x02by\x18\xf5\x03 \x01(\tR\x02by\x12\x17\n" +
 	"\x06grants\x18\xf6\x03 \x03(\tR\x06grants\x12)\n" +
-	"\x10may_blame_worker\x18\xd8\x04 \x01(\bR\x0emayBlameWorker\"\xa8\x01\n" +
+	"\x10may_blame_worker\x18\xd8\x04 \x01(\bR\x0emayBlameWorker\x12\x17\n" +
+	"\x06folder\x18\xe4\x05 \x01(\tR\x06folder\"\xa8\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -15191,7 +15378,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x0eMISSING_CHUNKS\x10\x01\x12\x10\n" +
 	"\fUPLOADS_FULL\x10\x02\x12\x10\n" +
 	"\fUNKNOWN_CALL\x10\x03\x12\x10\n" +
-	"\vJOB_STOPPED\x10\xbc\x05*\x9a\x01\n" +
+	"\vJOB_STOPPED\x10\xbc\x05*\xa9\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aSUCCESS\x10\x01\x12\v\n" +
@@ -15203,7 +15390,8 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"INCOMPLETE\x10 \x12\t\n" +
 	"\x05UNFIT\x10!\x12\r\n" +
-	"\tDISTURBED\x10\"2\xc3\x01\n" +
+	"\tDISTURBED\x10\"\x12\r\n" +
+	"\tELSEWHERE\x10#2\xc3\x01\n" +
 	"\x04Farm\x12*\n" +
 	"\x02Do\x12\x0e.farm.v1.Calls\x1a\x10.farm.v1.Replies(\x010\x01\x12$\n" +
 	"\x03One\x12\r.farm.v1.Call\x1a\x0e.farm.v1.Reply\x120\n" +
@@ -15240,7 +15428,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 168)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 170)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -15286,133 +15474,135 @@ var file_farm_proto_goTypes = []any{
 	(*ImportNamespace)(nil),   // 41: farm.v1.ImportNamespace
 	(*OpenJob)(nil),           // 42: farm.v1.OpenJob
 	(*JobSpec)(nil),           // 43: farm.v1.JobSpec
-	(*SealJob)(nil),           // 44: farm.v1.SealJob
-	(*GetJob)(nil),            // 45: farm.v1.GetJob
-	(*LimitJob)(nil),          // 46: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 47: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 48: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 49: farm.v1.RetryJob
-	(*ListJobs)(nil),          // 50: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 51: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 52: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 53: farm.v1.StopWorker
-	(*Task)(nil),              // 54: farm.v1.Task
-	(*AttemptLog)(nil),        // 55: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 56: farm.v1.TaskError
-	(*Outcome)(nil),           // 57: farm.v1.Outcome
-	(*InputError)(nil),        // 58: farm.v1.InputError
-	(*FailureList)(nil),       // 59: farm.v1.FailureList
-	(*Failure)(nil),           // 60: farm.v1.Failure
-	(*TaskList)(nil),          // 61: farm.v1.TaskList
-	(*InputRange)(nil),        // 62: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 63: farm.v1.SearchTasks
-	(*GetOverview)(nil),       // 64: farm.v1.GetOverview
-	(*Overview)(nil),          // 65: farm.v1.Overview
-	(*QueueActivity)(nil),     // 66: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 67: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 68: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 69: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 70: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 71: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 72: farm.v1.GetWork
-	(*TaskWork)(nil),          // 73: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 74: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 75: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 76: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 77: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 78: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 79: farm.v1.Variable
-	(*NamespaceList)(nil),     // 80: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 81: farm.v1.Namespace
-	(*History)(nil),           // 82: farm.v1.History
-	(*Version)(nil),           // 83: farm.v1.Version
-	(*VariableInfo)(nil),      // 84: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 85: farm.v1.Declaration
-	(*Job)(nil),               // 86: farm.v1.Job
-	(*JobList)(nil),           // 87: farm.v1.JobList
-	(*Status)(nil),            // 88: farm.v1.Status
-	(*Problem)(nil),           // 89: farm.v1.Problem
-	(*LimitUsage)(nil),        // 90: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 91: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 92: farm.v1.NodeInfo
-	(*Mark)(nil),              // 93: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 94: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 95: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 96: farm.v1.WatchRequest
-	(*Event)(nil),             // 97: farm.v1.Event
-	(*Output)(nil),            // 98: farm.v1.Output
-	(*Progress)(nil),          // 99: farm.v1.Progress
-	(*FromWorker)(nil),        // 100: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 101: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 102: farm.v1.CheckpointReply
-	(*Use)(nil),               // 103: farm.v1.Use
-	(*Slots)(nil),             // 104: farm.v1.Slots
-	(*Hello)(nil),             // 105: farm.v1.Hello
-	(*Resources)(nil),         // 106: farm.v1.Resources
-	(*Usage)(nil),             // 107: farm.v1.Usage
-	(*LocateRequest)(nil),     // 108: farm.v1.LocateRequest
-	(*Location)(nil),          // 109: farm.v1.Location
-	(*Piece)(nil),             // 110: farm.v1.Piece
-	(*AttemptRef)(nil),        // 111: farm.v1.AttemptRef
-	(*Complete)(nil),          // 112: farm.v1.Complete
-	(*Condition)(nil),         // 113: farm.v1.Condition
-	(*Item)(nil),              // 114: farm.v1.Item
-	(*Manifest)(nil),          // 115: farm.v1.Manifest
-	(*Attachments)(nil),       // 116: farm.v1.Attachments
-	(*Executable)(nil),        // 117: farm.v1.Executable
-	(*OfferParts)(nil),        // 118: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 119: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 120: farm.v1.PutParts
-	(*PartsKept)(nil),         // 121: farm.v1.PartsKept
-	(*GetParts)(nil),          // 122: farm.v1.GetParts
-	(*PartsFound)(nil),        // 123: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 124: farm.v1.ToWorker
-	(*Instruction)(nil),       // 125: farm.v1.Instruction
-	(*Welcome)(nil),           // 126: farm.v1.Welcome
-	(*Assign)(nil),            // 127: farm.v1.Assign
-	(*Dependency)(nil),        // 128: farm.v1.Dependency
-	(*Load)(nil),              // 129: farm.v1.Load
-	(*Shared)(nil),            // 130: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 131: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 132: farm.v1.Stamp
-	(*Access)(nil),            // 133: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 134: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 135: farm.v1.Commit
-	(*ReadVariables)(nil),     // 136: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 137: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 138: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 139: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 140: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 141: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 142: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 143: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 144: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 145: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 146: farm.v1.TrustReply
-	(*Security)(nil),          // 147: farm.v1.Security
-	(*Token)(nil),             // 148: farm.v1.Token
-	(*CreateToken)(nil),       // 149: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 150: farm.v1.ListTokens
-	(*TokenList)(nil),         // 151: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 152: farm.v1.RemoveToken
-	(*RenewToken)(nil),        // 153: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 154: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 155: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 156: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 157: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 158: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 159: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 160: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 161: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 162: farm.v1.BackupData
-	nil,                       // 163: farm.v1.Work.ArgsEntry
-	nil,                       // 164: farm.v1.Work.FilesEntry
-	nil,                       // 165: farm.v1.Submit.ResourcesEntry
-	nil,                       // 166: farm.v1.JobSpec.FilesEntry
-	nil,                       // 167: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 168: farm.v1.Overview.TasksEntry
-	nil,                       // 169: farm.v1.TaskWork.FilesEntry
-	nil,                       // 170: farm.v1.Resources.CountedEntry
+	(*Here)(nil),              // 44: farm.v1.Here
+	(*FileID)(nil),            // 45: farm.v1.FileID
+	(*SealJob)(nil),           // 46: farm.v1.SealJob
+	(*GetJob)(nil),            // 47: farm.v1.GetJob
+	(*LimitJob)(nil),          // 48: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 49: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 50: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 51: farm.v1.RetryJob
+	(*ListJobs)(nil),          // 52: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 53: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 54: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 55: farm.v1.StopWorker
+	(*Task)(nil),              // 56: farm.v1.Task
+	(*AttemptLog)(nil),        // 57: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 58: farm.v1.TaskError
+	(*Outcome)(nil),           // 59: farm.v1.Outcome
+	(*InputError)(nil),        // 60: farm.v1.InputError
+	(*FailureList)(nil),       // 61: farm.v1.FailureList
+	(*Failure)(nil),           // 62: farm.v1.Failure
+	(*TaskList)(nil),          // 63: farm.v1.TaskList
+	(*InputRange)(nil),        // 64: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 65: farm.v1.SearchTasks
+	(*GetOverview)(nil),       // 66: farm.v1.GetOverview
+	(*Overview)(nil),          // 67: farm.v1.Overview
+	(*QueueActivity)(nil),     // 68: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 69: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 70: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 71: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 72: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 73: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 74: farm.v1.GetWork
+	(*TaskWork)(nil),          // 75: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 76: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 77: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 78: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 79: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 80: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 81: farm.v1.Variable
+	(*NamespaceList)(nil),     // 82: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 83: farm.v1.Namespace
+	(*History)(nil),           // 84: farm.v1.History
+	(*Version)(nil),           // 85: farm.v1.Version
+	(*VariableInfo)(nil),      // 86: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 87: farm.v1.Declaration
+	(*Job)(nil),               // 88: farm.v1.Job
+	(*JobList)(nil),           // 89: farm.v1.JobList
+	(*Status)(nil),            // 90: farm.v1.Status
+	(*Problem)(nil),           // 91: farm.v1.Problem
+	(*LimitUsage)(nil),        // 92: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 93: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 94: farm.v1.NodeInfo
+	(*Mark)(nil),              // 95: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 96: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 97: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 98: farm.v1.WatchRequest
+	(*Event)(nil),             // 99: farm.v1.Event
+	(*Output)(nil),            // 100: farm.v1.Output
+	(*Progress)(nil),          // 101: farm.v1.Progress
+	(*FromWorker)(nil),        // 102: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 103: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 104: farm.v1.CheckpointReply
+	(*Use)(nil),               // 105: farm.v1.Use
+	(*Slots)(nil),             // 106: farm.v1.Slots
+	(*Hello)(nil),             // 107: farm.v1.Hello
+	(*Resources)(nil),         // 108: farm.v1.Resources
+	(*Usage)(nil),             // 109: farm.v1.Usage
+	(*LocateRequest)(nil),     // 110: farm.v1.LocateRequest
+	(*Location)(nil),          // 111: farm.v1.Location
+	(*Piece)(nil),             // 112: farm.v1.Piece
+	(*AttemptRef)(nil),        // 113: farm.v1.AttemptRef
+	(*Complete)(nil),          // 114: farm.v1.Complete
+	(*Condition)(nil),         // 115: farm.v1.Condition
+	(*Item)(nil),              // 116: farm.v1.Item
+	(*Manifest)(nil),          // 117: farm.v1.Manifest
+	(*Attachments)(nil),       // 118: farm.v1.Attachments
+	(*Executable)(nil),        // 119: farm.v1.Executable
+	(*OfferParts)(nil),        // 120: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 121: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 122: farm.v1.PutParts
+	(*PartsKept)(nil),         // 123: farm.v1.PartsKept
+	(*GetParts)(nil),          // 124: farm.v1.GetParts
+	(*PartsFound)(nil),        // 125: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 126: farm.v1.ToWorker
+	(*Instruction)(nil),       // 127: farm.v1.Instruction
+	(*Welcome)(nil),           // 128: farm.v1.Welcome
+	(*Assign)(nil),            // 129: farm.v1.Assign
+	(*Dependency)(nil),        // 130: farm.v1.Dependency
+	(*Load)(nil),              // 131: farm.v1.Load
+	(*Shared)(nil),            // 132: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 133: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 134: farm.v1.Stamp
+	(*Access)(nil),            // 135: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 136: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 137: farm.v1.Commit
+	(*ReadVariables)(nil),     // 138: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 139: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 140: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 141: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 142: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 143: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 144: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 145: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 146: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 147: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 148: farm.v1.TrustReply
+	(*Security)(nil),          // 149: farm.v1.Security
+	(*Token)(nil),             // 150: farm.v1.Token
+	(*CreateToken)(nil),       // 151: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 152: farm.v1.ListTokens
+	(*TokenList)(nil),         // 153: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 154: farm.v1.RemoveToken
+	(*RenewToken)(nil),        // 155: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 156: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 157: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 158: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 159: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 160: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 161: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 162: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 163: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 164: farm.v1.BackupData
+	nil,                       // 165: farm.v1.Work.ArgsEntry
+	nil,                       // 166: farm.v1.Work.FilesEntry
+	nil,                       // 167: farm.v1.Submit.ResourcesEntry
+	nil,                       // 168: farm.v1.JobSpec.FilesEntry
+	nil,                       // 169: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 170: farm.v1.Overview.TasksEntry
+	nil,                       // 171: farm.v1.TaskWork.FilesEntry
+	nil,                       // 172: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -15422,12 +15612,12 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	30,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	31,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	63,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	64,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	69,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	72,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	74,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	78,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	65,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	66,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	71,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	74,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	76,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	80,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	32,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	33,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	34,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -15438,17 +15628,17 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	40,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	41,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	136, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	135, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	138, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	137, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	42,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	44,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	45,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	47,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	46,  // 29: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	50,  // 30: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	48,  // 31: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	49,  // 32: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	51,  // 33: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	46,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	47,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	49,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	48,  // 29: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	52,  // 30: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	50,  // 31: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	51,  // 32: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	53,  // 33: farm.v1.Call.status:type_name -> farm.v1.GetStatus
 	22,  // 34: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
 	23,  // 35: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
 	10,  // 36: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
@@ -15457,52 +15647,52 @@ var file_farm_proto_depIdxs = []int32{
 	18,  // 39: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
 	19,  // 40: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
 	20,  // 41: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	52,  // 42: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	53,  // 43: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	54,  // 42: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	55,  // 43: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	12,  // 44: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	149, // 45: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	150, // 46: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	152, // 47: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	153, // 48: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	154, // 49: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	157, // 50: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	158, // 51: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	159, // 52: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	160, // 53: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	91,  // 54: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	151, // 45: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	152, // 46: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	154, // 47: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	155, // 48: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	156, // 49: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	159, // 50: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	160, // 51: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	161, // 52: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	162, // 53: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	93,  // 54: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	7,   // 55: farm.v1.Reply.error:type_name -> farm.v1.Error
-	54,  // 56: farm.v1.Reply.task:type_name -> farm.v1.Task
-	61,  // 57: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	65,  // 58: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	70,  // 59: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	73,  // 60: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	75,  // 61: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	79,  // 62: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	137, // 63: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	80,  // 64: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	81,  // 65: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	82,  // 66: farm.v1.Reply.history:type_name -> farm.v1.History
-	86,  // 67: farm.v1.Reply.job:type_name -> farm.v1.Job
-	87,  // 68: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	59,  // 69: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	88,  // 70: farm.v1.Reply.status:type_name -> farm.v1.Status
+	56,  // 56: farm.v1.Reply.task:type_name -> farm.v1.Task
+	63,  // 57: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	67,  // 58: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	72,  // 59: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	75,  // 60: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	77,  // 61: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	81,  // 62: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	139, // 63: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	82,  // 64: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	83,  // 65: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	84,  // 66: farm.v1.Reply.history:type_name -> farm.v1.History
+	88,  // 67: farm.v1.Reply.job:type_name -> farm.v1.Job
+	89,  // 68: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	61,  // 69: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	90,  // 70: farm.v1.Reply.status:type_name -> farm.v1.Status
 	25,  // 71: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
 	15,  // 72: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
 	16,  // 73: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	94,  // 74: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	96,  // 74: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	13,  // 75: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	147, // 76: farm.v1.Reply.security:type_name -> farm.v1.Security
-	151, // 77: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	155, // 78: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	149, // 76: farm.v1.Reply.security:type_name -> farm.v1.Security
+	153, // 77: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	157, // 78: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 79: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 80: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	163, // 81: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	165, // 81: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	33,  // 82: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	164, // 83: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	166, // 83: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	8,   // 84: farm.v1.Submit.work:type_name -> farm.v1.Work
 	21,  // 85: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	165, // 86: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	116, // 87: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	167, // 86: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	118, // 87: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	14,  // 88: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	7,   // 89: farm.v1.Refusal.error:type_name -> farm.v1.Error
 	9,   // 90: farm.v1.Schedule.task:type_name -> farm.v1.Submit
@@ -15514,173 +15704,176 @@ var file_farm_proto_depIdxs = []int32{
 	24,  // 96: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	24,  // 97: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	27,  // 98: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	115, // 99: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	114, // 100: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	117, // 99: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	116, // 100: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	43,  // 101: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	166, // 102: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	116, // 103: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	167, // 104: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	56,  // 105: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	58,  // 106: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	58,  // 107: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	115, // 108: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	115, // 109: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	99,  // 110: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	55,  // 111: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	9,   // 112: farm.v1.Task.options:type_name -> farm.v1.Submit
-	115, // 113: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	56,  // 114: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	107, // 115: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	56,  // 116: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	58,  // 117: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	58,  // 118: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	115, // 119: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	56,  // 120: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	60,  // 121: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	56,  // 122: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	54,  // 123: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	62,  // 124: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	31,  // 125: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	168, // 126: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	66,  // 127: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	67,  // 128: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	68,  // 129: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	67,  // 130: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	71,  // 131: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	107, // 132: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	8,   // 133: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	169, // 134: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	116, // 135: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	76,  // 136: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	77,  // 137: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	115, // 138: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	81,  // 139: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	84,  // 140: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	85,  // 141: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	114, // 142: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	83,  // 143: farm.v1.History.versions:type_name -> farm.v1.Version
-	43,  // 144: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	86,  // 145: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	92,  // 146: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	94,  // 147: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	26,  // 148: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	147, // 149: farm.v1.Status.security:type_name -> farm.v1.Security
-	89,  // 150: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	93,  // 151: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	139, // 152: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	90,  // 153: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	106, // 154: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	106, // 155: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	95,  // 156: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	98,  // 157: farm.v1.Event.output:type_name -> farm.v1.Output
-	99,  // 158: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	54,  // 159: farm.v1.Event.task:type_name -> farm.v1.Task
-	105, // 160: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	112, // 161: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	111, // 162: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	111, // 163: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	98,  // 164: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	99,  // 165: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	104, // 166: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	101, // 167: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	103, // 168: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	7,   // 169: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	111, // 170: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	111, // 171: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	106, // 172: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	170, // 173: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 174: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	114, // 175: farm.v1.Complete.put:type_name -> farm.v1.Item
-	57,  // 176: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 177: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	133, // 178: farm.v1.Complete.access:type_name -> farm.v1.Access
-	113, // 179: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	115, // 180: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	107, // 181: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	115, // 182: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	115, // 183: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	117, // 184: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	115, // 185: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	115, // 186: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	115, // 187: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 188: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 189: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 190: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	125, // 191: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	126, // 192: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	127, // 193: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	111, // 194: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	111, // 195: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	111, // 196: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	111, // 197: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	102, // 198: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	126, // 199: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 200: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	129, // 201: farm.v1.Assign.load:type_name -> farm.v1.Load
-	130, // 202: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	115, // 203: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	128, // 204: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	106, // 205: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	116, // 206: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	115, // 207: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	114, // 208: farm.v1.Load.items:type_name -> farm.v1.Item
-	131, // 209: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	111, // 210: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	132, // 211: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	114, // 212: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	132, // 213: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	134, // 214: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 215: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	114, // 216: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	133, // 217: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 218: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	132, // 219: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	132, // 220: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	138, // 221: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	79,  // 222: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 223: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	139, // 224: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	139, // 225: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 226: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	148, // 227: farm.v1.Security.token:type_name -> farm.v1.Token
-	148, // 228: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	148, // 229: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	156, // 230: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 231: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 232: farm.v1.Farm.One:input_type -> farm.v1.Call
-	96,  // 233: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	161, // 234: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	100, // 235: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	108, // 236: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	110, // 237: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	118, // 238: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	120, // 239: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	122, // 240: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	140, // 241: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	141, // 242: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	143, // 243: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	142, // 244: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	145, // 245: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 246: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 247: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	97,  // 248: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	162, // 249: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	124, // 250: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	109, // 251: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	110, // 252: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	119, // 253: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	121, // 254: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	123, // 255: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	92,  // 256: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	144, // 257: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	144, // 258: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	144, // 259: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	146, // 260: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	246, // [246:261] is the sub-list for method output_type
-	231, // [231:246] is the sub-list for method input_type
-	231, // [231:231] is the sub-list for extension type_name
-	231, // [231:231] is the sub-list for extension extendee
-	0,   // [0:231] is the sub-list for field type_name
+	168, // 102: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	118, // 103: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	169, // 104: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	44,  // 105: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	45,  // 106: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	45,  // 107: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	58,  // 108: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	60,  // 109: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	60,  // 110: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	117, // 111: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	117, // 112: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	101, // 113: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	57,  // 114: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	9,   // 115: farm.v1.Task.options:type_name -> farm.v1.Submit
+	117, // 116: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	58,  // 117: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	109, // 118: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	58,  // 119: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	60,  // 120: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	60,  // 121: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	117, // 122: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	58,  // 123: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	62,  // 124: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	58,  // 125: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	56,  // 126: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	64,  // 127: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	31,  // 128: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	170, // 129: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	68,  // 130: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	69,  // 131: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	70,  // 132: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	69,  // 133: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	73,  // 134: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	109, // 135: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	8,   // 136: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	171, // 137: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	118, // 138: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	78,  // 139: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	79,  // 140: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	117, // 141: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	83,  // 142: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	86,  // 143: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	87,  // 144: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	116, // 145: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	85,  // 146: farm.v1.History.versions:type_name -> farm.v1.Version
+	43,  // 147: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	88,  // 148: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	94,  // 149: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	96,  // 150: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	26,  // 151: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	149, // 152: farm.v1.Status.security:type_name -> farm.v1.Security
+	91,  // 153: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	95,  // 154: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	141, // 155: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	92,  // 156: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	108, // 157: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	108, // 158: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	97,  // 159: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	100, // 160: farm.v1.Event.output:type_name -> farm.v1.Output
+	101, // 161: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	56,  // 162: farm.v1.Event.task:type_name -> farm.v1.Task
+	107, // 163: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	114, // 164: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	113, // 165: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	113, // 166: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	100, // 167: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	101, // 168: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	106, // 169: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	103, // 170: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	105, // 171: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	7,   // 172: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	113, // 173: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	113, // 174: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	108, // 175: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	172, // 176: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 177: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	116, // 178: farm.v1.Complete.put:type_name -> farm.v1.Item
+	59,  // 179: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 180: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	135, // 181: farm.v1.Complete.access:type_name -> farm.v1.Access
+	115, // 182: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	117, // 183: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	109, // 184: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	117, // 185: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	117, // 186: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	119, // 187: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	117, // 188: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	117, // 189: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	117, // 190: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 191: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 192: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 193: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	127, // 194: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	128, // 195: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	129, // 196: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	113, // 197: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	113, // 198: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	113, // 199: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	113, // 200: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	104, // 201: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	128, // 202: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 203: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	131, // 204: farm.v1.Assign.load:type_name -> farm.v1.Load
+	132, // 205: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	117, // 206: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	130, // 207: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	108, // 208: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	118, // 209: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	117, // 210: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	116, // 211: farm.v1.Load.items:type_name -> farm.v1.Item
+	133, // 212: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	113, // 213: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	134, // 214: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	116, // 215: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	134, // 216: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	136, // 217: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 218: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	116, // 219: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	135, // 220: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 221: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	134, // 222: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	134, // 223: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	140, // 224: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	81,  // 225: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 226: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	141, // 227: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	141, // 228: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 229: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	150, // 230: farm.v1.Security.token:type_name -> farm.v1.Token
+	150, // 231: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	150, // 232: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	158, // 233: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 234: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 235: farm.v1.Farm.One:input_type -> farm.v1.Call
+	98,  // 236: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	163, // 237: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	102, // 238: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	110, // 239: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	112, // 240: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	120, // 241: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	122, // 242: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	124, // 243: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	142, // 244: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	143, // 245: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	145, // 246: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	144, // 247: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	147, // 248: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 249: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 250: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	99,  // 251: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	164, // 252: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	126, // 253: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	111, // 254: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	112, // 255: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	121, // 256: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	123, // 257: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	125, // 258: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	94,  // 259: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	146, // 260: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	146, // 261: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	146, // 262: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	148, // 263: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	249, // [249:264] is the sub-list for method output_type
+	234, // [234:249] is the sub-list for method input_type
+	234, // [234:234] is the sub-list for extension type_name
+	234, // [234:234] is the sub-list for extension extendee
+	0,   // [0:234] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -15770,15 +15963,15 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[43].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[83].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[94].OneofWrappers = []any{
+	file_farm_proto_msgTypes[45].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[85].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[96].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[122].OneofWrappers = []any{
+	file_farm_proto_msgTypes[124].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -15790,14 +15983,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[137].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[139].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   168,
+			NumMessages:   170,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

@@ -128,6 +128,8 @@ const (
 	// JobRules is the level from which a map knows the inputs that it has received, can have a limit of failed inputs, and
 	// waits for the task that begins its fold. See job_received.go, job_stop.go and job_begin.go.
 	JobRules = 4
+	// ClientFolders is the level from which commands can run in the folder of their client, see worker_folder.go.
+	ClientFolders = 4
 )
 
 // RaiseLevel raises the feature level.
@@ -163,6 +165,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	}
 	if s.Level >= exactPlacement {
 		s.placement.SetExact()
+	}
+	if s.Level >= ClientFolders {
+		s.workers.seekFolders(s.Level)
 	}
 	return Result{Code: OK}
 }

@@ -67,11 +67,14 @@ type Task struct {
 	// a task has no namespace. Programs and commands need feature level 3.
 	Program *Program
 	Argv    []string
-	// Command is the name of an executable and its arguments, instead of Source. No shell is involved. If
+	// Command is the name of an executable and its arguments, instead of Source. If
 	// the name is a relative path, such as ./simulate, that file travels with the task. Env has further
 	// environment variables. The result is the standard output: see CommandOutput.
 	Command []string
 	Env     map[string]string
+	// With Shell or Bash, Command is a script for /bin/sh or bash, whose programs with relative paths travel too.
+	// Bash stops at the first command or stage of a pipe that fails; docs/commands.md has the rules.
+	Shell, Bash bool
 	// Shared names files and folders of this machine that a program or command finds in its private
 	// folder, beside Files. Each key is a relative path there, and its value is the path here. The
 	// limit is MaxBundle bytes together.
@@ -186,7 +189,7 @@ func (t *Task) parts(k *kinds.Kind) kinds.Parts {
 	}
 	return kinds.Code.If(t.Source != "") | kinds.Function.If(t.Call != "") | kinds.Namespace.If(t.Namespace != "") |
 		files.If(len(t.Files) > 0) | kinds.Batch.If(len(t.Inputs) > 0) | kinds.HandlerName.If(t.Handler != "") | kinds.Input.If(t.Input != nil) |
-		kinds.Executables.If(t.Program != nil) | kinds.Argv.If(len(t.Argv)+len(t.Command) > 0) | kinds.Env.If(len(t.Env) > 0) |
+		kinds.Executables.If(t.Program != nil) | kinds.Argv.If(len(t.Argv)+len(t.Command) > 0 || t.Shell || t.Bash) | kinds.Env.If(len(t.Env) > 0) |
 		kinds.Bundles.If(len(t.Shared) > 0) | kinds.KeptFiles.If(t.KeepFiles) | kinds.Grants.If(len(t.Grants) > 0)
 }
 
@@ -346,6 +349,7 @@ type Info struct {
 	Grants       []string // as in Task
 	CreatedBytes int64    // size of the created files with their names; 0 if it has kept none. See Client.SaveFiles
 	Discarded    string   // name of one file that it has created and lost, because it lacks KeepFiles; usually empty
+	Notice       string   // a sentence of the worker that the user should read once for each job; usually empty
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.
@@ -402,7 +406,7 @@ func newInfo(t *api.Task) *Info {
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())
 	i.Grants, i.created, i.CreatedBytes = grantsIn(t.GetNeeds()), t.GetFiles(), int64(t.GetFiles().GetSize())
-	i.Discarded = t.GetDiscarded()
+	i.Discarded, i.Notice = t.GetDiscarded(), t.GetNotice()
 	i.Labels, _ = label.SplitCapabilities(t.GetNeeds())
 	i.Handler = kinds.HandlerIn(t.GetNeeds())
 	if i.Queue != "" {
@@ -490,6 +494,9 @@ type Job struct {
 	ProgramBytes, SharedBytes int64
 	// Concurrency is the number of its tasks that can run at the same time, or 0 for any number. See Client.LimitJob.
 	Concurrency int
+	// Folder is the folder in which the commands of a map with Here run. Unseen names the workers that have lately not
+	// seen it, and says why. Only Client.Job returns Unseen, and Client.Jobs neither.
+	Folder, Unseen string
 	// StopAfter is as in Map, with 0 for no limit. Stopped is empty unless the farm has stopped the job, at this limit or
 	// because its fold could not begin. It is then a sentence with the reason. At the limit, StoppedAt is the position of
 	// the last failed input that counts. It can fall until the job has ended.
@@ -501,6 +508,7 @@ type Job struct {
 	limitReached bool // StoppedAt is valid
 	beginFailed  bool // the task that begins the fold has failed
 	knowsInputs  bool // the job knows the positions of its inputs, and has some
+	here         *api.Here
 }
 
 func newJob(j *api.Job) *Job {
@@ -514,6 +522,7 @@ func newJob(j *api.Job) *Job {
 	job.limitReached, job.beginFailed, job.knowsInputs = j != nil && j.StoppedAt != nil, j.GetBeginFailed(), j.GetKnowsInputs()
 	if s := j.GetSpec(); s != nil {
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
+		job.here, job.Folder, job.Unseen = s.Here, s.Here.GetFolder().GetPath(), j.GetUnseen()
 		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles
 		job.ProgramBytes, job.SharedBytes = storedProgram(s.Attached.GetProgram()).Size(), int64(s.Attached.GetShared().GetSize())
 	}

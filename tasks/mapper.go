@@ -68,6 +68,10 @@ type mapper struct {
 	attachments  attachments    // of the job
 	files        *inputFiles    // nil without Map.InputFiles
 
+	// openJob sets these fields with Map.Here.
+	here       *api.Here
+	folderNeed string
+
 	batchSize atomic.Int64 // intended number of inputs in a batch
 
 	// Only the goroutine that submits uses these fields.
@@ -132,6 +136,7 @@ func (m *mapper) execute(ctx context.Context, yield func(inputEnd) bool) error {
 	count := &failureCount{mapper: m, yield: yield}
 	finished, err := m.run(ctx, func(x inputEnd) bool { return count.pass(ctx, x) })
 	if finished {
+		m.removeMarks(ctx)
 		return err
 	}
 	if !count.byFarm {
@@ -262,12 +267,15 @@ func (m *mapper) dropFailedBegin(ctx context.Context) {
 }
 
 // openJob creates the job, or finds the existing one to continue.
-func (m *mapper) openJob(ctx context.Context) error {
-	job, err := m.c.openJob(ctx, m.ID, m.jobSpec(), m.attachments.parcels)
+func (m *mapper) openJob(ctx context.Context) (err error) {
+	if m.spec.Here {
+		m.job, err = m.openJobHere(ctx)
+	} else {
+		m.job, err = m.c.openJob(ctx, m.ID, m.jobSpec(), m.attachments.parcels)
+	}
 	if err != nil {
 		return err
 	}
-	m.job = job
 	if err := m.checkReceived(ctx); err != nil {
 		return err
 	}

@@ -26,11 +26,18 @@ type InputResult struct {
 	Input    json.RawMessage
 	Value    json.RawMessage // nil if it has no result, or none that JSON can represent
 	Error    *TaskError      // reason why a finished input has no Value
-	// Stderr and StderrCut are as in Info. Only MapRun.ResultsWith sets them, for commands.
+	// Stderr and StderrCut are as in Info. ResultOptions.Stderr asks for them. MapRun.ResultsWith always
+	// sets them for commands.
 	Stderr    string
 	StderrCut bool
 	// Discarded is as in Info, for the task of the input.
 	Discarded string
+	// Notice is as in Info, for the task of the input.
+	Notice string
+	// Conflicts are the created files that have not got their own names, see ResultOptions.OutDir.
+	Conflicts []FileConflict
+	// Joined is set for a task that has joined the job, see ResultOptions.Joined.
+	Joined bool
 }
 
 // maxResultPageBytes is the size of the results at which a page ends early.
@@ -99,6 +106,7 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 func (x *InputResult) setOutcome(i *Info, k int, position uint64) {
 	i.valueAsResult()
 	x.Task, x.State, x.Error, x.Discarded = i.ID, i.State, i.Error, i.Discarded
+	x.Notice = i.Notice
 	if k < len(i.Results) && i.Results[k] != nil {
 		x.State, x.Value, x.Error = Succeeded, i.Results[k], nil
 		return

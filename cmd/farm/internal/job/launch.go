@@ -74,7 +74,7 @@ func (o *jobOptions) read(c *cli.Context) error {
 		o.maxFailures = -1
 	}
 	o.StopAfter = stopAfter(o.maxFailures)
-	o.inputs.KeepAll = o.withInputs
+	o.inputs.KeepAll = o.withInputs || len(o.inputs.attached) > 0
 	return o.inputs.read(o.verb, c)
 }
 
@@ -137,6 +137,9 @@ func (o *jobOptions) openInputs(ctx context.Context) (in datafile.Inputs, err er
 		return in, nil
 	}
 	o.InputFiles, o.InputDir = o.inputs.sweep.filesOf, o.inputs.sweep.dir
+	if len(o.inputs.attached) > 0 {
+		o.InputFiles = o.filesOfInput
+	}
 	o.KeepFiles = o.KeepFiles || o.outDir != ""
 	if o.Shared, err = work.SharedFiles(o.shared); err != nil {
 		return in, err
@@ -214,7 +217,7 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 	if results.missedFile {
 		work.TellOfPrivateFolder(a.io, o.kind())
 	}
-	return err
+	return results.endError(run.ID, err)
 }
 
 // tellKeptOptions warns if the command continues a job whose tasks have another timeout or other retries.
