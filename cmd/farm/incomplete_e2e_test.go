@@ -96,7 +96,7 @@ func TestIncompleteJob(t *testing.T) {
 			t.Errorf("%s with other inputs: %+v", id, r)
 		}
 		if i%2 == 0 {
-			runProcess(t, dir, numberLines(60), command(id)...).check(t, 0, "60\n", "")
+			runProcess(t, dir, numberLines(60), command(id)...).prints(t, "60\n")
 		} else if r := runProcess(t, dir, numberLines(60), command(id, "--detach")...); r.code != 0 {
 			t.Errorf("%s: %+v", id, r)
 		}

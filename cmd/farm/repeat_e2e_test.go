@@ -22,7 +22,7 @@ func TestRepeatedMap(t *testing.T) {
 		return runProcess(t, dir, program, "map", "--id", "j", "--call", "F", "--in", "in.json", "--chunk", chunk, "-")
 	}
 	for _, chunk := range []string{"2", "3", "1", "0"} {
-		run("[1,2,3,4]", chunk).check(t, 0, "-1\n-2\n-3\n-4\n", "")
+		run("[1,2,3,4]", chunk).prints(t, "-1\n-2\n-3\n-4\n")
 		for _, other := range []string{"[1,2,3,4,5]", "[1,2,3]", "[1,2]", "[1,2,3,5]", "[]"} {
 			if r := run(other, chunk); r.code != exitRefused || r.out != "" || !strings.Contains(r.err, "inputs differ") {
 				t.Errorf("%s with --chunk %s: %+v", other, chunk, r)

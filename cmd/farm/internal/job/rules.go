@@ -24,8 +24,11 @@ func stopAfter(maxFailures int) int {
 	return maxFailures + 1
 }
 
-// failureLimitText returns the number of a job's inputs that may fail.
+// failureLimitText returns the number of a job's inputs that may fail, or "" if the job has none.
 func failureLimitText(j *tasks.Job) string {
+	if j.StopAfter == 0 && j.Inputs == 0 {
+		return ""
+	}
 	if j.StopAfter == 0 {
 		return "any number of inputs"
 	}
