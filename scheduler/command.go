@@ -75,7 +75,8 @@ const (
 	cmdRenewToken      = 86
 	cmdLimitFailures   = 87
 	cmdFailedInputs    = 88 // indexes, then a Complete of the type 3, 15, 30, 35, 78 or 81
-	cmdNewest          = cmdFailedInputs
+	cmdRemoveJob       = 91
+	cmdNewest          = cmdRemoveJob
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -605,6 +606,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &LimitJob{ID: r.String(), Concurrency: uint32(r.Uint())}
 	case cmdLimitFailures:
 		return &LimitFailures{ID: r.String(), StopAfter: uint32(r.Uint())}
+	case cmdRemoveJob:
+		return &RemoveJob{ID: r.String()}
 	case cmdTick:
 		return &Tick{}
 	case cmdUpload:

@@ -59,6 +59,8 @@ type Job struct {
 	Stop     Stop
 	Begin    BeginState
 
+	Pace Pace
+
 	// Attached has the attachments that its tasks inherit, or is nil.
 	Attached *Attachments
 
@@ -97,6 +99,10 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == ruledVersion {
 		received, stop, begin, v = readSpans(r), readStop(r), BeginState(r.Byte()), r.Byte()
 	}
+	var pace Pace
+	if v == pacedVersion {
+		pace, v = readPace(r), r.Byte()
+	}
 	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
@@ -106,6 +112,7 @@ func decodeJob(b []byte) (*Job, error) {
 	j.Attached, j.released = attached, released
 	j.Concurrency = concurrency
 	j.Received, j.Stop, j.Begin = received, stop, begin
+	j.Pace = pace
 	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
@@ -182,6 +189,9 @@ func (j *Job) append(b []byte) []byte {
 	if len(j.Received) > 0 || j.Stop != (Stop{}) || j.Begin != BeginDone {
 		b = append(j.Stop.append(j.Received.append(append(b, ruledVersion))), byte(j.Begin))
 	}
+	if j.Pace != (Pace{}) {
+		b = j.Pace.append(append(b, pacedVersion))
+	}
 	b = append(b, format)
 	b = wire.AppendString(b, j.ID)
 	b = wire.AppendBytes(b, j.Body)
@@ -228,6 +238,8 @@ func (s *State) openJob(c *OpenJob) Result {
 		return refuse(Invalid, "a job id or namespace is not a name: %q, %q", c.ID, c.Fold)
 	case len(c.Body) > MaxBodyBytes:
 		return refuse(Limit, "the job's body has %d bytes, the limit is %d", len(c.Body), MaxBodyBytes)
+	case BeingRemoved(s, c.ID):
+		return refuse(Conflict, "an earlier job %s is being removed: try again when that has ended", c.ID)
 	case len(s.jobs) >= MaxJobs:
 		return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
 	}
@@ -303,6 +315,9 @@ func (s *State) countJob(j *Job, t *TaskRecord) {
 	}
 	s.touchJob(j)
 	countForStop(s, j, t)
+	if s.Level >= pacedJobs {
+		j.Pace.add(t)
+	}
 	owed := false
 	switch {
 	case t.FoldOf != "" && t.State == Succeeded:

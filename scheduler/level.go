@@ -128,6 +128,10 @@ const (
 	// JobRules is the level from which a map knows the inputs that it has received, can have a limit of failed inputs, and
 	// waits for the task that begins its fold. See job_received.go, job_stop.go and job_begin.go.
 	JobRules = 4
+	// RemovedJobs is the level from which jobs can be removed, see job_remove.go.
+	RemovedJobs = 4
+	// pacedJobs is the level from which a job records its Pace.
+	pacedJobs = 4
 	// ClientFolders is the level from which commands can run in the folder of their client, see worker_folder.go.
 	ClientFolders = 4
 )
