@@ -76,7 +76,8 @@ const (
 	cmdLimitFailures   = 87
 	cmdFailedInputs    = 88 // indexes, then a Complete of the type 3, 15, 30, 35, 78 or 81
 	cmdRemoveJob       = 91
-	cmdNewest          = cmdRemoveJob
+	cmdSaveWithFiles   = 96 // SaveCheckpoint with Files
+	cmdNewest          = cmdSaveWithFiles
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -628,8 +629,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &ConfirmBackup{Taken: r.Int()}
 	case cmdNodeStarted:
 		return readNodeStarted(r)
-	case cmdSaveCheckpoint:
-		return readSaveCheckpoint(r)
+	case cmdSaveCheckpoint, cmdSaveWithFiles:
+		return readSaveCheckpoint(r, t)
 	}
 	return readSecurity(t, r)
 }

@@ -1,13 +1,14 @@
 package scheduler
 
-import "strings"
+import (
+	"strings"
+
+	"farm/internal/work/names"
+)
 
 // The client of a map with a fold first submits the task JOB.begin, which gives the fold fresh variables. From the level
 // JobRules it need not wait for that task. The job runs its inputs meanwhile, and keeps their results in the records of
 // job_foldorder.go. If the task does not succeed, the job is cancelled. The retry of the job then runs the task again.
-
-// BeginSuffix turns the ID of a job into that of the task that begins its fold.
-const BeginSuffix = ".begin"
 
 // BeginState is the state of the task that begins the fold of a job.
 type BeginState uint8
@@ -22,7 +23,7 @@ const (
 
 // beginTask returns the task that begins the fold of a job, or nil.
 func beginTask(s *State, j *Job) *TaskRecord {
-	if t := s.Task(j.ID + BeginSuffix); t != nil && t.Namespace == j.Fold && t.Job == "" {
+	if t := s.Task(names.BeginID(j.ID)); t != nil && t.Namespace == j.Fold && t.Job == "" {
 		return t
 	}
 	return nil
@@ -40,7 +41,7 @@ func awaitBegin(s *State, j *Job) {
 
 // noteEndOfBegin tells a job that a task has ended, if that task begins its fold.
 func noteEndOfBegin(s *State, t *TaskRecord) {
-	id, ok := strings.CutSuffix(t.ID, BeginSuffix)
+	id, ok := strings.CutSuffix(t.ID, names.BeginSuffix)
 	if !ok {
 		return
 	}

@@ -150,6 +150,7 @@ func Load(rec Records) (*State, error) {
 		unfolded:     map[string]bool{},
 		folding:      map[string]bool{},
 	}
+	s.checkpoints.files = &s.blobs.files
 	s.Level = FirstLevel
 	var err error
 	each := func(prefix string, fn func([]byte) error) {
@@ -186,6 +187,7 @@ func Load(rec Records) (*State, error) {
 	s.access.tokens.findNextExpiry(s.Clock)
 	each("Q/", s.queues.loadQueue)
 	each("K/", s.queues.loadKey)
+	each(sharePrefix, s.queues.loadShare)
 	each("w/", s.workers.load)
 	each(standingPrefix, s.workers.loadOrder)
 	s.access.tokens.equip(s.workers.list)

@@ -165,6 +165,9 @@ func (e *Event) submitCommand(version uint64) *scheduler.Submit {
 	if e.Job != "" {
 		c.Inputs = 1
 	}
+	if position, ok := mapPosition(e.ID, e.Job); ok {
+		c.Options = &scheduler.TaskOptions{Span: scheduler.Span{First: position, Count: 1}}
+	}
 	switch e.Op {
 	case opPatch:
 		p := scheduler.Delta{Put: []scheduler.Item{{Key: e.Arg, Value: []byte(e.ID)}}}

@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/internal/text"
+	"farm/internal/work/names"
 	"farm/scheduler"
 )
 
@@ -15,7 +16,7 @@ func showRules(v *api.Job, j *scheduler.Job) {
 	v.StopAfter, v.KnowsInputs = j.Stop.After, j.Inputs > 0 && j.KnowsInputs()
 	switch {
 	case j.Begin == scheduler.BeginFailed:
-		v.BeginFailed, v.Stopped = true, text.FoldNotBegun(j.ID, j.ID+scheduler.BeginSuffix)
+		v.BeginFailed, v.Stopped = true, text.FoldNotBegun(j.ID, names.BeginID(j.ID))
 	case j.Stop.Reached:
 		v.StoppedAt, v.Stopped = new(j.Stop.At), text.StoppedJob(j.ID, j.Stop.At, int(j.Stop.Failed))
 	}

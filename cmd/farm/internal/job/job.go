@@ -329,12 +329,15 @@ func shortenText(s string) string {
 func (a *actions) jobRetryCommand() *cli.Command {
 	var o tasks.RetryOptions
 	return &cli.Command{
-		Name: "retry", Usage: "run the failed inputs of jobs again", UsageText: "farm job retry [flags] ID...", Flags: cmdline.ClientFlags(cmdline.OptionFlags(&o)...),
+		Name: "retry", Usage: "run the failed inputs of jobs again", UsageText: "farm job retry [flags] ID...", Flags: cmdline.ClientFlags(append(cmdline.OptionFlags(&o), retryLimitFlag())...),
 		Description: "Run each input without a result again, and fold the result if the job has a fold. Existing results stay, and " +
 			"each input counts once. The inputs keep their options, except for --cpus and --memory. \"farm job wait\" waits for the end. A job that has not received the end of its input is " +
 			"refused: repeat its \"farm map\" with --id instead.",
 		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
+				if err := changeFailureLimit(ctx, conn, c, id); err != nil {
+					return nil, err
+				}
 				j, err := conn.RetryJobWith(ctx, id, o)
 				if err != nil {
 					return nil, err

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/urfave/cli/v2"
+
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
@@ -22,6 +24,19 @@ func stopAfter(maxFailures int) int {
 		return tasks.NoLimit
 	}
 	return maxFailures + 1
+}
+
+func retryLimitFlag() cli.Flag {
+	return &cli.IntFlag{Name: "max-failures", Usage: "stop the job when more than `N` inputs have failed in this retry; -1 means that any number may fail", DefaultText: "the limit of the job"}
+}
+
+// changeFailureLimit gives a job the limit of retryLimitFlag, if that is set.
+func changeFailureLimit(ctx context.Context, conn *connect.Connection, c *cli.Context, id string) error {
+	if !c.IsSet("max-failures") {
+		return nil
+	}
+	_, err := conn.LimitFailures(ctx, id, stopAfter(c.Int("max-failures")))
+	return err
 }
 
 // failureLimitText returns the number of a job's inputs that may fail, or "" if the job has none.
