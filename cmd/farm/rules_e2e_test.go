@@ -237,13 +237,14 @@ func (f ruledFarm) testFailedBegin(t *testing.T) {
 	const program = `
 import "farm"
 
-var total int
-
-func init() {
+func start() int {
 	if farm.Job() == "" {
 		panic("no start")
 	}
+	return 0
 }
+
+var total = start()
 
 func F(n int) int { return n }
 
