@@ -59,7 +59,8 @@ type Job struct {
 	Stop     Stop
 	Begin    BeginState
 
-	Pace Pace
+	Pace  Pace
+	Reuse JobReuse
 
 	// Attached has the attachments that its tasks inherit, or is nil.
 	Attached *Attachments
@@ -103,6 +104,10 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == pacedVersion {
 		pace, v = readPace(r), r.Byte()
 	}
+	var reuse JobReuse
+	if v == reusingVersion {
+		reuse, v = JobReuse{Asked: true, Inputs: r.Uint()}, r.Byte()
+	}
 	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
@@ -113,6 +118,7 @@ func decodeJob(b []byte) (*Job, error) {
 	j.Concurrency = concurrency
 	j.Received, j.Stop, j.Begin = received, stop, begin
 	j.Pace = pace
+	j.Reuse = reuse
 	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
@@ -191,6 +197,9 @@ func (j *Job) append(b []byte) []byte {
 	}
 	if j.Pace != (Pace{}) {
 		b = j.Pace.append(append(b, pacedVersion))
+	}
+	if j.Reuse.Asked {
+		b = wire.AppendUint(append(b, reusingVersion), j.Reuse.Inputs)
 	}
 	b = append(b, format)
 	b = wire.AppendString(b, j.ID)

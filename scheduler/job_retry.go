@@ -357,7 +357,7 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement, requir
 	}
 	n := s.copyTask(t, it.ID, it.Body)
 	if requires != nil {
-		n.options().Requires = requires
+		n.options().setRequirements(requires)
 	}
 	n.inheritSetback(t, s.Level)
 	j.noteRetried(n, s.Level)

@@ -67,6 +67,7 @@ type mapper struct {
 	template     *argv.Template // of a command
 	attachments  attachments    // of the job
 	files        *inputFiles    // nil without Map.InputFiles
+	declared     []byte         // with Here and Reuse: hash of the files of all inputs
 
 	// openJob sets these fields with Map.Here.
 	here       *api.Here

@@ -122,10 +122,11 @@ func (k *worker) reportSlots() {
 
 // expectedWorker is the expected state of a worker.
 type expectedWorker struct {
-	slots uint32
-	has   []string
-	drain bool
-	offer scheduler.Offer
+	slots  uint32
+	has    []string
+	drain  bool
+	offer  scheduler.Offer
+	unseen map[string]int64 // log time at which it has not seen the folder of a need
 }
 
 // updateWorker updates the expected state of a worker after an accepted command.
@@ -149,7 +150,7 @@ func (c *checker) checkWorker(k *expectedTask, worker string) {
 	s := c.expectedWorkers[worker]
 	handler := func(thing string) bool { return strings.HasPrefix(thing, "handler:") }
 	for _, thing := range k.needs {
-		if !slices.Contains(s.has, thing) {
+		if !c.meets(worker, thing, false) {
 			c.w.fail("labels", "task %s needs %q, but was assigned to %s, which has %q", k.id, k.needs, worker, s.has)
 		}
 	}

@@ -138,6 +138,7 @@ func Draw(seed uint64) *Plan {
 	d.addResources()
 	d.addSickness()
 	d.addJobLimits()
+	d.addFolders()
 	d.addStoppedMap()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan

@@ -185,6 +185,8 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	line("kind", j.Kind)
 	line("call", j.Call)
 	line("command", j.Command)
+	line("folder", console.Visible(j.Folder))
+	line("not seen", console.Visible(j.Unseen))
 	line("program", view.SizeText(j.ProgramBytes))
 	line("shared", view.SizeText(j.SharedBytes))
 	line("stored", view.SizeText(j.StoredBytes))
@@ -197,6 +199,9 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	line("may fail", failureLimitText(j))
 	line("inputs", j.Inputs)
 	line("done", j.Done)
+	if j.Reuse {
+		line("reused", reuseText(j)+"; "+unseenByReuse(j))
+	}
 	line("retries", j.Retries)
 	line("tasks", j.Total)
 	line("running", j.Running)

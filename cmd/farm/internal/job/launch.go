@@ -38,6 +38,9 @@ type jobOptions struct {
 	// check is called when the farm is connected, before the job starts. It can be nil.
 	check func(context.Context, *connect.Connection) error
 
+	// findUnsent returns a path of this machine that a failed input may have lacked, or "". It can be nil.
+	findUnsent func(tasks.InputResult) string
+
 	stopReading func() // ends a read of the inputs that waits for a pipe
 
 	addr   string
@@ -59,6 +62,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 		work.FileFlag(&o.shared),
 		work.KeepFilesFlag(&o.KeepFiles, "farm job results --out-dir"),
 		work.UseFlag(&o.Grants),
+		reuseFlag(&o.Reuse),
 		limitFlag(&o.Concurrency),
 		sshFlag(&o.hosts),
 		&cli.IntFlag{Name: "max-failures", Usage: "stop the job when more than `N` inputs have failed; -1 means that any number may fail (default: 0, and -1 with --detach)", Destination: &o.maxFailures},
@@ -139,6 +143,8 @@ func (o *jobOptions) openInputs(ctx context.Context) (in datafile.Inputs, err er
 	o.InputFiles, o.InputDir = o.inputs.sweep.filesOf, o.inputs.sweep.dir
 	if len(o.inputs.attached) > 0 {
 		o.InputFiles = o.filesOfInput
+	} else if o.Here && !o.Reuse { // nothing needs the files
+		o.InputFiles = nil
 	}
 	o.KeepFiles = o.KeepFiles || o.outDir != ""
 	if o.Shared, err = work.SharedFiles(o.shared); err != nil {
@@ -210,14 +216,19 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 		return err
 	}
 	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "job", Kind: o.kind(), Handler: o.Handler, Program: o.Program, Labels: o.Labels, Grants: o.Grants})
+	if _, setsPath := o.Env["PATH"]; len(o.Command) > 0 && !o.Here && !setsPath && (!conn.StartedFarm() || len(o.hosts) > 0) {
+		work.WarnOfEnvironment(a.io, o.Command, o.Shell || o.Bash)
+	}
 	a.tellFewerSlots(ctx, conn, o, in.Total)
 	if o.detach {
-		return a.submitMap(ctx, conn, src, run, in.Total, o)
+		err = a.submitMap(ctx, conn, src, run, in.Total, o)
+	} else {
+		err = a.completeMap(ctx, conn, src, run, results, in.Total, o)
 	}
-	err = a.completeMap(ctx, conn, src, run, results, in.Total, o)
-	if results.missedFile {
-		work.TellOfPrivateFolder(a.io, o.kind())
+	if submitted, _ := run.Progress(); o.Reuse && submitted > 0 && ctx.Err() == nil {
+		a.tellOfReuse(ctx, conn, run.ID)
 	}
+	a.tellOfPlace(ctx, conn, o, run.ID, results)
 	return results.endError(run.ID, err)
 }
 
