@@ -107,22 +107,25 @@ const (
 	Reason_MISSING_CHUNKS Reason = 1
 	// With LIMIT: chunks that nothing uses yet fill the room for uploads. Repeat the upload later.
 	Reason_UPLOADS_FULL Reason = 2
-	Reason_UNKNOWN_CALL Reason = 3 // with INVALID: the node does not know the operation, so it is older than the client
+	Reason_UNKNOWN_CALL Reason = 3   // with INVALID: the node does not know the operation, so it is older than the client
+	Reason_JOB_STOPPED  Reason = 700 // with CONFLICT: the farm has stopped the job, which does not take the inputs of this task
 )
 
 // Enum value maps for Reason.
 var (
 	Reason_name = map[int32]string{
-		0: "REASON_UNSPECIFIED",
-		1: "MISSING_CHUNKS",
-		2: "UPLOADS_FULL",
-		3: "UNKNOWN_CALL",
+		0:   "REASON_UNSPECIFIED",
+		1:   "MISSING_CHUNKS",
+		2:   "UPLOADS_FULL",
+		3:   "UNKNOWN_CALL",
+		700: "JOB_STOPPED",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED": 0,
 		"MISSING_CHUNKS":     1,
 		"UPLOADS_FULL":       2,
 		"UNKNOWN_CALL":       3,
+		"JOB_STOPPED":        700,
 	}
 )
 
@@ -4387,13 +4390,14 @@ type JobSpec struct {
 	Engine string `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"` // as in Work; for a fold it matters only if the namespace is empty
 	// Kind and handler of the job's tasks, as in Submit and Work; from feature level 3. If that kind has
 	// no code, source and files are only for the fold.
-	Kind          string       `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
-	Handler       string       `protobuf:"bytes,341,opt,name=handler,proto3" json:"handler,omitempty"`
-	Attached      *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                     // for each task of the job except its folds; without input
-	Argv          []string     `protobuf:"bytes,501,rep,name=argv,proto3" json:"argv,omitempty"`                             // for commands: the line from which those of the tasks are made
-	KeepFiles     bool         `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // as in the Work of each task
-	Parameters    []string     `protobuf:"bytes,524,rep,name=parameters,proto3" json:"parameters,omitempty"`                 // for programs: the names of the parameters of call, if it has several
-	Here          *Here        `protobuf:"bytes,740,opt,name=here,proto3" json:"here,omitempty"`                             // for commands that run in the folder of the client; from feature level 4
+	Kind          string            `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
+	Handler       string            `protobuf:"bytes,341,opt,name=handler,proto3" json:"handler,omitempty"`
+	Attached      *Attachments      `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                                                           // for each task of the job except its folds; without input
+	Argv          []string          `protobuf:"bytes,501,rep,name=argv,proto3" json:"argv,omitempty"`                                                                                                   // for commands: the line from which those of the tasks are made
+	KeepFiles     bool              `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"`                                                                       // as in the Work of each task
+	Parameters    []string          `protobuf:"bytes,524,rep,name=parameters,proto3" json:"parameters,omitempty"`                                                                                       // for programs: the names of the parameters of call, if it has several
+	FoldArgs      map[string]string `protobuf:"bytes,700,rep,name=fold_args,json=foldArgs,proto3" json:"fold_args,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // Work.args of the tasks of the fold; from feature level 4
+	Here          *Here             `protobuf:"bytes,740,opt,name=here,proto3" json:"here,omitempty"`                                                                                                   // for commands that run in the folder of the client; from feature level 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4522,6 +4526,13 @@ func (x *JobSpec) GetKeepFiles() bool {
 func (x *JobSpec) GetParameters() []string {
 	if x != nil {
 		return x.Parameters
+	}
+	return nil
+}
+
+func (x *JobSpec) GetFoldArgs() map[string]string {
+	if x != nil {
+		return x.FoldArgs
 	}
 	return nil
 }
@@ -4785,9 +4796,11 @@ func (x *GetJob) GetInspect() bool {
 
 // LimitJob changes the number of a job's attempts that can run at the same time. It needs feature level 4.
 type LimitJob struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Concurrency   uint32                 `protobuf:"varint,2,opt,name=concurrency,proto3" json:"concurrency,omitempty"` // 0: no limit
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Concurrency uint32                 `protobuf:"varint,2,opt,name=concurrency,proto3" json:"concurrency,omitempty"` // 0: no limit
+	// If set, the call changes this instead: the number of failed inputs that stops the job, or 0 for none.
+	StopAfter     *uint32 `protobuf:"varint,700,opt,name=stop_after,json=stopAfter,proto3,oneof" json:"stop_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4832,6 +4845,13 @@ func (x *LimitJob) GetId() string {
 func (x *LimitJob) GetConcurrency() uint32 {
 	if x != nil {
 		return x.Concurrency
+	}
+	return 0
+}
+
+func (x *LimitJob) GetStopAfter() uint32 {
+	if x != nil && x.StopAfter != nil {
+		return *x.StopAfter
 	}
 	return 0
 }
@@ -6284,10 +6304,11 @@ type TaskList struct {
 	Tasks []*Task                `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	// Value of from for the next call; empty at the end. A list can continue even if it has fewer than
 	// limit tasks.
-	Next          string `protobuf:"bytes,20,opt,name=next,proto3" json:"next,omitempty"`
-	Count         uint64 `protobuf:"varint,220,opt,name=count,proto3" json:"count,omitempty"`       // with SearchTasks.count: number of matching tasks up to next
-	Examined      uint64 `protobuf:"varint,221,opt,name=examined,proto3" json:"examined,omitempty"` // number of tasks whose errors SearchTasks has read
-	Indexing      bool   `protobuf:"varint,222,opt,name=indexing,proto3" json:"indexing,omitempty"` // the node is still building its index, so older finished tasks are missing
+	Next          string        `protobuf:"bytes,20,opt,name=next,proto3" json:"next,omitempty"`
+	Count         uint64        `protobuf:"varint,220,opt,name=count,proto3" json:"count,omitempty"`       // with SearchTasks.count: number of matching tasks up to next
+	Examined      uint64        `protobuf:"varint,221,opt,name=examined,proto3" json:"examined,omitempty"` // number of tasks whose errors SearchTasks has read
+	Indexing      bool          `protobuf:"varint,222,opt,name=indexing,proto3" json:"indexing,omitempty"` // the node is still building its index, so older finished tasks are missing
+	Received      []*InputRange `protobuf:"bytes,700,rep,name=received,proto3" json:"received,omitempty"`  // with ListMapTasks.check: all inputs that the job has received, in ascending order
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6357,6 +6378,66 @@ func (x *TaskList) GetIndexing() bool {
 	return false
 }
 
+func (x *TaskList) GetReceived() []*InputRange {
+	if x != nil {
+		return x.Received
+	}
+	return nil
+}
+
+// InputRange is a range of the inputs of a job.
+type InputRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InputRange) Reset() {
+	*x = InputRange{}
+	mi := &file_farm_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InputRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InputRange) ProtoMessage() {}
+
+func (x *InputRange) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
+func (*InputRange) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *InputRange) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *InputRange) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // SearchTasks lists or counts tasks with the index of a node. Its positions are valid on each node,
 // but not for ListTasks.
 type SearchTasks struct {
@@ -6377,7 +6458,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6389,7 +6470,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6402,7 +6483,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -6469,7 +6550,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6481,7 +6562,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6494,7 +6575,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 type Overview struct {
@@ -6515,7 +6596,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +6608,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +6621,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -6631,7 +6712,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6643,7 +6724,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6656,7 +6737,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -6742,7 +6823,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6754,7 +6835,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6767,7 +6848,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -6820,7 +6901,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6832,7 +6913,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6845,7 +6926,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -6912,7 +6993,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6924,7 +7005,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6937,7 +7018,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -6994,7 +7075,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7006,7 +7087,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7019,7 +7100,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -7071,7 +7152,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7083,7 +7164,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7096,7 +7177,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -7199,7 +7280,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7211,7 +7292,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7224,7 +7305,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GetWork) GetTask() string {
@@ -7246,7 +7327,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7258,7 +7339,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7271,7 +7352,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -7311,7 +7392,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7323,7 +7404,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7336,7 +7417,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -7355,7 +7436,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7367,7 +7448,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7380,7 +7461,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -7402,7 +7483,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7414,7 +7495,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7427,7 +7508,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -7469,7 +7550,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7481,7 +7562,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7494,7 +7575,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ItemChange) GetName() string {
@@ -7520,17 +7601,20 @@ func (x *ItemChange) GetChange() string {
 
 // ListMapTasks lists consecutive tasks of a map, with their inputs and without their output.
 type ListMapTasks struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	First         uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`   // position of the first input of the first task
-	Inputs        uint32                 `protobuf:"varint,3,opt,name=inputs,proto3" json:"inputs,omitempty"` // number of inputs after which the list ends
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Job    string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	First  uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`   // position of the first input of the first task
+	Inputs uint32                 `protobuf:"varint,3,opt,name=inputs,proto3" json:"inputs,omitempty"` // number of inputs after which the list ends
+	// Return no tasks, but TaskList.received. The error is CONFLICT if farm no longer has the task of a received input.
+	// Only for a job with knows_inputs.
+	Check         bool `protobuf:"varint,700,opt,name=check,proto3" json:"check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7542,7 +7626,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7555,7 +7639,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -7579,6 +7663,13 @@ func (x *ListMapTasks) GetInputs() uint32 {
 	return 0
 }
 
+func (x *ListMapTasks) GetCheck() bool {
+	if x != nil {
+		return x.Check
+	}
+	return false
+}
+
 type Variable struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Json    []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
@@ -7598,7 +7689,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7610,7 +7701,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7623,7 +7714,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -7692,7 +7783,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7704,7 +7795,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7717,7 +7808,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -7755,7 +7846,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7767,7 +7858,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7780,7 +7871,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Namespace) GetName() string {
@@ -7884,7 +7975,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7896,7 +7987,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7909,7 +8000,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -7932,7 +8023,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7944,7 +8035,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7957,7 +8048,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -8007,7 +8098,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8019,7 +8110,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8032,7 +8123,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -8074,7 +8165,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8086,7 +8177,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8099,7 +8190,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Declaration) GetName() string {
@@ -8152,6 +8243,11 @@ type Job struct {
 	Cancelled     uint64   `protobuf:"varint,526,opt,name=cancelled,proto3" json:"cancelled,omitempty"`                              // cancelled tasks among failed; counted from feature level 3
 	FoldCancelled uint64   `protobuf:"varint,527,opt,name=fold_cancelled,json=foldCancelled,proto3" json:"fold_cancelled,omitempty"` // the same for fold_failed
 	Concurrency   uint32   `protobuf:"varint,650,opt,name=concurrency,proto3" json:"concurrency,omitempty"`                          // see LimitJob
+	StopAfter     uint32   `protobuf:"varint,700,opt,name=stop_after,json=stopAfter,proto3" json:"stop_after,omitempty"`             // see LimitJob
+	Stopped       string   `protobuf:"bytes,701,opt,name=stopped,proto3" json:"stopped,omitempty"`                                   // if the farm has stopped the job: a sentence with the reason
+	StoppedAt     *uint64  `protobuf:"varint,702,opt,name=stopped_at,json=stoppedAt,proto3,oneof" json:"stopped_at,omitempty"`       // if the job has reached stop_after: position of the last input that it runs
+	BeginFailed   bool     `protobuf:"varint,703,opt,name=begin_failed,json=beginFailed,proto3" json:"begin_failed,omitempty"`       // the task that begins the fold has failed, which has stopped the job
+	KnowsInputs   bool     `protobuf:"varint,704,opt,name=knows_inputs,json=knowsInputs,proto3" json:"knows_inputs,omitempty"`       // the job has inputs, and knows their positions. See ListMapTasks.check
 	Unseen        string   `protobuf:"bytes,740,opt,name=unseen,proto3" json:"unseen,omitempty"`                                     // with spec.here: names the workers that have lately not seen its folder, and says why
 	Reuses        bool     `protobuf:"varint,940,opt,name=reuses,proto3" json:"reuses,omitempty"`                                    // its tasks ask for earlier results
 	Reused        uint64   `protobuf:"varint,941,opt,name=reused,proto3" json:"reused,omitempty"`                                    // inputs among done that have got one
@@ -8167,7 +8263,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8179,7 +8275,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8192,7 +8288,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Job) GetId() string {
@@ -8370,6 +8466,41 @@ func (x *Job) GetConcurrency() uint32 {
 	return 0
 }
 
+func (x *Job) GetStopAfter() uint32 {
+	if x != nil {
+		return x.StopAfter
+	}
+	return 0
+}
+
+func (x *Job) GetStopped() string {
+	if x != nil {
+		return x.Stopped
+	}
+	return ""
+}
+
+func (x *Job) GetStoppedAt() uint64 {
+	if x != nil && x.StoppedAt != nil {
+		return *x.StoppedAt
+	}
+	return 0
+}
+
+func (x *Job) GetBeginFailed() bool {
+	if x != nil {
+		return x.BeginFailed
+	}
+	return false
+}
+
+func (x *Job) GetKnowsInputs() bool {
+	if x != nil {
+		return x.KnowsInputs
+	}
+	return false
+}
+
 func (x *Job) GetUnseen() string {
 	if x != nil {
 		return x.Unseen
@@ -8443,7 +8574,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8455,7 +8586,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8468,7 +8599,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *JobWait) GetCause() string {
@@ -8538,7 +8669,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8550,7 +8681,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8563,7 +8694,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -8582,7 +8713,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8594,7 +8725,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8607,7 +8738,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -8646,7 +8777,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8658,7 +8789,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8671,7 +8802,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Status) GetLeader() string {
@@ -8829,7 +8960,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8841,7 +8972,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8854,7 +8985,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Problem) GetKind() string {
@@ -8911,7 +9042,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8923,7 +9054,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8936,7 +9067,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -8977,7 +9108,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8989,7 +9120,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9002,7 +9133,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -9053,7 +9184,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9065,7 +9196,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9078,7 +9209,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -9296,7 +9427,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9308,7 +9439,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9321,7 +9452,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -9366,7 +9497,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9378,7 +9509,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9391,7 +9522,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -9527,7 +9658,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9539,7 +9670,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9552,7 +9683,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SetAside) GetWork() string {
@@ -9601,7 +9732,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9613,7 +9744,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9626,7 +9757,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -9665,7 +9796,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9677,7 +9808,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9690,7 +9821,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -9777,7 +9908,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9789,7 +9920,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9802,7 +9933,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Output) GetTask() string {
@@ -9853,7 +9984,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9865,7 +9996,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9878,7 +10009,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Progress) GetTask() string {
@@ -9939,7 +10070,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9951,7 +10082,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9964,7 +10095,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -10080,7 +10211,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10092,7 +10223,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10105,7 +10236,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -10193,7 +10324,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10205,7 +10336,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10218,7 +10349,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -10274,7 +10405,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10286,7 +10417,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10299,7 +10430,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -10325,7 +10456,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10337,7 +10468,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10350,7 +10481,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -10389,7 +10520,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10401,7 +10532,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10414,7 +10545,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Hello) GetWorker() string {
@@ -10534,7 +10665,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10546,7 +10677,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10559,7 +10690,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -10594,7 +10725,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10606,7 +10737,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10619,7 +10750,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -10644,7 +10775,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10656,7 +10787,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10669,7 +10800,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 type Location struct {
@@ -10685,7 +10816,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10697,7 +10828,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10710,7 +10841,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Location) GetCluster() string {
@@ -10758,7 +10889,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10770,7 +10901,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10783,7 +10914,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Piece) GetData() []byte {
@@ -10807,7 +10938,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10819,7 +10950,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10832,7 +10963,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -10885,7 +11016,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10897,7 +11028,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10910,7 +11041,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Complete) GetTask() string {
@@ -11054,7 +11185,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11066,7 +11197,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11079,7 +11210,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -11136,7 +11267,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11148,7 +11279,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11161,7 +11292,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Item) GetKey() string {
@@ -11203,7 +11334,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11215,7 +11346,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11228,7 +11359,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -11259,7 +11390,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11271,7 +11402,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11284,7 +11415,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -11319,7 +11450,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11331,7 +11462,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11344,7 +11475,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Executable) GetArch() string {
@@ -11371,7 +11502,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11383,7 +11514,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11396,7 +11527,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -11423,7 +11554,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11435,7 +11566,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11448,7 +11579,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -11476,7 +11607,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11488,7 +11619,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11501,7 +11632,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -11534,7 +11665,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11546,7 +11677,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11559,7 +11690,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -11579,7 +11710,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11591,7 +11722,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11604,7 +11735,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -11631,7 +11762,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11643,7 +11774,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11656,7 +11787,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -11683,7 +11814,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11695,7 +11826,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11708,7 +11839,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -11739,7 +11870,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11751,7 +11882,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11764,7 +11895,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -11940,7 +12071,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11952,7 +12083,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11965,7 +12096,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -12021,7 +12152,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12033,7 +12164,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12046,7 +12177,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Assign) GetTask() string {
@@ -12280,7 +12411,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12292,7 +12423,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12305,7 +12436,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Dependency) GetTask() string {
@@ -12357,7 +12488,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12369,7 +12500,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12382,7 +12513,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -12422,7 +12553,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12434,7 +12565,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12447,7 +12578,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Shared) GetOwn() string {
@@ -12496,7 +12627,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12508,7 +12639,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12521,7 +12652,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -12550,7 +12681,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12562,7 +12693,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12575,7 +12706,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -12611,7 +12742,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12623,7 +12754,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12636,7 +12767,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -12672,7 +12803,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12684,7 +12815,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12697,7 +12828,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -12737,7 +12868,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12749,7 +12880,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12762,7 +12893,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Commit) GetId() string {
@@ -12803,7 +12934,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12815,7 +12946,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12828,7 +12959,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -12872,7 +13003,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12884,7 +13015,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12897,7 +13028,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -12939,7 +13070,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12951,7 +13082,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12964,7 +13095,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -12992,7 +13123,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13004,7 +13135,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13017,7 +13148,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -13050,7 +13181,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13062,7 +13193,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13075,7 +13206,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -13134,7 +13265,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13146,7 +13277,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13159,7 +13290,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -13213,7 +13344,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13225,7 +13356,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13238,7 +13369,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 type RemoveRequest struct {
@@ -13250,7 +13381,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13262,7 +13393,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13275,7 +13406,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -13296,7 +13427,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13308,7 +13439,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13321,7 +13452,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -13353,7 +13484,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13365,7 +13496,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13378,7 +13509,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 type TrustReply struct {
@@ -13390,7 +13521,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13402,7 +13533,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13415,7 +13546,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -13439,7 +13570,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13451,7 +13582,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13464,7 +13595,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Security) GetMode() string {
@@ -13517,7 +13648,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13529,7 +13660,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13542,7 +13673,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Token) GetId() string {
@@ -13648,7 +13779,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13660,7 +13791,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13673,7 +13804,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -13707,7 +13838,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13719,7 +13850,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13732,7 +13863,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -13751,7 +13882,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13763,7 +13894,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13776,7 +13907,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -13795,7 +13926,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13807,7 +13938,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13820,7 +13951,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -13840,7 +13971,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13852,7 +13983,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13865,7 +13996,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *RenewToken) GetId() string {
@@ -13885,7 +14016,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13897,7 +14028,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13910,7 +14041,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -13929,7 +14060,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13941,7 +14072,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13954,7 +14085,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -13978,7 +14109,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13990,7 +14121,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14003,7 +14134,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -14058,7 +14189,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14070,7 +14201,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14083,7 +14214,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -14102,7 +14233,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14114,7 +14245,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14127,7 +14258,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -14140,7 +14271,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14152,7 +14283,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14165,7 +14296,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -14187,7 +14318,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14199,7 +14330,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14212,7 +14343,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Enroll) GetNode() string {
@@ -14245,7 +14376,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14257,7 +14388,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14270,7 +14401,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -14283,7 +14414,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14295,7 +14426,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14308,7 +14439,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -14654,7 +14785,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"?\n" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
-	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\x9a\x04\n" +
+	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\x95\x05\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -14672,12 +14803,16 @@ const file_farm_proto_rawDesc = "" +
 	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x12\x1f\n" +
 	"\n" +
 	"parameters\x18\x8c\x04 \x03(\tR\n" +
-	"parameters\x12\"\n" +
+	"parameters\x12<\n" +
+	"\tfold_args\x18\xbc\x05 \x03(\v2\x1e.farm.v1.JobSpec.FoldArgsEntryR\bfoldArgs\x12\"\n" +
 	"\x04here\x18\xe4\x05 \x01(\v2\r.farm.v1.HereR\x04here\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"z\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\x1a;\n" +
+	"\rFoldArgsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"z\n" +
 	"\x04Here\x12'\n" +
 	"\x06folder\x18\x01 \x01(\v2\x0f.farm.v1.FileIDR\x06folder\x12#\n" +
 	"\x04mark\x18\x02 \x01(\v2\x0f.farm.v1.FileIDR\x04mark\x12\x12\n" +
@@ -14694,10 +14829,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04wait\x18\x02 \x01(\bR\x04wait\x12\x19\n" +
-	"\ainspect\x18\x8e\a \x01(\bR\ainspect\"<\n" +
+	"\ainspect\x18\x8e\a \x01(\bR\ainspect\"p\n" +
 	"\bLimitJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
-	"\vconcurrency\x18\x02 \x01(\rR\vconcurrency\"\x1b\n" +
+	"\vconcurrency\x18\x02 \x01(\rR\vconcurrency\x12#\n" +
+	"\n" +
+	"stop_after\x18\xbc\x05 \x01(\rH\x00R\tstopAfter\x88\x01\x01B\r\n" +
+	"\v_stop_after\"\x1b\n" +
 	"\tCancelJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"4\n" +
 	"\fListFailures\x12\x10\n" +
@@ -14839,13 +14977,18 @@ const file_farm_proto_rawDesc = "" +
 	"\bposition\x18\x02 \x01(\x04R\bposition\x12\x14\n" +
 	"\x05input\x18\x03 \x01(\fR\x05input\x12(\n" +
 	"\x05error\x18\x04 \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12\x12\n" +
-	"\x04fold\x18\x05 \x01(\bR\x04fold\"\x94\x01\n" +
+	"\x04fold\x18\x05 \x01(\bR\x04fold\"\xc6\x01\n" +
 	"\bTaskList\x12#\n" +
 	"\x05tasks\x18\x01 \x03(\v2\r.farm.v1.TaskR\x05tasks\x12\x12\n" +
 	"\x04next\x18\x14 \x01(\tR\x04next\x12\x15\n" +
 	"\x05count\x18\xdc\x01 \x01(\x04R\x05count\x12\x1b\n" +
 	"\bexamined\x18\xdd\x01 \x01(\x04R\bexamined\x12\x1b\n" +
-	"\bindexing\x18\xde\x01 \x01(\bR\bindexing\"\xd3\x01\n" +
+	"\bindexing\x18\xde\x01 \x01(\bR\bindexing\x120\n" +
+	"\breceived\x18\xbc\x05 \x03(\v2\x13.farm.v1.InputRangeR\breceived\"8\n" +
+	"\n" +
+	"InputRange\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\"\xd3\x01\n" +
 	"\vSearchTasks\x12&\n" +
 	"\x04list\x18\x01 \x01(\v2\x12.farm.v1.ListTasksR\x04list\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
@@ -14952,11 +15095,12 @@ const file_farm_proto_rawDesc = "" +
 	"ItemChange\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bvariable\x18\x02 \x01(\bR\bvariable\x12\x16\n" +
-	"\x06change\x18\x03 \x01(\tR\x06change\"N\n" +
+	"\x06change\x18\x03 \x01(\tR\x06change\"e\n" +
 	"\fListMapTasks\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x16\n" +
-	"\x06inputs\x18\x03 \x01(\rR\x06inputs\"\xd0\x01\n" +
+	"\x06inputs\x18\x03 \x01(\rR\x06inputs\x12\x15\n" +
+	"\x05check\x18\xbc\x05 \x01(\bR\x05check\"\xd0\x01\n" +
 	"\bVariable\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x18\n" +
@@ -15004,7 +15148,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xa9\a\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xe0\b\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -15039,7 +15183,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x04spec\x18\xf7\x03 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x1d\n" +
 	"\tcancelled\x18\x8e\x04 \x01(\x04R\tcancelled\x12&\n" +
 	"\x0efold_cancelled\x18\x8f\x04 \x01(\x04R\rfoldCancelled\x12!\n" +
-	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\x12\x17\n" +
+	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\x12\x1e\n" +
+	"\n" +
+	"stop_after\x18\xbc\x05 \x01(\rR\tstopAfter\x12\x19\n" +
+	"\astopped\x18\xbd\x05 \x01(\tR\astopped\x12#\n" +
+	"\n" +
+	"stopped_at\x18\xbe\x05 \x01(\x04H\x00R\tstoppedAt\x88\x01\x01\x12\"\n" +
+	"\fbegin_failed\x18\xbf\x05 \x01(\bR\vbeginFailed\x12\"\n" +
+	"\fknows_inputs\x18\xc0\x05 \x01(\bR\vknowsInputs\x12\x17\n" +
 	"\x06unseen\x18\xe4\x05 \x01(\tR\x06unseen\x12\x17\n" +
 	"\x06reuses\x18\xac\a \x01(\bR\x06reuses\x12\x17\n" +
 	"\x06reused\x18\xad\a \x01(\x04R\x06reused\x12\x13\n" +
@@ -15047,7 +15198,8 @@ const file_farm_proto_rawDesc = "" +
 	"\bresuming\x18\x8f\a \x01(\bR\bresuming\x12\"\n" +
 	"\fstored_bytes\x18\x90\a \x01(\x04R\vstoredBytes\x12\x19\n" +
 	"\arunning\x18\x91\a \x01(\x04R\arunning\x12+\n" +
-	"\awaiting\x18\x92\a \x01(\v2\x10.farm.v1.JobWaitR\awaiting\"\xb5\x01\n" +
+	"\awaiting\x18\x92\a \x01(\v2\x10.farm.v1.JobWaitR\awaitingB\r\n" +
+	"\v_stopped_at\"\xb5\x01\n" +
 	"\aJobWait\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x16\n" +
@@ -15546,12 +15698,13 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"NOT_LEADER\x10\a\x12\n" +
 	"\n" +
-	"\x06DENIED\x10\b*X\n" +
+	"\x06DENIED\x10\b*j\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eMISSING_CHUNKS\x10\x01\x12\x10\n" +
 	"\fUPLOADS_FULL\x10\x02\x12\x10\n" +
-	"\fUNKNOWN_CALL\x10\x03*\xa9\x01\n" +
+	"\fUNKNOWN_CALL\x10\x03\x12\x10\n" +
+	"\vJOB_STOPPED\x10\xbc\x05*\xa9\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aSUCCESS\x10\x01\x12\v\n" +
@@ -15601,7 +15754,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 170)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 172)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -15667,115 +15820,117 @@ var file_farm_proto_goTypes = []any{
 	(*FailureList)(nil),       // 61: farm.v1.FailureList
 	(*Failure)(nil),           // 62: farm.v1.Failure
 	(*TaskList)(nil),          // 63: farm.v1.TaskList
-	(*SearchTasks)(nil),       // 64: farm.v1.SearchTasks
-	(*GetOverview)(nil),       // 65: farm.v1.GetOverview
-	(*Overview)(nil),          // 66: farm.v1.Overview
-	(*QueueActivity)(nil),     // 67: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 68: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 69: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 70: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 71: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 72: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 73: farm.v1.GetWork
-	(*TaskWork)(nil),          // 74: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 75: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 76: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 77: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 78: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 79: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 80: farm.v1.Variable
-	(*NamespaceList)(nil),     // 81: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 82: farm.v1.Namespace
-	(*History)(nil),           // 83: farm.v1.History
-	(*Version)(nil),           // 84: farm.v1.Version
-	(*VariableInfo)(nil),      // 85: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 86: farm.v1.Declaration
-	(*Job)(nil),               // 87: farm.v1.Job
-	(*JobWait)(nil),           // 88: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 89: farm.v1.RemoveJob
-	(*JobList)(nil),           // 90: farm.v1.JobList
-	(*Status)(nil),            // 91: farm.v1.Status
-	(*Problem)(nil),           // 92: farm.v1.Problem
-	(*LimitUsage)(nil),        // 93: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 94: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 95: farm.v1.NodeInfo
-	(*Mark)(nil),              // 96: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 97: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 98: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 99: farm.v1.WatchRequest
-	(*Event)(nil),             // 100: farm.v1.Event
-	(*Output)(nil),            // 101: farm.v1.Output
-	(*Progress)(nil),          // 102: farm.v1.Progress
-	(*FromWorker)(nil),        // 103: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 104: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 105: farm.v1.CheckpointReply
-	(*Use)(nil),               // 106: farm.v1.Use
-	(*Slots)(nil),             // 107: farm.v1.Slots
-	(*Hello)(nil),             // 108: farm.v1.Hello
-	(*Resources)(nil),         // 109: farm.v1.Resources
-	(*Usage)(nil),             // 110: farm.v1.Usage
-	(*LocateRequest)(nil),     // 111: farm.v1.LocateRequest
-	(*Location)(nil),          // 112: farm.v1.Location
-	(*Piece)(nil),             // 113: farm.v1.Piece
-	(*AttemptRef)(nil),        // 114: farm.v1.AttemptRef
-	(*Complete)(nil),          // 115: farm.v1.Complete
-	(*Condition)(nil),         // 116: farm.v1.Condition
-	(*Item)(nil),              // 117: farm.v1.Item
-	(*Manifest)(nil),          // 118: farm.v1.Manifest
-	(*Attachments)(nil),       // 119: farm.v1.Attachments
-	(*Executable)(nil),        // 120: farm.v1.Executable
-	(*OfferParts)(nil),        // 121: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 122: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 123: farm.v1.PutParts
-	(*PartsKept)(nil),         // 124: farm.v1.PartsKept
-	(*GetParts)(nil),          // 125: farm.v1.GetParts
-	(*PartsFound)(nil),        // 126: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 127: farm.v1.ToWorker
-	(*Instruction)(nil),       // 128: farm.v1.Instruction
-	(*Welcome)(nil),           // 129: farm.v1.Welcome
-	(*Assign)(nil),            // 130: farm.v1.Assign
-	(*Dependency)(nil),        // 131: farm.v1.Dependency
-	(*Load)(nil),              // 132: farm.v1.Load
-	(*Shared)(nil),            // 133: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 134: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 135: farm.v1.Stamp
-	(*Access)(nil),            // 136: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 137: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 138: farm.v1.Commit
-	(*ReadVariables)(nil),     // 139: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 140: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 141: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 142: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 143: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 144: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 145: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 146: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 147: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 148: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 149: farm.v1.TrustReply
-	(*Security)(nil),          // 150: farm.v1.Security
-	(*Token)(nil),             // 151: farm.v1.Token
-	(*CreateToken)(nil),       // 152: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 153: farm.v1.ListTokens
-	(*TokenList)(nil),         // 154: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 155: farm.v1.RemoveToken
-	(*RenewToken)(nil),        // 156: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 157: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 158: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 159: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 160: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 161: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 162: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 163: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 164: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 165: farm.v1.BackupData
-	nil,                       // 166: farm.v1.Work.ArgsEntry
-	nil,                       // 167: farm.v1.Work.FilesEntry
-	nil,                       // 168: farm.v1.Submit.ResourcesEntry
-	nil,                       // 169: farm.v1.JobSpec.FilesEntry
-	nil,                       // 170: farm.v1.Overview.TasksEntry
-	nil,                       // 171: farm.v1.TaskWork.FilesEntry
-	nil,                       // 172: farm.v1.Resources.CountedEntry
+	(*InputRange)(nil),        // 64: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 65: farm.v1.SearchTasks
+	(*GetOverview)(nil),       // 66: farm.v1.GetOverview
+	(*Overview)(nil),          // 67: farm.v1.Overview
+	(*QueueActivity)(nil),     // 68: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 69: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 70: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 71: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 72: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 73: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 74: farm.v1.GetWork
+	(*TaskWork)(nil),          // 75: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 76: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 77: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 78: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 79: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 80: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 81: farm.v1.Variable
+	(*NamespaceList)(nil),     // 82: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 83: farm.v1.Namespace
+	(*History)(nil),           // 84: farm.v1.History
+	(*Version)(nil),           // 85: farm.v1.Version
+	(*VariableInfo)(nil),      // 86: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 87: farm.v1.Declaration
+	(*Job)(nil),               // 88: farm.v1.Job
+	(*JobWait)(nil),           // 89: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 90: farm.v1.RemoveJob
+	(*JobList)(nil),           // 91: farm.v1.JobList
+	(*Status)(nil),            // 92: farm.v1.Status
+	(*Problem)(nil),           // 93: farm.v1.Problem
+	(*LimitUsage)(nil),        // 94: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 95: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 96: farm.v1.NodeInfo
+	(*Mark)(nil),              // 97: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 98: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 99: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 100: farm.v1.WatchRequest
+	(*Event)(nil),             // 101: farm.v1.Event
+	(*Output)(nil),            // 102: farm.v1.Output
+	(*Progress)(nil),          // 103: farm.v1.Progress
+	(*FromWorker)(nil),        // 104: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 105: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 106: farm.v1.CheckpointReply
+	(*Use)(nil),               // 107: farm.v1.Use
+	(*Slots)(nil),             // 108: farm.v1.Slots
+	(*Hello)(nil),             // 109: farm.v1.Hello
+	(*Resources)(nil),         // 110: farm.v1.Resources
+	(*Usage)(nil),             // 111: farm.v1.Usage
+	(*LocateRequest)(nil),     // 112: farm.v1.LocateRequest
+	(*Location)(nil),          // 113: farm.v1.Location
+	(*Piece)(nil),             // 114: farm.v1.Piece
+	(*AttemptRef)(nil),        // 115: farm.v1.AttemptRef
+	(*Complete)(nil),          // 116: farm.v1.Complete
+	(*Condition)(nil),         // 117: farm.v1.Condition
+	(*Item)(nil),              // 118: farm.v1.Item
+	(*Manifest)(nil),          // 119: farm.v1.Manifest
+	(*Attachments)(nil),       // 120: farm.v1.Attachments
+	(*Executable)(nil),        // 121: farm.v1.Executable
+	(*OfferParts)(nil),        // 122: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 123: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 124: farm.v1.PutParts
+	(*PartsKept)(nil),         // 125: farm.v1.PartsKept
+	(*GetParts)(nil),          // 126: farm.v1.GetParts
+	(*PartsFound)(nil),        // 127: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 128: farm.v1.ToWorker
+	(*Instruction)(nil),       // 129: farm.v1.Instruction
+	(*Welcome)(nil),           // 130: farm.v1.Welcome
+	(*Assign)(nil),            // 131: farm.v1.Assign
+	(*Dependency)(nil),        // 132: farm.v1.Dependency
+	(*Load)(nil),              // 133: farm.v1.Load
+	(*Shared)(nil),            // 134: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 135: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 136: farm.v1.Stamp
+	(*Access)(nil),            // 137: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 138: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 139: farm.v1.Commit
+	(*ReadVariables)(nil),     // 140: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 141: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 142: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 143: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 144: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 145: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 146: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 147: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 148: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 149: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 150: farm.v1.TrustReply
+	(*Security)(nil),          // 151: farm.v1.Security
+	(*Token)(nil),             // 152: farm.v1.Token
+	(*CreateToken)(nil),       // 153: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 154: farm.v1.ListTokens
+	(*TokenList)(nil),         // 155: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 156: farm.v1.RemoveToken
+	(*RenewToken)(nil),        // 157: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 158: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 159: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 160: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 161: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 162: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 163: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 164: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 165: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 166: farm.v1.BackupData
+	nil,                       // 167: farm.v1.Work.ArgsEntry
+	nil,                       // 168: farm.v1.Work.FilesEntry
+	nil,                       // 169: farm.v1.Submit.ResourcesEntry
+	nil,                       // 170: farm.v1.JobSpec.FilesEntry
+	nil,                       // 171: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 172: farm.v1.Overview.TasksEntry
+	nil,                       // 173: farm.v1.TaskWork.FilesEntry
+	nil,                       // 174: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -15785,12 +15940,12 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	30,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	31,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	64,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	65,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	70,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	73,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	75,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	79,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	65,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	66,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	71,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	74,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	76,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	80,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	32,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	33,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	34,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -15801,14 +15956,14 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	40,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	41,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	139, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	138, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	140, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	139, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	42,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	46,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	47,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
 	49,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
 	48,  // 29: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	89,  // 30: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	90,  // 30: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
 	52,  // 31: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
 	50,  // 32: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
 	51,  // 33: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
@@ -15824,49 +15979,49 @@ var file_farm_proto_depIdxs = []int32{
 	54,  // 43: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	55,  // 44: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	12,  // 45: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	152, // 46: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	153, // 47: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	155, // 48: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	156, // 49: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	157, // 50: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	160, // 51: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	161, // 52: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	162, // 53: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	163, // 54: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	94,  // 55: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	153, // 46: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	154, // 47: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	156, // 48: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	157, // 49: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	158, // 50: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	161, // 51: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	162, // 52: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	163, // 53: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	164, // 54: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	95,  // 55: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	7,   // 56: farm.v1.Reply.error:type_name -> farm.v1.Error
 	56,  // 57: farm.v1.Reply.task:type_name -> farm.v1.Task
 	63,  // 58: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	66,  // 59: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	71,  // 60: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	74,  // 61: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	76,  // 62: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	80,  // 63: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	140, // 64: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	81,  // 65: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	82,  // 66: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	83,  // 67: farm.v1.Reply.history:type_name -> farm.v1.History
-	87,  // 68: farm.v1.Reply.job:type_name -> farm.v1.Job
-	90,  // 69: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	67,  // 59: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	72,  // 60: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	75,  // 61: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	77,  // 62: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	81,  // 63: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	141, // 64: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	82,  // 65: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	83,  // 66: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	84,  // 67: farm.v1.Reply.history:type_name -> farm.v1.History
+	88,  // 68: farm.v1.Reply.job:type_name -> farm.v1.Job
+	91,  // 69: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
 	61,  // 70: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	91,  // 71: farm.v1.Reply.status:type_name -> farm.v1.Status
+	92,  // 71: farm.v1.Reply.status:type_name -> farm.v1.Status
 	25,  // 72: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
 	15,  // 73: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
 	16,  // 74: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	97,  // 75: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	98,  // 75: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	13,  // 76: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	150, // 77: farm.v1.Reply.security:type_name -> farm.v1.Security
-	154, // 78: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	158, // 79: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	151, // 77: farm.v1.Reply.security:type_name -> farm.v1.Security
+	155, // 78: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	159, // 79: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 80: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 81: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	166, // 82: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	167, // 82: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	33,  // 83: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	167, // 84: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	168, // 84: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
 	8,   // 85: farm.v1.Submit.work:type_name -> farm.v1.Work
 	21,  // 86: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	168, // 87: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	119, // 88: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	169, // 87: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	120, // 88: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	14,  // 89: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	7,   // 90: farm.v1.Refusal.error:type_name -> farm.v1.Error
 	9,   // 91: farm.v1.Schedule.task:type_name -> farm.v1.Submit
@@ -15878,177 +16033,179 @@ var file_farm_proto_depIdxs = []int32{
 	24,  // 97: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	24,  // 98: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	27,  // 99: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	118, // 100: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	117, // 101: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	119, // 100: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	118, // 101: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	43,  // 102: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	169, // 103: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	119, // 104: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	44,  // 105: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	45,  // 106: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	45,  // 107: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	58,  // 108: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	60,  // 109: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	60,  // 110: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	118, // 111: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	118, // 112: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	102, // 113: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	57,  // 114: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	9,   // 115: farm.v1.Task.options:type_name -> farm.v1.Submit
-	118, // 116: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	58,  // 117: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	110, // 118: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	58,  // 119: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	60,  // 120: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	60,  // 121: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	118, // 122: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	58,  // 123: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	62,  // 124: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	58,  // 125: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	56,  // 126: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	31,  // 127: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	170, // 128: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	67,  // 129: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	68,  // 130: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	69,  // 131: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	68,  // 132: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	72,  // 133: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	110, // 134: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	8,   // 135: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	171, // 136: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	119, // 137: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	77,  // 138: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	78,  // 139: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	118, // 140: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	82,  // 141: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	85,  // 142: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	86,  // 143: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	117, // 144: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	84,  // 145: farm.v1.History.versions:type_name -> farm.v1.Version
-	43,  // 146: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	88,  // 147: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	87,  // 148: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	95,  // 149: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	97,  // 150: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	26,  // 151: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	150, // 152: farm.v1.Status.security:type_name -> farm.v1.Security
-	92,  // 153: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	96,  // 154: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	142, // 155: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	93,  // 156: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	109, // 157: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	109, // 158: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	98,  // 159: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	101, // 160: farm.v1.Event.output:type_name -> farm.v1.Output
-	102, // 161: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	56,  // 162: farm.v1.Event.task:type_name -> farm.v1.Task
-	108, // 163: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	115, // 164: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	114, // 165: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	114, // 166: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	101, // 167: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	102, // 168: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	107, // 169: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	104, // 170: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	106, // 171: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	118, // 172: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	7,   // 173: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	118, // 174: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	114, // 175: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	114, // 176: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	109, // 177: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	172, // 178: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 179: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	117, // 180: farm.v1.Complete.put:type_name -> farm.v1.Item
-	59,  // 181: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 182: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	136, // 183: farm.v1.Complete.access:type_name -> farm.v1.Access
-	116, // 184: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	118, // 185: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	110, // 186: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	118, // 187: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	118, // 188: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	120, // 189: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	118, // 190: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	118, // 191: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	118, // 192: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 193: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 194: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 195: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	128, // 196: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	129, // 197: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	130, // 198: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	114, // 199: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	114, // 200: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	114, // 201: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	114, // 202: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	105, // 203: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	129, // 204: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 205: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	132, // 206: farm.v1.Assign.load:type_name -> farm.v1.Load
-	133, // 207: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	118, // 208: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	131, // 209: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	109, // 210: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	119, // 211: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	118, // 212: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	117, // 213: farm.v1.Load.items:type_name -> farm.v1.Item
-	134, // 214: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	114, // 215: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	135, // 216: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	117, // 217: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	135, // 218: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	137, // 219: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 220: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	117, // 221: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	136, // 222: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 223: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	135, // 224: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	135, // 225: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	141, // 226: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	80,  // 227: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 228: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	142, // 229: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	142, // 230: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 231: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	151, // 232: farm.v1.Security.token:type_name -> farm.v1.Token
-	151, // 233: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	151, // 234: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	159, // 235: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 236: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 237: farm.v1.Farm.One:input_type -> farm.v1.Call
-	99,  // 238: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	164, // 239: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	103, // 240: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	111, // 241: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	113, // 242: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	121, // 243: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	123, // 244: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	125, // 245: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	143, // 246: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	144, // 247: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	146, // 248: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	145, // 249: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	148, // 250: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 251: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 252: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	100, // 253: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	165, // 254: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	127, // 255: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	112, // 256: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	113, // 257: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	122, // 258: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	124, // 259: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	126, // 260: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	95,  // 261: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	147, // 262: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	147, // 263: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	147, // 264: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	149, // 265: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	251, // [251:266] is the sub-list for method output_type
-	236, // [236:251] is the sub-list for method input_type
-	236, // [236:236] is the sub-list for extension type_name
-	236, // [236:236] is the sub-list for extension extendee
-	0,   // [0:236] is the sub-list for field type_name
+	170, // 103: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	120, // 104: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	171, // 105: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	44,  // 106: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	45,  // 107: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	45,  // 108: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	58,  // 109: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	60,  // 110: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	60,  // 111: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	119, // 112: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	119, // 113: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	103, // 114: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	57,  // 115: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	9,   // 116: farm.v1.Task.options:type_name -> farm.v1.Submit
+	119, // 117: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	58,  // 118: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	111, // 119: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	58,  // 120: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	60,  // 121: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	60,  // 122: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	119, // 123: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	58,  // 124: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	62,  // 125: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	58,  // 126: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	56,  // 127: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	64,  // 128: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	31,  // 129: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	172, // 130: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	68,  // 131: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	69,  // 132: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	70,  // 133: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	69,  // 134: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	73,  // 135: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	111, // 136: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	8,   // 137: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	173, // 138: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	120, // 139: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	78,  // 140: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	79,  // 141: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	119, // 142: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	83,  // 143: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	86,  // 144: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	87,  // 145: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	118, // 146: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	85,  // 147: farm.v1.History.versions:type_name -> farm.v1.Version
+	43,  // 148: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	89,  // 149: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	88,  // 150: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	96,  // 151: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	98,  // 152: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	26,  // 153: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	151, // 154: farm.v1.Status.security:type_name -> farm.v1.Security
+	93,  // 155: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	97,  // 156: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	143, // 157: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	94,  // 158: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	110, // 159: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	110, // 160: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	99,  // 161: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	102, // 162: farm.v1.Event.output:type_name -> farm.v1.Output
+	103, // 163: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	56,  // 164: farm.v1.Event.task:type_name -> farm.v1.Task
+	109, // 165: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	116, // 166: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	115, // 167: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	115, // 168: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	102, // 169: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	103, // 170: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	108, // 171: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	105, // 172: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	107, // 173: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	119, // 174: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	7,   // 175: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	119, // 176: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	115, // 177: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	115, // 178: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	110, // 179: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	174, // 180: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 181: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	118, // 182: farm.v1.Complete.put:type_name -> farm.v1.Item
+	59,  // 183: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 184: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	137, // 185: farm.v1.Complete.access:type_name -> farm.v1.Access
+	117, // 186: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	119, // 187: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	111, // 188: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	119, // 189: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	119, // 190: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	121, // 191: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	119, // 192: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	119, // 193: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	119, // 194: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 195: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 196: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 197: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	129, // 198: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	130, // 199: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	131, // 200: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	115, // 201: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	115, // 202: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	115, // 203: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	115, // 204: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	106, // 205: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	130, // 206: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 207: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	133, // 208: farm.v1.Assign.load:type_name -> farm.v1.Load
+	134, // 209: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	119, // 210: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	132, // 211: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	110, // 212: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	120, // 213: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	119, // 214: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	118, // 215: farm.v1.Load.items:type_name -> farm.v1.Item
+	135, // 216: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	115, // 217: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	136, // 218: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	118, // 219: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	136, // 220: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	138, // 221: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 222: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	118, // 223: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	137, // 224: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 225: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	136, // 226: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	136, // 227: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	142, // 228: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	81,  // 229: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 230: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	143, // 231: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	143, // 232: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 233: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	152, // 234: farm.v1.Security.token:type_name -> farm.v1.Token
+	152, // 235: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	152, // 236: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	160, // 237: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 238: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 239: farm.v1.Farm.One:input_type -> farm.v1.Call
+	100, // 240: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	165, // 241: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	104, // 242: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	112, // 243: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	114, // 244: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	122, // 245: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	124, // 246: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	126, // 247: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	144, // 248: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	145, // 249: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	147, // 250: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	146, // 251: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	149, // 252: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 253: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 254: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	101, // 255: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	166, // 256: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	128, // 257: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	113, // 258: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	114, // 259: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	123, // 260: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	125, // 261: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	127, // 262: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	96,  // 263: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	148, // 264: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	148, // 265: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	148, // 266: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	150, // 267: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	253, // [253:268] is the sub-list for method output_type
+	238, // [238:253] is the sub-list for method input_type
+	238, // [238:238] is the sub-list for extension type_name
+	238, // [238:238] is the sub-list for extension extendee
+	0,   // [0:238] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -16139,13 +16296,15 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[97].OneofWrappers = []any{
+	file_farm_proto_msgTypes[45].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[85].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[98].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[125].OneofWrappers = []any{
+	file_farm_proto_msgTypes[126].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -16157,14 +16316,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[140].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[141].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   170,
+			NumMessages:   172,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

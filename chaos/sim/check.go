@@ -111,6 +111,8 @@ type expectedJob struct {
 	ended     bool
 	round     uint64
 	most      uint32          // attempts that can run at once; 0: no limit
+	stopAfter int             // failed inputs that stop it; 0: no limit
+	failed    []uint64        // positions of the inputs that count for that
 	tasks     []string        // IDs of the tasks that count
 	owed      map[string]bool // tasks that succeeded after the job was cancelled, and are not folded
 	folded    map[string]bool // tasks whose fold succeeded
@@ -420,6 +422,8 @@ func (c *checker) followCommand(cmd scheduler.Command, b priorState) {
 		c.jobs[x.ID] = &expectedJob{fold: x.Fold, owed: map[string]bool{}, folded: map[string]bool{}}
 	case *scheduler.LimitJob:
 		c.jobs[x.ID].most = x.Concurrency
+	case *scheduler.LimitFailures:
+		c.jobs[x.ID].stopAfter = int(x.StopAfter)
 	case *scheduler.RaiseLevel:
 		c.oldAttempts = map[attemptID]bool{}
 		for _, k := range c.tasks {
@@ -702,6 +706,9 @@ func (c *checker) taskEnded(t *scheduler.TaskRecord) {
 		c.applySuccess(k)
 	}
 	j := c.jobs[k.job]
+	if j != nil {
+		j.noteFailure(k)
+	}
 	switch {
 	case j == nil || j.fold == "" || t.State != scheduler.Succeeded:
 	case k.fold != "" && j.folded[k.fold]:
@@ -821,6 +828,9 @@ func namespaceItems(s *scheduler.State, space string) map[string]string {
 
 func (c *checker) jobEnded(x *scheduler.Job) {
 	j := c.jobs[x.ID]
+	if j != nil {
+		c.checkStop(j, x)
+	}
 	if j == nil || j.ended || !j.sealed {
 		c.w.fail("job", "job %s ended unexpectedly", x.ID)
 	}
