@@ -119,6 +119,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 			if c.InputsDone > 0 {
 				countDiscarded(s, t, c.Discarded)
 			}
+			countFailedInputs(s, t, c.FailedInputs)
 			s.finish(t, Failed, c.Outcome)
 		}
 	}

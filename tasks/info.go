@@ -519,6 +519,12 @@ type Job struct {
 	// Folder is the folder in which the commands of a map with Here run. Unseen names the workers that have lately not
 	// seen it, and says why. Only Client.Job returns Unseen, and Client.Jobs neither.
 	Folder, Unseen string
+	// StopAfter is as in Map, with 0 for no limit. Stopped is empty unless the farm has stopped the job, at this limit or
+	// because its fold could not begin. It is then a sentence with the reason. At the limit, StoppedAt is the position of
+	// the last failed input that counts. It can fall until the job has ended.
+	StopAfter int
+	Stopped   string
+	StoppedAt uint64
 
 	// KeepFailedFiles is as in Map. Like KeepFiles, it is not set in the list of Client.Jobs.
 	KeepFailedFiles bool
@@ -531,8 +537,11 @@ type Job struct {
 	Reuse  bool
 	Reused uint64
 
-	here       *api.Here
-	cancelling bool // the job is cancelled, but some of its tasks have not ended
+	cancelling   bool // the job is cancelled, but some of its tasks have not ended
+	limitReached bool // StoppedAt is valid
+	beginFailed  bool // the task that begins the fold has failed
+	knowsInputs  bool // the job knows the positions of its inputs, and has some
+	here         *api.Here
 }
 
 // Computed returns the number of inputs that have got their result by running.
@@ -546,6 +555,8 @@ func newJob(j *api.Job) *Job {
 	job.Cancelled, job.FoldCancelled = j.GetCancelled(), j.GetFoldCancelled()
 	job.Concurrency = int(j.GetConcurrency())
 	job.DiscardedFiles, job.MoreDiscarded = j.GetDiscardedFiles(), j.GetMoreDiscarded()
+	job.StopAfter, job.Stopped, job.StoppedAt = int(j.GetStopAfter()), j.GetStopped(), j.GetStoppedAt()
+	job.limitReached, job.beginFailed, job.knowsInputs = j != nil && j.StoppedAt != nil, j.GetBeginFailed(), j.GetKnowsInputs()
 	job.Rate, job.StoredBytes, job.Running, job.Waiting = j.GetRate(), int64(j.GetStoredBytes()), j.GetRunning(), newJobWait(j.GetWaiting())
 	job.Reuse, job.Reused = j.GetReuses(), j.GetReused()
 	if s := j.GetSpec(); s != nil {

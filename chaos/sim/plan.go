@@ -55,32 +55,33 @@ type Event struct {
 
 // The verbs of events, with the fields that they use.
 const (
-	doSubmit    = "submit"     // ID NS Op Job Arg N Try For Queue Key Unique; an identical event is a repeated request
-	doCancel    = "cancel"     // ID
-	doOpenJob   = "open-job"   // ID NS
-	doSealJob   = "seal-job"   // ID N
-	doCancelJob = "cancel-job" // ID
-	doLimitJob  = "limit-job"  // ID N
-	doRetry     = "retry"      // ID N Arg: retry task Arg of job ID in round N
-	doRead      = "read"       // ID
-	doQueue     = "queue"      // ID Op N For Try, see opPause
-	doKill      = "kill"       // worker Who dies and starts again after For
-	doPause     = "pause"      // worker Who stops for For
-	doCut       = "cut"        // worker Who has no connections for For
-	doEcho      = "echo"       // worker Who repeats its last reports
-	doForge     = "forge"      // worker Who reports its attempts with N added to their numbers
-	doDrain     = "drain"      // drain worker Who
-	doUse       = "use"        // end the drain of worker Who
-	doStop      = "stop"       // stop worker Who from afar
-	doCrash     = "crash"      // node Who loses unsynced data and restarts after For; with N=1 during a write
-	doLag       = "lag"        // node Who applies no entries for For
-	doFlush     = "flush"      // node Who writes its state to disk
-	doSnapshot  = "snapshot"   // node Who takes a snapshot and keeps only the last N log entries
-	doIsolate   = "isolate"    // node Who has no connections to other nodes for For
-	doDepose    = "depose"     // another node becomes the leader
-	doSchedule  = "schedule"   // ID NS: create a schedule
-	doClock     = "clock"      // the wall clock of node Who changes by For
-	doRaise     = "raise"      // raise the feature level to N
+	doSubmit        = "submit"         // ID NS Op Job Arg N Try For Queue Key Unique; an identical event is a repeated request
+	doCancel        = "cancel"         // ID
+	doOpenJob       = "open-job"       // ID NS
+	doSealJob       = "seal-job"       // ID N
+	doCancelJob     = "cancel-job"     // ID
+	doLimitJob      = "limit-job"      // ID N
+	doLimitFailures = "limit-failures" // ID N
+	doRetry         = "retry"          // ID N Arg: retry task Arg of job ID in round N
+	doRead          = "read"           // ID
+	doQueue         = "queue"          // ID Op N For Try, see opPause
+	doKill          = "kill"           // worker Who dies and starts again after For
+	doPause         = "pause"          // worker Who stops for For
+	doCut           = "cut"            // worker Who has no connections for For
+	doEcho          = "echo"           // worker Who repeats its last reports
+	doForge         = "forge"          // worker Who reports its attempts with N added to their numbers
+	doDrain         = "drain"          // drain worker Who
+	doUse           = "use"            // end the drain of worker Who
+	doStop          = "stop"           // stop worker Who from afar
+	doCrash         = "crash"          // node Who loses unsynced data and restarts after For; with N=1 during a write
+	doLag           = "lag"            // node Who applies no entries for For
+	doFlush         = "flush"          // node Who writes its state to disk
+	doSnapshot      = "snapshot"       // node Who takes a snapshot and keeps only the last N log entries
+	doIsolate       = "isolate"        // node Who has no connections to other nodes for For
+	doDepose        = "depose"         // another node becomes the leader
+	doSchedule      = "schedule"       // ID NS: create a schedule
+	doClock         = "clock"          // the wall clock of node Who changes by For
+	doRaise         = "raise"          // raise the feature level to N
 )
 
 // faults contains the verbs that count as faults.
@@ -138,6 +139,7 @@ func Draw(seed uint64) *Plan {
 	d.addSickness()
 	d.addJobLimits()
 	d.addFolders()
+	d.addStoppedMap()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan
 }

@@ -82,6 +82,11 @@ func (c *Conn) CheckRetryTimeout(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.RetryTimeoutLevel, taskopts.ErrRetryTimeoutLevel)
 }
 
+// CheckStopAfter returns an error unless all nodes can stop a job at a limit of failed inputs.
+func (c *Conn) CheckStopAfter(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.JobRulesLevel, taskopts.ErrStopAfterLevel)
+}
+
 // CheckJobRemoval returns an error unless all nodes can remove jobs.
 func (c *Conn) CheckJobRemoval(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.RemovalLevel, taskopts.ErrRemovalLevel)

@@ -139,7 +139,7 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	if !a.Work.KeepFiles {
 		folder.Count(x.wanted, &a.Lost)
 	}
-	if name := folder.Removed(); name != "" && folder.Created(x.ctx) == "" { // otherwise it may have been replaced, as by gzip
+	if name := folder.Removed(); name != "" && !folder.HasCreated(x.ctx) { // otherwise it may have been replaced, as by gzip
 		a.Notice = fmt.Sprintf("warning: the command has removed only its private copy of %.200q, and your file remains; --here runs it on your own files", name)
 	}
 	report := x.report(value)

@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"farm/internal/agent/attempts"
-	"farm/worker/internal/workdir"
 )
 
 // checkpointFiles is what an exchange knows about the files of its checkpoints. The goroutine of the relay owns it until the
@@ -52,11 +51,7 @@ func (c *exchange) collectForCheckpoint(ctx context.Context, a *attempts.Attempt
 	c.files.mu.Lock()
 	defer c.files.mu.Unlock()
 	if !a.Assign.MayCheckpointFiles {
-		var created workdir.Created
-		if a.Work.KeepFiles {
-			c.folder.Count(ctx, &created)
-		}
-		if created.Count > 0 {
+		if a.Work.KeepFiles && c.folder.HasCreated(ctx) {
 			return written, errNoCheckpointFiles
 		}
 		return written, nil

@@ -60,6 +60,13 @@ func (f *Folder) Count(ctx context.Context, files *Created) {
 	_ = c.list() // it fails only if the attempt ends or its folder vanishes, and then the report does not count
 }
 
+// HasCreated reports whether the call has created or changed a regular file.
+func (f *Folder) HasCreated(ctx context.Context) bool {
+	var files Created
+	f.Count(ctx, &files)
+	return files.Count > 0
+}
+
 type collector struct {
 	*Folder
 	ctx     context.Context

@@ -179,6 +179,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	}
 	line("id", j.ID)
 	line("state", j.State)
+	line("stopped", j.Stopped)
 	line("incomplete", j.Incomplete)
 	line("by", j.By)
 	line("kind", j.Kind)
@@ -200,6 +201,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	if j.Concurrency > 0 {
 		line("limit", fmt.Sprintf("%d at once (-j)", j.Concurrency))
 	}
+	line("may fail", failureLimitText(j))
 	line("inputs", j.Inputs)
 	line("done", j.Done)
 	if j.Reuse {
@@ -309,6 +311,9 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 		counts += fmt.Sprintf(`; "farm job failures %s" lists what is missing, and "farm job retry %[1]s" runs it again`, j.ID)
 	}
 	err := fmt.Errorf("job %s %s: %s", j.ID, j.State, counts)
+	if j.Stopped != "" {
+		a.io.Message("%s", j.Stopped)
+	}
 	a.noteIncomplete(j)
 	if !tell {
 		return fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
@@ -340,12 +345,15 @@ func (a *actions) jobRetryCommand() *cli.Command {
 	flags := cmdline.OptionFlags(&o)
 	cmdline.Reword(flags, "timeout", "10m", "as before")
 	return &cli.Command{
-		Name: "retry", Usage: "run the failed inputs of jobs again", UsageText: "farm job retry [flags] ID...", Flags: cmdline.ClientFlags(flags...),
+		Name: "retry", Usage: "run the failed inputs of jobs again", UsageText: "farm job retry [flags] ID...", Flags: cmdline.ClientFlags(append(flags, retryLimitFlag())...),
 		Description: "Run each input without a result again, and fold the result if the job has a fold. Existing results stay, and " +
 			"each input counts once. The inputs continue from their checkpoints, and keep their options except for --cpus, --memory and --timeout. \"farm job wait\" waits for the end. A job that has not received the end of its input is " +
 			"refused: repeat its \"farm map\" with --id instead.",
 		Action: a.farm.Action(1, -1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			return cmdline.ForEach(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
+				if err := changeFailureLimit(ctx, conn, c, id); err != nil {
+					return nil, err
+				}
 				j, err := conn.RetryJobWithTimeout(ctx, id, o.RetryOptions, o.Timeout)
 				if err != nil {
 					return nil, err
