@@ -31,6 +31,8 @@ type folderContent struct {
 	files    map[string][]byte
 	grants   []string
 	stored   *api.Manifest // see Task.shared
+
+	attributes bool // the files keep their modes and the order of their times
 }
 
 func (t *Task) content() folderContent {
@@ -48,10 +50,13 @@ type attachments struct {
 	message *api.Attachments // nil if there are none
 	parcels []*parcel        // the values to which message refers
 	shared  []bundle.Entry
+
+	attributes bool // as in folderContent
 }
 
 // attachments lists and hashes the files. It sends nothing.
 func (f folderContent) attachments(ctx context.Context) (a attachments, err error) {
+	a.attributes = f.attributes
 	message := &api.Attachments{}
 	if f.program != nil {
 		for _, e := range f.program.executables {
@@ -85,7 +90,7 @@ func (f folderContent) sharedParcel(ctx context.Context) (*parcel, error) {
 	if err != nil || len(sources) == 0 {
 		return nil, err
 	}
-	p, err := scanParcel(what, sources)
+	p, err := scanParcel(what, sources, f.attributes)
 	if err != nil {
 		return nil, err
 	}
@@ -174,13 +179,21 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (attachme
 	if err := t.Program.checkCall(ctx, t.Call); err != nil {
 		return attachments{}, err
 	}
-	a, err := t.content().attachments(ctx)
+	content := t.content()
+	if msg.Id != "" { // a schedule has none. It must stay the same after a checkout of its files, and outlasts its workers
+		var err error
+		if content.attributes, err = c.keepsAttributes(ctx); err != nil {
+			return attachments{}, err
+		}
+	}
+	a, err := content.attachments(ctx)
 	a.addTo(msg)
 	return a, err
 }
 
 func (a attachments) addTo(msg *api.Submit) {
 	msg.Attached = a.message
+	a.askForAttributes(msg)
 	if msg.Kind == string(kinds.Command) {
 		msg.Work.Argv = commandLine(msg.Work.Argv, msg.Work.Argv[0])
 	}

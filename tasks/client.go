@@ -7,6 +7,7 @@ import (
 	"iter"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"farm/api"
@@ -45,6 +46,8 @@ type Options struct {
 type Client struct {
 	conn      *conn.Conn
 	transfers transfers
+
+	hasAttributes atomic.Bool // see keepsAttributes
 }
 
 // Dial connects to a farm with the default options. Each address is the host:port of a node; one

@@ -513,6 +513,7 @@ type Job struct {
 	Reuse  bool
 	Reused uint64
 
+	attributes bool // its files keep their modes and the order of their times
 	cancelling bool // the job is cancelled, but some of its tasks have not ended
 }
 
@@ -531,6 +532,7 @@ func newJob(j *api.Job) *Job {
 	if s := j.GetSpec(); s != nil {
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
 		job.here, job.Folder, job.Unseen = s.Here, s.Here.GetFolder().GetPath(), j.GetUnseen()
+		job.attributes = s.FileAttributes
 		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles
 		job.ProgramBytes, job.SharedBytes = storedProgram(s.Attached.GetProgram()).Size(), int64(s.Attached.GetShared().GetSize())
 	}

@@ -218,7 +218,7 @@ func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] 
 func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[InputResult, error] {
 	return func(yield func(InputResult, error) bool) {
 		m := newMapper(r)
-		m.keepInputs = true
+		m.keepInputs, m.out = true, outFolders{dir: o.OutDir, exists: map[string]bool{}}
 		if err := r.c.deliver(ctx, r.ID, o, r.spec.KeepFiles, yield, m.execute); err != nil {
 			yield(InputResult{}, &MapError{Job: r.ID, Err: err})
 		}

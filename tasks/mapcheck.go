@@ -130,7 +130,10 @@ func (m *mapper) load(ctx context.Context) error {
 			return err
 		}
 	}
-	content := folderContent{program: s.Program, shared: s.Shared, files: s.Files, grants: s.Grants}
+	if err := m.chooseAttributes(ctx); err != nil {
+		return err
+	}
+	content := folderContent{program: s.Program, shared: s.Shared, files: s.Files, grants: s.Grants, attributes: m.attributes}
 	if s.Program == nil {
 		if m.template, err = s.parseTemplate(&content); err != nil {
 			return err
@@ -163,6 +166,7 @@ func (m *mapper) jobSpec() *api.JobSpec {
 		Files: s.cellFiles(), Engine: s.Engine}.message()
 	spec.Kind, spec.Handler, spec.Attached, spec.KeepFiles = s.kind().Stated(), s.Handler, m.attachments.message, s.KeepFiles
 	spec.Parameters = s.Program.parameters(s.Call)
+	spec.FileAttributes = m.attributes
 	spec.Argv = s.Command
 	if s.Shell {
 		spec.Argv = []string{argv.Shell, "-c", strings.Join(s.Command, " ")}

@@ -100,7 +100,7 @@ func (m *mapper) scanInput(position uint64, input json.RawMessage) (*parcel, []b
 		}
 		sources[i] = bundle.Source{Name: path.Clean(filepath.ToSlash(name)), Path: filepath.Join(m.spec.InputDir, name)}
 	}
-	p, err := scanParcel(what, sources)
+	p, err := scanParcel(what, sources, m.attributes)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -222,6 +222,9 @@ func (s *fileSender) add(ctx context.Context) error {
 	msg, err := s.request(false)
 	if err != nil {
 		return err
+	}
+	if p.hasAttributes() {
+		needAttributes(msg)
 	}
 	if s.declared != nil && !s.found {
 		if err := s.declare(ctx, msg); err != nil {

@@ -55,11 +55,13 @@ type mapper struct {
 	chunk      int          // fixed number of inputs in a batch, or 0
 	maxAwaited int          // number of tasks whose results may be awaited at once
 	keepInputs bool         // each result has its input
+	out        outFolders   // has no dir unless the map writes the created files
 
 	// check and load set these fields.
 	source      string         // cell of the job, or of its fold
 	template    *argv.Template // of a command
 	attachments attachments    // of the job
+	attributes  bool           // the files keep their modes and the order of their times
 	declared    []byte         // with Here and Reuse: hash of the files of all inputs
 	files       *inputFiles    // nil without Map.InputFiles
 

@@ -102,8 +102,12 @@ type parcel struct {
 }
 
 // scanParcel returns the parcel of a bundle, without reading its files.
-func scanParcel(what string, sources []bundle.Source) (*parcel, error) {
-	list, err := bundle.Scan(sources...)
+func scanParcel(what string, sources []bundle.Source, attributes bool) (*parcel, error) {
+	scan := bundle.Scan
+	if attributes {
+		scan = bundle.ScanWithAttributes
+	}
+	list, err := scan(sources...)
 	if err != nil {
 		return nil, invalid(fmt.Errorf("%s: %w", what, err))
 	}

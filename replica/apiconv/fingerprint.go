@@ -63,6 +63,7 @@ func fingerprintOf(s *scheduler.State, c *scheduler.Submit, q *api.Submit) (*sch
 func comparedWork(w *api.Work, k *kinds.Kind) *api.Work {
 	w = proto.CloneOf(w)
 	w.First, w.KeepFiles, w.Declared = 0, false, nil
+	w.Folders = nil // the first job can have created them
 	if k.Name == kinds.Command {
 		w.Input = nil // a command sees only its arguments
 	}

@@ -56,6 +56,8 @@ func checkProcess(k *kinds.Kind, s *api.Submit) error {
 	switch w := s.Work; {
 	case len(w.Inputs) > 1 && (w.KeepFiles || s.Attached.GetInput() != nil):
 		return fmt.Errorf("the task has %d inputs, but one with input files or output files can have only one", len(w.Inputs))
+	case len(w.Folders) > argv.MaxFolders:
+		return fmt.Errorf("the task names %d folders, the limit is %d", len(w.Folders), argv.MaxFolders)
 	case !k.Has(kinds.Executables):
 		return cmp.Or(argv.Check(w.Argv), argv.CheckEnv(w.Env))
 	case w.Call != "" && len(w.Argv) > 0:

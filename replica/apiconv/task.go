@@ -198,7 +198,7 @@ func InspectedJob(j *scheduler.Job) *api.Job {
 	var spec api.JobSpec
 	if proto.Unmarshal(j.Body, &spec) == nil {
 		v.Spec = &api.JobSpec{Kind: spec.Kind, Call: spec.Call, Handler: spec.Handler, Argv: spec.Argv, KeepFiles: spec.KeepFiles,
-			Parameters: spec.Parameters, Attached: attachedSizes(j.Attached), Here: spec.Here}
+			Parameters: spec.Parameters, FileAttributes: spec.FileAttributes, Attached: attachedSizes(j.Attached), Here: spec.Here}
 	}
 	return v
 }

@@ -1,5 +1,5 @@
 // Package bundle packs files into one value and unpacks them. Equal files always give the same bytes: a
-// bundle has names, contents and executable bits, but no times, owners or links.
+// bundle has names, contents, permissions and the order of the times, but no times, owners or links.
 //
 // The package never holds the content of a bundle in memory, and never trusts one. No name leads outside the
 // folder into which a bundle is unpacked. docs/develop/format.md describes the bytes.
@@ -48,6 +48,7 @@ type Entry struct {
 	Name string // relative, with slashes
 	Kind Kind
 	Size int64
+	Attributes
 }
 
 // CheckName returns an error if a bundle cannot contain the name.
@@ -107,7 +108,8 @@ func Parents(name string) iter.Seq[string] {
 type Index struct {
 	entries    []Entry
 	bytes      int64 // of the contents
-	indexBytes int   // of the encoded entries
+	indexBytes int   // of the encoded entries, without their attributes
+	attributed bool  // an entry has attributes
 	folders    int
 }
 
@@ -123,9 +125,12 @@ func (x *Index) Add(e Entry) error {
 	}
 	folders := x.folders + strings.Count(e.Name[commonPrefix(last, e.Name):], "/")
 	indexBytes := x.indexBytes + entryHeadBytes + len(e.Name)
+	attributed := x.attributed || e.Attributes != Attributes{}
 	switch {
 	case e.Kind > Folder || e.Size < 0 || e.Kind == Folder && e.Size > 0:
 		return fmt.Errorf("%q is neither a file nor a folder", e.Name)
+	case !e.suit(e.Kind):
+		return fmt.Errorf("%q has an invalid mode or rank", e.Name)
 	case e.Name == last:
 		return fmt.Errorf("the name %q occurs twice", e.Name)
 	case inside(e.Name, last):
@@ -138,10 +143,11 @@ func (x *Index) Add(e Entry) error {
 		return limitError(e.Name, MaxFolders, "folders")
 	case e.Size > MaxBytes-x.bytes:
 		return limitError(e.Name, MaxBytes>>20, "MiB")
-	case headBytes+indexBytes > MaxIndexBytes:
+	case headBytes+indexBytes+attributeBytes(attributed)*(len(x.entries)+1) > MaxIndexBytes:
 		return limitError(e.Name, MaxIndexBytes>>20, "MiB of names")
 	}
 	x.entries, x.bytes, x.indexBytes, x.folders = append(x.entries, e), x.bytes+e.Size, indexBytes, folders
+	x.attributed = attributed
 	return nil
 }
 
@@ -153,7 +159,9 @@ func limitError(name string, limit int, unit string) error {
 func (x *Index) Entries() []Entry { return x.entries }
 
 // Size returns the size of the bundle, in bytes.
-func (x *Index) Size() int64 { return int64(headBytes+x.indexBytes) + x.bytes }
+func (x *Index) Size() int64 {
+	return int64(headBytes+x.indexBytes+attributeBytes(x.attributed)*len(x.entries)) + x.bytes
+}
 
 // CheckApart returns an error if the files of an input and the shared files cannot be in one folder. Both lists
 // are in the order of their bundles. They can have folders in common.

@@ -229,23 +229,23 @@ func TestChangedFileIsAnError(t *testing.T) {
 }
 
 func faultyBundles() map[string][]byte {
-	good := forge("x", Entry{"a", File, 3})
+	good := forge("x", Entry{Name: "a", Size: 3})
 	return map[string][]byte{
-		`"../x"`:                     forge("x", Entry{"../x", File, 1}),
-		`"a/../../x"`:                forge("x", Entry{"a/../../x", Folder, 0}),
-		`"/x"`:                       forge("x", Entry{"/x", File, 1}),
-		`"a//b"`:                     forge("x", Entry{"a//b", File, 1}),
-		`name ""`:                    forge("x", Entry{"", File, 1}),
-		`"a\x00"`:                    forge("x", Entry{"a\x00", File, 1}),
-		"256 bytes; the limit":       forge("x", Entry{strings.Repeat("n", 256), File, 1}),
-		"1201 bytes; the limit":      forge("x", Entry{strings.Repeat("n/", 600) + "n", File, 1}),
-		`"a" occurs twice`:           forge("x", Entry{"a", File, 1}, Entry{"a", File, 1}),
-		`"a" is both a file`:         forge("x", Entry{"a", File, 1}, Entry{"a/b", File, 1}),
-		`"a/b" is not in the order`:  forge("x", Entry{"a", File, 1}, Entry{"a.b", File, 1}, Entry{"a/b", File, 1}),
-		`"device" is neither`:        forge("x", Entry{"device", 3, 0}),
-		`"negative" is neither`:      forge("x", Entry{"negative", File, -1}),
-		`"full" is neither`:          forge("x", Entry{"full", Folder, 1}),
-		`"b" there are more than 10`: forge("", Entry{"a", File, 1}, Entry{"b", File, 1<<63 - 1}),
+		`"../x"`:                     forge("x", Entry{Name: "../x", Size: 1}),
+		`"a/../../x"`:                forge("x", Entry{Name: "a/../../x", Kind: Folder}),
+		`"/x"`:                       forge("x", Entry{Name: "/x", Size: 1}),
+		`"a//b"`:                     forge("x", Entry{Name: "a//b", Size: 1}),
+		`name ""`:                    forge("x", Entry{Name: "", Size: 1}),
+		`"a\x00"`:                    forge("x", Entry{Name: "a\x00", Size: 1}),
+		"256 bytes; the limit":       forge("x", Entry{Name: strings.Repeat("n", 256), Size: 1}),
+		"1201 bytes; the limit":      forge("x", Entry{Name: strings.Repeat("n/", 600) + "n", Size: 1}),
+		`"a" occurs twice`:           forge("x", Entry{Name: "a", Size: 1}, Entry{Name: "a", Size: 1}),
+		`"a" is both a file`:         forge("x", Entry{Name: "a", Size: 1}, Entry{Name: "a/b", Size: 1}),
+		`"a/b" is not in the order`:  forge("x", Entry{Name: "a", Size: 1}, Entry{Name: "a.b", Size: 1}, Entry{Name: "a/b", Size: 1}),
+		`"device" is neither`:        forge("x", Entry{Name: "device", Kind: 3}),
+		`"negative" is neither`:      forge("x", Entry{Name: "negative", Size: -1}),
+		`"full" is neither`:          forge("x", Entry{Name: "full", Kind: Folder, Size: 1}),
+		`"b" there are more than 10`: forge("", Entry{Name: "a", Size: 1}, Entry{Name: "b", Size: 1<<63 - 1}),
 		"ends too early":             good[:len(good)-1],
 		"it ends too":                good[:headBytes+3],
 		"bytes after its last":       append(slices.Clone(good), 0),
@@ -263,7 +263,7 @@ func TestFaultyBundlesAreRefused(t *testing.T) {
 		}
 	}
 	broken := fmt.Errorf("the connection: %w", io.EOF)
-	if err := unpack(t.TempDir(), io.MultiReader(bytes.NewReader(forge("x", Entry{"a", File, 1})), iotest.ErrReader(broken))); !errors.Is(err, broken) {
+	if err := unpack(t.TempDir(), io.MultiReader(bytes.NewReader(forge("x", Entry{Name: "a", Size: 1})), iotest.ErrReader(broken))); !errors.Is(err, broken) {
 		t.Errorf("a broken stream: %v", err)
 	}
 }
@@ -309,7 +309,7 @@ func TestCheckApart(t *testing.T) {
 
 // FuzzReader checks that each accepted bundle has only local names, and is the only encoding of its files.
 func FuzzReader(f *testing.F) {
-	f.Add(forge("x", Entry{"a/b", Executable, 2}, Entry{"a.b", File, 0}, Entry{"c", Folder, 0}))
+	f.Add(forge("x", Entry{Name: "a/b", Kind: Executable, Size: 2}, Entry{Name: "a.b"}, Entry{Name: "c", Kind: Folder}))
 	for _, b := range faultyBundles() {
 		f.Add(b)
 	}

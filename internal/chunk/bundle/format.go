@@ -6,15 +6,26 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 )
 
 // A bundle is the magic text and the number of entries, then the entries, then the contents in the same order.
-// An entry is its kind, its size, the length of its name and the name. Numbers are big-endian.
+// An entry is its kind, its size, the length of its name and the name. In the second format, its mode and its rank
+// follow the name. Numbers are big-endian.
 const (
 	magic          = "farmfiles1"
+	secondMagic    = "farmfiles2"
 	headBytes      = len(magic) + 4
 	entryHeadBytes = 1 + 8 + 2
 )
+
+// attributeBytes returns the size of the attributes of each entry.
+func attributeBytes(attributed bool) int {
+	if attributed {
+		return 2 + 4
+	}
+	return 0
+}
 
 // bufferBytes is the greatest size of a buffer for copying.
 const bufferBytes = 128 << 10
@@ -24,11 +35,18 @@ const bufferBytes = 128 << 10
 func (x *Index) Write(w io.Writer, content func(i int, w io.Writer) error) (int64, error) {
 	out := &counter{w: w}
 	buffered := bufio.NewWriterSize(out, int(min(x.Size(), bufferBytes)))
-	b := binary.BigEndian.AppendUint32([]byte(magic), uint32(len(x.entries)))
+	b := []byte(magic)
+	if x.attributed {
+		b = []byte(secondMagic)
+	}
+	b = binary.BigEndian.AppendUint32(b, uint32(len(x.entries)))
 	_, _ = buffered.Write(b) // Flush returns the errors of all writes
 	for _, e := range x.entries {
 		b = binary.BigEndian.AppendUint64(append(b[:0], byte(e.Kind)), uint64(e.Size))
 		b = append(binary.BigEndian.AppendUint16(b, uint16(len(e.Name))), e.Name...)
+		if x.attributed {
+			b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(b, uint16(e.Mode)), e.Rank)
+		}
 		_, _ = buffered.Write(b)
 	}
 	for i, e := range x.entries {
@@ -84,7 +102,8 @@ func NewReader(r io.Reader) (*Reader, error) {
 	if _, err := io.ReadFull(br, b[:headBytes]); err != nil {
 		return nil, tooShort(err)
 	}
-	if string(b[:len(magic)]) != magic {
+	attributed := string(b[:len(magic)]) == secondMagic
+	if !attributed && string(b[:len(magic)]) != magic {
 		return nil, fmt.Errorf("%w: it starts with %q", ErrInvalid, b[:len(magic)])
 	}
 	var x Index
@@ -101,9 +120,18 @@ func NewReader(r io.Reader) (*Reader, error) {
 			return nil, tooShort(err)
 		}
 		e.Name = string(b[:n])
+		if attributed {
+			if _, err := io.ReadFull(br, b[:attributeBytes(true)]); err != nil {
+				return nil, tooShort(err)
+			}
+			e.Attributes = Attributes{fs.FileMode(binary.BigEndian.Uint16(b)), binary.BigEndian.Uint32(b[2:])}
+		}
 		if err := x.Add(e); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
+	}
+	if attributed != x.attributed {
+		return nil, fmt.Errorf("%w: it has the second format, but no attributes", ErrInvalid)
 	}
 	return &Reader{Entries: x.entries, Offset: x.Size() - x.bytes, r: br}, nil
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 )
 
 // maxUnpublished is the number of staged files from which Write waits for the disk.
@@ -88,6 +89,7 @@ func (d *OutDir) Write(o Origin, r *Reader) error {
 		return nil
 	})
 	if err == nil {
+		d.date(files, RecentDates(r.Entries))
 		err = d.enqueue(files)
 	}
 	if err != nil {
@@ -108,6 +110,15 @@ func (d *OutDir) stage(f *staged, content io.Reader) error {
 	err := Create(d.staging.root, temp, io.TeeReader(content, hash))
 	f.sum = contentSum(hash.Sum(nil))
 	return err
+}
+
+// date gives several staged files the order of their times.
+func (d *OutDir) date(files []staged, dates Dates) {
+	for _, f := range files {
+		if f.temp != "" && len(files) > 1 {
+			_ = d.staging.root.Chtimes(f.temp, time.Time{}, dates.Of(f.Entry)) // some file systems refuse this, and the content matters more
+		}
+	}
 }
 
 func (d *OutDir) writeError(f *staged, err error) error {

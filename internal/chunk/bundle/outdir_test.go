@@ -62,7 +62,7 @@ func TestOutDirTakesManyInputsAtOnce(t *testing.T) {
 			name := fmt.Sprintf("d%d/f%d", i%3, i)
 			want[name+"*"] = input + input
 			writers.Go(func() {
-				err := cmp.Or(writeOut(d, input, Entry{name, Executable, 2}, Entry{"same", Folder, 0}), flush(d))
+				err := cmp.Or(writeOut(d, input, Entry{Name: name, Kind: Executable, Size: 2}, Entry{Name: "same", Kind: Folder}), flush(d))
 				if b, _ := os.ReadFile(dir + "/" + name); err != nil || string(b) != input+input {
 					t.Errorf("after Flush %s has %q; %v", name, b, err)
 				}
@@ -79,7 +79,7 @@ func TestOutDirSyncsManyFilesTogether(t *testing.T) {
 	var entries []Entry
 	for i := range maxSingleSyncs + 1 {
 		name := fmt.Sprintf("%03d", i)
-		entries, want[name] = append(entries, Entry{name, File, 1}), "A"
+		entries, want[name] = append(entries, Entry{Name: name, Size: 1}), "A"
 	}
 	d := openOut(t, dir)
 	must(t, writeOut(d, "A", entries...), flush(d))
@@ -167,12 +167,12 @@ func TestOutDirFollowsTheLinksOfItsUser(t *testing.T) {
 func TestOutDirHasNothingOfAnIncompleteBundle(t *testing.T) {
 	dir := t.TempDir()
 	d := openOut(t, dir)
-	entries := []Entry{{"a", File, 1}, {"b", File, 5}}
+	entries := []Entry{{Name: "a", Size: 1}, {Name: "b", Size: 5}}
 	b := forge("x", entries...)
 	r, err := NewReader(bytes.NewReader(b[:len(b)-1]))
 	must(t, err)
 	expectError(t, d.Write(origin("A"), r), `"b" of A`, "ends too early")
-	expectError(t, writeOut(d, "B", Entry{d.staging.name + "/9", File, 1}), "reserved")
+	expectError(t, writeOut(d, "B", Entry{Name: d.staging.name + "/9", Size: 1}), "reserved")
 	must(t, flush(d))
 	expectTree(t, dir, tree{d.staging.name + stagingLock: ""})
 	must(t, writeOut(d, "A", entries...), d.Close())
@@ -184,15 +184,15 @@ func TestOutDirReplacesOnlyFiles(t *testing.T) {
 	must(t, os.Symlink(outside, dir+"/out"), os.Symlink("nowhere", dir+"/broken"), os.Symlink(outside+"/file", dir+"/link"), os.Link(outside+"/file", dir+"/hard"),
 		os.Symlink(outside, dir+"/"+stagingPrefix+"x"), syscall.Mkfifo(dir+"/pipe", 0o600))
 	for e, want := range map[Entry]string{
-		{"out", File, 1}: "a folder has that name", {"broken/file", File, 1}: "leads to no folder",
-		{"pipe", File, 1}: "a named pipe has that name", {"folder", File, 1}: "a folder has that name", {"folder/x/y", File, 1}: "not a directory",
+		{Name: "out", Size: 1}: "a folder has that name", {Name: "broken/file", Size: 1}: "leads to no folder",
+		{Name: "pipe", Size: 1}: "a named pipe has that name", {Name: "folder", Size: 1}: "a folder has that name", {Name: "folder/x/y", Size: 1}: "not a directory",
 	} {
 		d := openOut(t, dir)
 		must(t, writeOut(d, "A", e))
 		expectError(t, d.Close(), want, fmt.Sprintf("%q of A", e.Name))
 	}
 	d := openOut(t, dir)
-	must(t, writeOut(d, "A", Entry{"hard", File, 1}, Entry{"link", File, 1}), d.Close())
+	must(t, writeOut(d, "A", Entry{Name: "hard", Size: 1}, Entry{Name: "link", Size: 1}), d.Close())
 	expectTree(t, dir, tree{"folder/x": "", "hard": "A", "link": "A"})
 	expectTree(t, outside, tree{"file": "old"})
 }
@@ -200,10 +200,10 @@ func TestOutDirReplacesOnlyFiles(t *testing.T) {
 const killedOutDir = "FARM_TEST_OUT_DIR"
 
 func TestOutDirAfterAKill(t *testing.T) {
-	entries := []Entry{{"big", File, 1 << 20}}
+	entries := []Entry{{Name: "big", Size: 1 << 20}}
 	if dir := os.Getenv(killedOutDir); dir != "" {
 		d := openOut(t, dir)
-		must(t, writeOut(d, "A", Entry{"first", File, 1}), flush(d))
+		must(t, writeOut(d, "A", Entry{Name: "first", Size: 1}), flush(d))
 		half := bytes.NewReader(forge("B", entries...)[:1<<19])
 		r, err := NewReader(io.MultiReader(half, announcer{}, os.Stdin))
 		must(t, err)
@@ -225,7 +225,7 @@ func TestOutDirAfterAKill(t *testing.T) {
 		t.Fatalf("the child said %q, and has written %.10q", line, before)
 	}
 	d := openOut(t, dir)
-	must(t, writeOut(d, "A", Entry{"first", File, 1}), writeOut(d, "B", entries...), d.Close())
+	must(t, writeOut(d, "A", Entry{Name: "first", Size: 1}), writeOut(d, "B", entries...), d.Close())
 	expectTree(t, dir, tree{"first": "A", "big": strings.Repeat("B", 1<<20)})
 }
 
@@ -239,7 +239,7 @@ func (announcer) Read([]byte) (int, error) {
 func BenchmarkOutDirWithTinyFiles(b *testing.B) {
 	d := openOut(b, b.TempDir())
 	for i := range b.N {
-		must(b, writeOut(d, "x", Entry{fmt.Sprintf("%d/%d", i/1000, i), File, 100}))
+		must(b, writeOut(d, "x", Entry{Name: fmt.Sprintf("%d/%d", i/1000, i), Size: 100}))
 	}
 	must(b, d.Close())
 }

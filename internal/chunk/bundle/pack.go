@@ -35,6 +35,7 @@ type List struct {
 type scanned struct {
 	Entry
 	path    string
+	mode    fs.FileMode // 0 unless it is a file on disk
 	version version
 	content []byte // if path is empty
 }
@@ -46,6 +47,21 @@ func Scan(sources ...Source) (*List, error) {
 	if err != nil {
 		return nil, err
 	}
+	return l.indexed()
+}
+
+// ScanWithAttributes is like Scan, but the files on disk keep their attributes.
+func ScanWithAttributes(sources ...Source) (*List, error) {
+	l, err := find(sources)
+	if err != nil {
+		return nil, err
+	}
+	l.addAttributes()
+	return l.indexed()
+}
+
+// indexed returns a list from find with its index.
+func (l *List) indexed() (*List, error) {
 	for _, f := range l.files {
 		if err := l.index.Add(f.Entry); err != nil {
 			return nil, err
@@ -60,6 +76,7 @@ func Dump(w io.Writer, sources ...Source) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+	l.addAttributes()
 	out := &counter{w: w}
 	for _, f := range l.files {
 		_, err := fmt.Fprintf(out, "%#v\n", f.Entry)
@@ -80,7 +97,7 @@ func find(sources []Source) (*List, error) {
 		var err error
 		s.project = source.Project
 		if source.Path == "" {
-			err = s.add(scanned{Entry: Entry{source.Name, File, int64(len(source.Content))}, content: source.Content})
+			err = s.add(scanned{Entry: Entry{Name: source.Name, Size: int64(len(source.Content))}, content: source.Content})
 		} else {
 			err = s.scan(source.Path, source.Name, nil)
 		}
@@ -128,7 +145,8 @@ func (s *scanner) scan(file, name string, above []fs.FileInfo) error {
 	case !info.Mode().IsRegular():
 		return fmt.Errorf("%q is %s; farm sends only regular files and folders", file, Describe(info.Mode()))
 	}
-	return s.add(scanned{Entry: Entry{name, KindOf(info.Mode()), info.Size()}, path: file, version: versionOf(info)})
+	e := Entry{Name: name, Kind: KindOf(info.Mode()), Size: info.Size()}
+	return s.add(scanned{Entry: e, path: file, mode: ModeOf(info.Mode()), version: versionOf(info)})
 }
 
 func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.FileInfo) error {
@@ -137,7 +155,7 @@ func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.F
 	}
 	children, err := os.ReadDir(folder)
 	children = slices.DeleteFunc(children, func(c fs.DirEntry) bool {
-		omit := s.project && (c.Name() == ".farm" || c.Name() == ".git" && len(above) == 0)
+		omit := s.project && (c.Name() == ".farm" || c.Name() == ".farm-here" || c.Name() == ".git" && len(above) == 0)
 		if omit {
 			s.omitted = append(s.omitted, path.Join(name, c.Name()))
 		}
@@ -217,7 +235,7 @@ func (l *List) Stamp() (sum [sha256.Size]byte, changed time.Time) {
 	h := sha256.New()
 	var newest int64
 	for _, f := range l.files {
-		_, _ = fmt.Fprintf(h, "%q %d %d %d %d\n", f.Name, f.Kind, f.Size, f.version, len(f.content)) // a hash has no errors
+		_, _ = fmt.Fprintf(h, "%q %d %d %d %d %d\n", f.Name, f.Kind, f.Size, f.Attributes, f.version, len(f.content)) // a hash has no errors
 		_, _ = h.Write(f.content)
 		newest = max(newest, f.version.changed)
 		if f.version.changed == 0 && f.path != "" && f.Kind != Folder {

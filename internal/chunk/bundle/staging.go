@@ -128,6 +128,7 @@ func (s *staging) copyIn(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	_ = to.Chmod(info.Mode().Perm()) // as in Create
 	_, err = io.Copy(to, from)
 	return name, cmp.Or(err, s.root.Chtimes(name, time.Time{}, info.ModTime()), to.Sync(), to.Close())
 }

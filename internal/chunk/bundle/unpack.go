@@ -1,6 +1,7 @@
 package bundle
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"io/fs"
@@ -9,7 +10,7 @@ import (
 )
 
 // Create creates the file or folder of an entry below root, with its missing parent folders. It fails if the
-// file exists. The permissions follow the umask.
+// file exists. The permissions follow the umask, unless the entry has a mode.
 func Create(root *os.Root, e Entry, content io.Reader) error {
 	if e.Kind == Folder {
 		return root.MkdirAll(e.Name, 0o777)
@@ -18,6 +19,7 @@ func Create(root *os.Root, e Entry, content io.Reader) error {
 	if e.Kind == Executable {
 		perm = 0o777
 	}
+	perm = cmp.Or(e.Mode, perm)
 	var f *os.File
 	err := withParents(root, e.Name, func() (err error) {
 		f, err = root.OpenFile(e.Name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
@@ -28,6 +30,9 @@ func Create(root *os.Root, e Entry, content io.Reader) error {
 	}
 	// The wrapper hides ReadFrom, which would allocate a buffer of its own for each tiny file.
 	_, err = io.CopyBuffer(struct{ io.Writer }{f}, content, make([]byte, min(e.Size+1, bufferBytes)))
+	if e.Mode != 0 {
+		_ = f.Chmod(e.Mode) // some file systems have no modes, and the file is at least as private
+	}
 	return errors.Join(err, f.Close())
 }
 

@@ -1,6 +1,7 @@
 package kinds
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -94,6 +95,18 @@ func FolderIn(needs []string) string {
 	}
 	return ""
 }
+
+// WithLevel returns sorted needs together with the capability of a level.
+func WithLevel(needs []string, level uint64) []string {
+	need := LevelCapability(level)
+	if i, found := slices.BinarySearch(needs, need); !found {
+		return slices.Insert(slices.Clone(needs), i, need)
+	}
+	return needs
+}
+
+// AttributesLevel is the level of the workers that read bundles with attributes, and that create the folders of a task.
+const AttributesLevel = 4
 
 // noSandboxPrefix begins the capability of a worker that runs programs and commands without the sandbox. No task needs it.
 const noSandboxPrefix = "no-sandbox:"

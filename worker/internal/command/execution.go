@@ -111,7 +111,8 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 		return none, err
 	}
 	defer x.closeMark()
-	contents := workdir.Contents{Shared: a.SharedFiles(), Input: a.Assign.GetAttached().GetInput(), Links: x.grants.Links()}
+	contents := workdir.Contents{Shared: a.SharedFiles(), Input: a.Assign.GetAttached().GetInput(), Links: x.grants.Links(),
+		Folders: a.Work.Folders, Attributes: a.Work.FileAttributes}
 	folder, err := a.TakeFolder(x.ctx, x.cfg.Dir, contents)
 	if err != nil {
 		return none, cmp.Or(context.Cause(x.ctx), err)

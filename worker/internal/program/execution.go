@@ -220,7 +220,7 @@ func (x *execution) findLostFile() {
 
 // contents returns the files and links of the private folder.
 func (x *execution) contents() workdir.Contents {
-	return workdir.Contents{Shared: x.attached.Shared, Input: x.attached.Input, Links: x.grants.Links()}
+	return workdir.Contents{Shared: x.attached.Shared, Input: x.attached.Input, Links: x.grants.Links(), Attributes: x.attempt.Work.FileAttributes}
 }
 
 // prepare gives the attempt a process with a prepared folder.

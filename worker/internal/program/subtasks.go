@@ -105,6 +105,10 @@ func (x *execution) submit(body []byte) (string, error) {
 func (x *execution) addProgram(m *api.Submit) {
 	m.Kind = string(kinds.Program)
 	m.Needs = slices.Sorted(slices.Values(slices.Concat(m.Needs, x.attempt.Assign.Grants)))
+	m.Work.FileAttributes = x.attempt.Work.FileAttributes
+	if m.Work.FileAttributes && x.attached.Shared != nil { // an earlier worker may be unable to read that bundle
+		m.Needs = kinds.WithLevel(m.Needs, kinds.AttributesLevel)
+	}
 	if m.Job == "" {
 		m.Attached = &api.Attachments{Program: x.attached.Program, Shared: x.attached.Shared}
 		return

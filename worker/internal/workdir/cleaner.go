@@ -38,7 +38,7 @@ func (f *Folder) Mark() error {
 }
 
 func (f *Folder) dateMark() error {
-	at := earlier()
+	at := earlier().Add(-2 * datedSpan)
 	return os.Chtimes(f.mark, at, at)
 }
 

@@ -78,6 +78,9 @@ func (c *collector) list() error {
 		return err
 	}
 	slices.SortFunc(c.found, func(a, b output) int { return bundle.Compare(a.Name, b.Name) })
+	if c.attributes {
+		c.addAttributes()
+	}
 	for _, o := range c.found {
 		if err := c.index.Add(o.Entry); err != nil {
 			return taskErrorf("cannot keep the created files: %w", err)
@@ -132,7 +135,8 @@ func (c *collector) examine(folder openFolder, base, name string) error {
 		return err
 	case s.isFile():
 		e := bundle.Entry{Name: name, Kind: bundle.KindOf(fs.FileMode(s.mode)), Size: s.size}
-		if p == nil || e != p.Entry || s.id != p.stamp.id || s.modified != p.stamp.modified || !c.hasContent(folder.fd, base, s, p) {
+		if p == nil || p.Kind != e.Kind || p.Size != e.Size || c.attributes && s.mode != p.stamp.mode ||
+			s.id != p.stamp.id || s.modified != p.stamp.modified || !c.hasContent(folder.fd, base, s, p) {
 			c.found = append(c.found, output{e, s})
 			if c.oneFile {
 				return errFoundFile

@@ -39,7 +39,8 @@ type Folder struct {
 	sharedEntries []bundle.Entry
 	shared, input map[string]*placed // by name, also for the folders of files
 	links         map[string]string
-	sweeps        int // number of the last sweep
+	attributes    bool // as in Contents
+	sweeps        int  // number of the last sweep
 
 	newest int64 // the greatest change time of the placed files
 	clock  int64 // a time of the file system before the call began

@@ -24,13 +24,20 @@ import (
 type Contents struct {
 	Shared, Input *api.Manifest     // bundles; can be nil
 	Links         map[string]string // paths of granted folders, by their names in the folder
+	Folders       []string          // further folders, unless a file or link is in their place
+	Attributes    bool              // Collect keeps the modes of the files and the order of their times
 }
+
+// datedSpan is the time within which the files of a bundle seem to have been written. The shared files have the span
+// before that of the input.
+const datedSpan = time.Minute
 
 // placed is a file or a folder that the worker has put into a Folder.
 type placed struct {
 	bundle.Entry
-	offset  int64  // of the content in its bundle
-	sum     uint64 // of the content
+	offset  int64     // of the content in its bundle
+	sum     uint64    // of the content
+	date    time.Time // of its last modification
 	stamp   stamp
 	present int // the last sweep after which it was in its place
 }
@@ -64,8 +71,34 @@ func (f *Folder) Prepare(ctx context.Context, c Contents) error {
 		}
 		return err
 	}
-	f.sharedKey = key
-	return cmp.Or(f.placeLinks(c.Links), f.readClock())
+	f.sharedKey, f.attributes = key, c.Attributes
+	return cmp.Or(f.placeLinks(c.Links), f.placeFolders(c.Folders), f.readClock())
+}
+
+// placeFolders creates folders as if they belonged to the input.
+func (f *Folder) placeFolders(names []string) error {
+	for _, name := range names {
+		if err := bundle.CheckName(name); err != nil {
+			return &TaskError{err, true}
+		}
+		for folder := range bundle.Parents(name + "/") {
+			p := f.placedAt(folder)
+			if f.links[folder] != "" || p != nil && p.Kind != bundle.Folder {
+				break
+			}
+			if p != nil {
+				continue
+			}
+			if err := os.Mkdir(f.path+"/"+folder, 0o777); err != nil {
+				return err
+			}
+			if f.input == nil {
+				f.input = map[string]*placed{}
+			}
+			f.input[folder] = &placed{Entry: bundle.Entry{Name: folder, Kind: bundle.Folder}}
+		}
+	}
+	return nil
 }
 
 func (f *Folder) placeBundles(ctx context.Context, c Contents) error {
@@ -99,7 +132,7 @@ func (f *Folder) placeBundles(ctx context.Context, c Contents) error {
 		if err := bundle.CheckApart(r.Entries, f.sharedEntries); err != nil {
 			return &TaskError{err, true}
 		}
-		f.input, err = f.unpack(root, r)
+		f.input, err = f.unpack(root, r, earlier())
 	}
 	if err != nil {
 		return fmt.Errorf("input files: %w", err)
@@ -123,7 +156,7 @@ func (f *Folder) placeShared(ctx context.Context, root *os.Root, m *api.Manifest
 		var r *bundle.Reader
 		if r, err = bundle.NewReader(cancellable{ctx, file}); err == nil {
 			f.sharedEntries = r.Entries
-			f.shared, err = f.unpack(root, r)
+			f.shared, err = f.unpack(root, r, earlier().Add(-datedSpan))
 		}
 	}
 	for _, p := range missing {
@@ -137,8 +170,9 @@ func (f *Folder) placeShared(ctx context.Context, root *os.Root, m *api.Manifest
 	return err
 }
 
-// unpack places all files of a bundle.
-func (f *Folder) unpack(root *os.Root, r *bundle.Reader) (map[string]*placed, error) {
+// unpack places all files of a bundle. newest is the time of the last one.
+func (f *Folder) unpack(root *os.Root, r *bundle.Reader, newest time.Time) (map[string]*placed, error) {
+	dates := bundle.NewDates(r.Entries, newest, datedSpan)
 	all := make(map[string]*placed, len(r.Entries))
 	return all, r.Each(func(e bundle.Entry, content io.Reader) error {
 		for parent := range bundle.Parents(e.Name) {
@@ -146,7 +180,10 @@ func (f *Folder) unpack(root *os.Root, r *bundle.Reader) (map[string]*placed, er
 				all[parent] = &placed{Entry: bundle.Entry{Name: parent, Kind: bundle.Folder}, present: f.sweeps}
 			}
 		}
-		all[e.Name] = &placed{Entry: e, offset: r.Offset}
+		if e.Mode == 0 && e.Kind != bundle.Folder {
+			e.Mode = e.Kind.UsualMode() // whatever the umask of this worker is
+		}
+		all[e.Name] = &placed{Entry: e, offset: r.Offset, date: dates.Of(e)}
 		return f.place(root, all[e.Name], content)
 	})
 }
@@ -158,7 +195,7 @@ func (f *Folder) place(root *os.Root, p *placed, content io.Reader) (err error) 
 	if err := bundle.Create(root, p.Entry, io.TeeReader(content, sum)); err != nil || p.Kind == bundle.Folder {
 		return err
 	}
-	if err := root.Chtimes(p.Name, time.Time{}, earlier()); err != nil {
+	if err := root.Chtimes(p.Name, time.Time{}, p.date); err != nil {
 		return err
 	}
 	p.sum = sum.Sum64()

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+	"time"
 
 	"farm/api"
 	"farm/internal/chunk/bundle"
@@ -25,20 +26,28 @@ func (f *Folder) Restore(ctx context.Context, m *api.Manifest) error {
 	if err != nil {
 		return err
 	}
+	dates := bundle.RecentDates(r.Entries)
 	return r.Each(func(e bundle.Entry, content io.Reader) error {
-		if err := makeWay(root, e); err != nil {
+		if err := restoreEntry(root, e, content); err != nil || e.Kind == bundle.Folder {
 			return err
 		}
-		if file := openOwnFile(root, e); file != nil {
-			return overwrite(file, e, content)
-		}
-		if e.Kind != bundle.Folder {
-			if err := root.RemoveAll(e.Name); err != nil {
-				return err
-			}
-		}
-		return bundle.Create(root, e, content)
+		return root.Chtimes(e.Name, time.Time{}, dates.Of(e))
 	})
+}
+
+func restoreEntry(root *os.Root, e bundle.Entry, content io.Reader) error {
+	if err := makeWay(root, e); err != nil {
+		return err
+	}
+	if file := openOwnFile(root, e); file != nil {
+		return overwrite(file, e, content)
+	}
+	if e.Kind != bundle.Folder {
+		if err := root.RemoveAll(e.Name); err != nil {
+			return err
+		}
+	}
+	return bundle.Create(root, e, content)
 }
 
 // makeWay removes a file or link in the place of a folder that an entry needs.
@@ -78,6 +87,9 @@ func overwrite(file *os.File, e bundle.Entry, content io.Reader) error {
 	err = errors.Join(err, file.Truncate(e.Size))
 	if info, statErr := file.Stat(); statErr == nil && bundle.KindOf(info.Mode()) != e.Kind {
 		err = errors.Join(err, file.Chmod(info.Mode()^fs.FileMode(0o100)))
+	}
+	if e.Mode != 0 {
+		err = errors.Join(err, file.Chmod(e.Mode))
 	}
 	return errors.Join(err, file.Close())
 }

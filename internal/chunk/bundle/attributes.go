@@ -1,0 +1,99 @@
+package bundle
+
+import (
+	"io/fs"
+	"slices"
+	"time"
+)
+
+// Attributes are the permissions of a file and its place in the order of the modification times. A bundle never has
+// the times themselves, so touching a file changes the bundle only if it changes that order.
+//
+// If any entry has attributes, the bundle has the second format, which the release 0959399 cannot read.
+type Attributes struct {
+	Mode fs.FileMode // permissions, which include reading for the owner; 0: the usual ones of the kind
+	Rank uint32      // number of different times in the bundle before that of the file
+}
+
+// UsualMode returns the permissions that most files of the kind have.
+func (k Kind) UsualMode() fs.FileMode {
+	if k == File {
+		return 0o644
+	}
+	return 0o755
+}
+
+// ModeOf returns the part of a file's mode that a bundle can have.
+func ModeOf(mode fs.FileMode) fs.FileMode { return mode.Perm() | 0o400 }
+
+// suit reports whether an entry of a kind can have the attributes.
+func (a Attributes) suit(k Kind) bool {
+	if k == Folder {
+		return a == Attributes{}
+	}
+	return a.Rank < MaxFiles && (a.Mode == 0 || a.Mode == ModeOf(a.Mode) && KindOf(a.Mode) == k)
+}
+
+// Order is the different modification times of some files, sorted.
+type Order []int64
+
+// NewOrder returns the order of some times. It changes the slice.
+func NewOrder(times []int64) Order {
+	slices.Sort(times)
+	return slices.Compact(times)
+}
+
+// Rank returns the rank of one of the times.
+func (o Order) Rank(time int64) uint32 {
+	i, _ := slices.BinarySearch(o, time)
+	return uint32(i)
+}
+
+// Dates gives modification times to the files of a bundle.
+type Dates struct {
+	oldest time.Time
+	step   time.Duration
+}
+
+// NewDates returns times within a span that ends at newest. They are a second apart if they fit, because some programs
+// compare only seconds.
+func NewDates(entries []Entry, newest time.Time, span time.Duration) Dates {
+	var last uint32
+	for _, e := range entries {
+		last = max(last, e.Rank)
+	}
+	step := min(time.Second, span/time.Duration(last+1))
+	return Dates{newest.Add(-step * time.Duration(last)), step}
+}
+
+// RecentDates returns the times for files that have just been created. They must not look older than their sources.
+func RecentDates(entries []Entry) Dates {
+	return NewDates(entries, time.Now(), time.Duration(len(entries))*time.Microsecond)
+}
+
+// Of returns the time of an entry.
+func (d Dates) Of(e Entry) time.Time { return d.oldest.Add(d.step * time.Duration(e.Rank)) }
+
+// addAttributes gives the files on disk their attributes.
+func (l *List) addAttributes() {
+	var times []int64
+	for _, f := range l.files {
+		if f.mode != 0 {
+			times = append(times, f.version.modified)
+		}
+	}
+	order := NewOrder(times)
+	for i := range l.files {
+		f := &l.files[i]
+		if f.mode == 0 {
+			continue
+		}
+		f.Rank = order.Rank(f.version.modified)
+		if f.mode != f.Kind.UsualMode() {
+			f.Mode = f.mode
+		}
+	}
+}
+
+// HasAttributes reports whether the bundle has the second format.
+func (l *List) HasAttributes() bool { return l.index.attributed }

@@ -1,0 +1,82 @@
+package argv
+
+import (
+	"encoding/json"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// pathEnds are the characters that separate a path from other text, in a script or in an argument such as --out=a/b.
+const pathEnds = "\t\n `;&|<>()=,:"
+
+// MaxFolders is the greatest number of folders that a worker creates for a command.
+const MaxFolders = 100
+
+// token is a part of a command line between two of pathEnds. Values never end one.
+type token struct {
+	text     string
+	hasValue bool
+}
+
+// Folders returns the relative folders that the line for an input names, and expects to exist. These are the part of
+// a path before its last slash, and a fixed word after an option, as in -o reports. Any other word may be something
+// that the command creates. A line with mkdir expects no folders.
+func (t *Template) Folders(input json.RawMessage, number int64) ([]string, error) {
+	line, err := t.fill(input, number)
+	if err != nil {
+		return nil, err
+	}
+	var folders []string
+	previous := ""
+	for _, tok := range tokens(line) {
+		if !tok.hasValue && path.Base(tok.text) == "mkdir" {
+			return nil, nil
+		}
+		folder, _ := path.Split(tok.text)
+		if !tok.hasValue && strings.HasPrefix(previous, "-") {
+			folder = tok.text
+		}
+		if folder = path.Clean(folder); folder != "." && filepath.IsLocal(folder) {
+			folders = append(folders, folder)
+		}
+		previous = tok.text
+	}
+	slices.Sort(folders)
+	return slices.Compact(folders), nil
+}
+
+func tokens(line [][]word) []token {
+	all := []token{{}}
+	add := func(parts []string, isValue bool) {
+		for i, part := range parts {
+			if i > 0 {
+				all = append(all, token{})
+			}
+			last := &all[len(all)-1]
+			last.text += part
+			last.hasValue = last.hasValue || isValue
+		}
+	}
+	for _, arg := range line {
+		for _, w := range arg {
+			if w.isValue {
+				add(w.values, true)
+			} else {
+				add(strings.Split(separated.Replace(w.text), " "), false)
+			}
+		}
+		all = append(all, token{})
+	}
+	return slices.DeleteFunc(all, func(t token) bool { return t.text == "" })
+}
+
+// separated replaces each of pathEnds by a space. Quotes vanish, because a path goes on after them.
+var separated = func() *strings.Replacer {
+	pairs := []string{`"`, "", "'", ""}
+	for _, c := range pathEnds {
+		pairs = append(pairs, string(c), " ")
+	}
+	return strings.NewReplacer(pairs...)
+}()

@@ -1,0 +1,59 @@
+package tasks
+
+import (
+	"encoding/json"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"unicode/utf8"
+
+	"farm/api"
+	"farm/internal/chunk/bundle"
+	"farm/internal/work/argv"
+)
+
+// maxKnownFolders is the number of folders whose existence an outFolders remembers.
+const maxKnownFolders = 10_000
+
+// outFolders finds the folders of ResultOptions.OutDir that commands name. They are no part of a bundle, because
+// a job creates some of them itself, and must still be the same job when it is continued.
+type outFolders struct {
+	dir    string
+	exists map[string]bool // the first look counts, so that the files of early inputs do not change later runs
+}
+
+// addTo lets the worker create the folders that the command of a submission names.
+func (o *outFolders) addTo(msg *api.Submit, line *argv.Template, input json.RawMessage) error {
+	named, err := line.Folders(input, int64(msg.Work.First)+1)
+	if err != nil {
+		return invalid(err)
+	}
+	var folders []string
+	for _, name := range named {
+		for name != "." && !o.has(name) {
+			name = path.Dir(name)
+		}
+		if name != "." && !slices.Contains(folders, name) && len(folders) < argv.MaxFolders {
+			folders = append(folders, name)
+		}
+	}
+	if len(folders) > 0 {
+		msg.Work.Folders = folders
+		needAttributes(msg)
+	}
+	return nil
+}
+
+func (o *outFolders) has(name string) bool {
+	exists, known := o.exists[name]
+	if known {
+		return exists
+	}
+	info, err := os.Stat(o.dir + string(filepath.Separator) + name)
+	exists = err == nil && info.IsDir() && utf8.ValidString(name) && bundle.CheckName(name) == nil
+	if len(o.exists) < maxKnownFolders {
+		o.exists[name] = exists
+	}
+	return exists
+}

@@ -1,0 +1,50 @@
+package workdir
+
+import (
+	"io/fs"
+
+	"farm/internal/chunk/bundle"
+)
+
+// addAttributes gives the found files their attributes. A new file with the permissions that follow from the umask of the
+// worker gets no mode, so that it follows the umask of the client instead.
+func (c *collector) addAttributes() {
+	var times []int64
+	for _, o := range c.found {
+		if o.Kind != bundle.Folder {
+			times = append(times, o.stamp.modified)
+		}
+	}
+	order, received := bundle.NewOrder(times), c.unusualModes()
+	for i := range c.found {
+		o := &c.found[i]
+		if o.Kind == bundle.Folder {
+			continue
+		}
+		o.Rank = order.Rank(o.stamp.modified)
+		mode := bundle.ModeOf(fs.FileMode(o.stamp.mode))
+		if mode != c.newMode(o.Kind) || received[mode] || c.placedAt(o.Name) != nil {
+			o.Mode = mode
+		}
+	}
+}
+
+// newMode returns the permissions that the umask of the worker gives to a new file.
+func (f *Folder) newMode(k bundle.Kind) fs.FileMode {
+	mode := fs.FileMode(f.work.mode).Perm()
+	if k == bundle.File {
+		return mode &^ 0o111
+	}
+	return mode
+}
+
+// unusualModes returns such modes of the input's files. A call may have copied one, as gzip does.
+func (f *Folder) unusualModes() map[fs.FileMode]bool {
+	modes := map[fs.FileMode]bool{}
+	for _, p := range f.input {
+		if p.Mode != p.Kind.UsualMode() {
+			modes[p.Mode] = true
+		}
+	}
+	return modes
+}
