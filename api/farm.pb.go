@@ -1805,12 +1805,15 @@ type Work struct {
 	ReadAt uint64 `protobuf:"varint,262,opt,name=read_at,json=readAt,proto3" json:"read_at,omitempty"`
 	// For a program without call: the arguments of its function main. For a command: its name and its
 	// arguments, which the worker uses as they are.
-	Argv          []string `protobuf:"bytes,500,rep,name=argv,proto3" json:"argv,omitempty"`
-	Env           []string `protobuf:"bytes,501,rep,name=env,proto3" json:"env,omitempty"`                               // further variables of a command, as NAME=VALUE and sorted
-	KeepFiles     bool     `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // the files that the attempt creates belong to its result; the task has at most one input
-	Declared      []byte   `protobuf:"bytes,940,opt,name=declared,proto3" json:"declared,omitempty"`                     // with JobSpec.here: hash of the files on which the result depends; Submit.reuse needs it
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Argv      []string `protobuf:"bytes,500,rep,name=argv,proto3" json:"argv,omitempty"`
+	Env       []string `protobuf:"bytes,501,rep,name=env,proto3" json:"env,omitempty"`                               // further variables of a command, as NAME=VALUE and sorted
+	KeepFiles bool     `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // the files that the attempt creates belong to its result; the task has at most one input
+	Declared  []byte   `protobuf:"bytes,940,opt,name=declared,proto3" json:"declared,omitempty"`                     // with JobSpec.here: hash of the files on which the result depends; Submit.reuse needs it
+	// Bundles can have attributes, in both directions. A task that gets such a bundle must need level:4.
+	FileAttributes bool     `protobuf:"varint,941,opt,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty"`
+	Folders        []string `protobuf:"bytes,942,rep,name=folders,proto3" json:"folders,omitempty"` // for a command: folders to create in its own; the task must need level:4
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Work) Reset() {
@@ -1972,6 +1975,20 @@ func (x *Work) GetKeepFiles() bool {
 func (x *Work) GetDeclared() []byte {
 	if x != nil {
 		return x.Declared
+	}
+	return nil
+}
+
+func (x *Work) GetFileAttributes() bool {
+	if x != nil {
+		return x.FileAttributes
+	}
+	return false
+}
+
+func (x *Work) GetFolders() []string {
+	if x != nil {
+		return x.Folders
 	}
 	return nil
 }
@@ -4387,15 +4404,16 @@ type JobSpec struct {
 	Engine string `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"` // as in Work; for a fold it matters only if the namespace is empty
 	// Kind and handler of the job's tasks, as in Submit and Work; from feature level 3. If that kind has
 	// no code, source and files are only for the fold.
-	Kind          string       `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
-	Handler       string       `protobuf:"bytes,341,opt,name=handler,proto3" json:"handler,omitempty"`
-	Attached      *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                     // for each task of the job except its folds; without input
-	Argv          []string     `protobuf:"bytes,501,rep,name=argv,proto3" json:"argv,omitempty"`                             // for commands: the line from which those of the tasks are made
-	KeepFiles     bool         `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // as in the Work of each task
-	Parameters    []string     `protobuf:"bytes,524,rep,name=parameters,proto3" json:"parameters,omitempty"`                 // for programs: the names of the parameters of call, if it has several
-	Here          *Here        `protobuf:"bytes,740,opt,name=here,proto3" json:"here,omitempty"`                             // for commands that run in the folder of the client; from feature level 4
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Kind           string       `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
+	Handler        string       `protobuf:"bytes,341,opt,name=handler,proto3" json:"handler,omitempty"`
+	Attached       *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                    // for each task of the job except its folds; without input
+	Argv           []string     `protobuf:"bytes,501,rep,name=argv,proto3" json:"argv,omitempty"`                                            // for commands: the line from which those of the tasks are made
+	KeepFiles      bool         `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"`                // as in the Work of each task
+	Parameters     []string     `protobuf:"bytes,524,rep,name=parameters,proto3" json:"parameters,omitempty"`                                // for programs: the names of the parameters of call, if it has several
+	Here           *Here        `protobuf:"bytes,740,opt,name=here,proto3" json:"here,omitempty"`                                            // for commands that run in the folder of the client; from feature level 4
+	FileAttributes bool         `protobuf:"varint,941,opt,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty"` // as in the Work of each task
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *JobSpec) Reset() {
@@ -4531,6 +4549,13 @@ func (x *JobSpec) GetHere() *Here {
 		return x.Here
 	}
 	return nil
+}
+
+func (x *JobSpec) GetFileAttributes() bool {
+	if x != nil {
+		return x.FileAttributes
+	}
+	return false
 }
 
 // Here describes the folder of a client. The tasks that run there have a need that begins with "folder:".
@@ -14434,7 +14459,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\x9a\x05\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xdf\x05\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -14456,7 +14481,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x03env\x18\xf5\x03 \x03(\tR\x03env\x12\x1e\n" +
 	"\n" +
 	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x12\x1b\n" +
-	"\bdeclared\x18\xac\a \x01(\fR\bdeclared\x1a7\n" +
+	"\bdeclared\x18\xac\a \x01(\fR\bdeclared\x12(\n" +
+	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x12\x19\n" +
+	"\afolders\x18\xae\a \x03(\tR\afolders\x1a7\n" +
 	"\tArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -14654,7 +14681,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"?\n" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
-	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\x9a\x04\n" +
+	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xc4\x04\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -14673,7 +14700,8 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"parameters\x18\x8c\x04 \x03(\tR\n" +
 	"parameters\x12\"\n" +
-	"\x04here\x18\xe4\x05 \x01(\v2\r.farm.v1.HereR\x04here\x1a8\n" +
+	"\x04here\x18\xe4\x05 \x01(\v2\r.farm.v1.HereR\x04here\x12(\n" +
+	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -51,6 +51,9 @@ func (o *outFolders) has(name string) bool {
 		return exists
 	}
 	info, err := os.Stat(o.dir + string(filepath.Separator) + name)
+	if err != nil && argv.IsWithin(name, o.dir) { // the command names the folder as its user sees it
+		info, err = os.Stat(name)
+	}
 	exists = err == nil && info.IsDir() && utf8.ValidString(name) && bundle.CheckName(name) == nil
 	if len(o.exists) < maxKnownFolders {
 		o.exists[name] = exists

@@ -69,10 +69,14 @@ func (c *allowance) checkOpen() error {
 
 // capabilities returns those of the grants, and the one that shows a worker without the sandbox.
 func (c *allowance) capabilities() []string {
-	if c.plain == nil {
-		return c.grants.Capabilities()
+	list := c.grants.Capabilities()
+	if len(c.kinds) > 0 { // the leader adds this only for worker machines, but the worker of a node needs it too
+		list = append(list, kinds.LevelCapability(kinds.AttributesLevel))
 	}
-	return append(c.grants.Capabilities(), kinds.NoSandboxCapability(c.plain.Owner))
+	if c.plain != nil {
+		list = append(list, kinds.NoSandboxCapability(c.plain.Owner))
+	}
+	return list
 }
 
 // warnOfPlain logs one line if the work runs without the sandbox.

@@ -1,6 +1,13 @@
 package main
 
-import "testing"
+import (
+	"cmp"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+)
 
 func (f commandFarm) testAttach(t *testing.T) {
 	writeTree(t, f.dir, map[string]string{
@@ -32,4 +39,63 @@ func (f commandFarm) testAttach(t *testing.T) {
 		f.run(t, "", "run --id lacking "+flags+" -- true").has(t, exitUsage, want)
 	}
 	f.run(t, "", "job show lacking").has(t, exitFailed)
+}
+
+func (f commandFarm) testAttributes(t *testing.T) {
+	age := func(hours int, name string, mode fs.FileMode) {
+		writeAged(t, f.dir, hours, map[string]string{"aged/" + name: name})
+		if err := os.Chmod(filepath.Join(f.dir, "aged", name), mode); err != nil {
+			t.Fatal(err)
+		}
+	}
+	age(1, "a", 0o600)
+	age(3, "a.1", 0o664)
+	age(2, "a.2", 0o750)
+	age(1, "shared/x", 0o644)
+	age(2, "shared/y", 0o640)
+	const script = `ls -lt aged/a* aged/shared/* | awk '{print substr($1, 1, 10), $NF}'; echo more >>{}; chmod 640 {}.1
+		touch -t 200301010000 b; touch -t 200101010000 c; touch -t 200201010000 d; chmod 711 d`
+	run := func(flags string) commandResult {
+		return f.run(t, "", "run --files aged/a --attach {}.* --file aged/shared=aged/shared --out-dir aged/out "+flags+" --shell --", script)
+	}
+	const want = "-rw------- aged/a\n-rwxr-x--- aged/a.2\n-rw-rw-r-- aged/a.1\n-rw-r--r-- aged/shared/x\n-rw-r----- aged/shared/y\n"
+	run("--id aged").prints(t, want)
+	stat := func(name string) fs.FileInfo {
+		info, err := os.Stat(filepath.Join(f.dir, "aged/out", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return info
+	}
+	for name, mode := range map[string]fs.FileMode{"aged/a": 0o600, "aged/a.1": 0o640, "d": 0o711} {
+		if got := stat(name).Mode(); got != mode {
+			t.Errorf("%s has the mode %v, want %v", name, got, mode)
+		}
+	}
+	if names := []string{"c", "d", "b", "aged/a"}; !slices.IsSortedFunc(names, func(a, b string) int { return cmp.Or(stat(a).ModTime().Compare(stat(b).ModTime()), -1) }) {
+		t.Errorf("the times of %q are not in this order", names)
+	}
+	age(0, "a", 0o600) // the order stays
+	run("--id aged").prints(t, want)
+	run("--reuse").has(t, 0, "reused 1 input")
+	age(9, "a", 0o600)
+	run("--id aged").has(t, exitRefused, "different input files")
+	run("--reuse").has(t, 0, "reused 0 inputs")
+}
+
+func (f commandFarm) testOutFolders(t *testing.T) {
+	writeTree(t, f.dir, map[string]string{"prepared/small/old": "", "prepared/by id/1/old": "", "prepared/unnamed/old": ""})
+	run := func(flags, script string) commandResult {
+		return f.run(t, "", "run --grid n=1 "+flags+" --shell --", script)
+	}
+	run("--out-dir prepared", `echo a >small/{n}; ls . small`).prints(t, ".:\nsmall\n\nsmall:\n1\n")
+	wantFile(t, filepath.Join(f.dir, "prepared/small/1"), "a\n")
+	f.run(t, "by id/1\n", "run --out-dir prepared -- touch {}/new").has(t, 0, "wrote 1 file ")
+	run("--out-dir prepared", `echo a >missing/{n}`).has(t, exitFailed, "missing")
+	run("--out-dir prepared", `mkdir small && echo b >small/{n}`).has(t, 0, "wrote 1 file ")
+	run("--out-dir twice", `echo a >twice/{n}`).has(t, 0, "twice/twice/", "wrote 1 file ")
+	// The first run creates a folder that the later ones then get.
+	for _, flags := range []string{"--id grown", "--id grown", "--reuse"} {
+		run("--out-dir grown "+flags, `install -d sub && echo $FARM_JOB | tee sub/{n}`).prints(t, "grown\n")
+	}
 }

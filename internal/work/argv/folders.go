@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -14,6 +15,9 @@ const pathEnds = "\t\n `;&|<>()=,:"
 // MaxFolders is the greatest number of folders that a worker creates for a command.
 const MaxFolders = 100
 
+// folderOption matches the options after which programs expect a folder for their output.
+var folderOption = regexp.MustCompile(`^-[oOdCP]$|^-.*(out|dir|dest|folder)`)
+
 // token is a part of a command line between two of pathEnds. Values never end one.
 type token struct {
 	text     string
@@ -21,7 +25,7 @@ type token struct {
 }
 
 // Folders returns the relative folders that the line for an input names, and expects to exist. These are the part of
-// a path before its last slash, and a fixed word after an option, as in -o reports. Any other word may be something
+// a path before its last slash, and a fixed word after a folderOption, as in -o reports. Any other word may be something
 // that the command creates. A line with mkdir expects no folders.
 func (t *Template) Folders(input json.RawMessage, number int64) ([]string, error) {
 	line, err := t.fill(input, number)
@@ -35,7 +39,7 @@ func (t *Template) Folders(input json.RawMessage, number int64) ([]string, error
 			return nil, nil
 		}
 		folder, _ := path.Split(tok.text)
-		if !tok.hasValue && strings.HasPrefix(previous, "-") {
+		if !tok.hasValue && folderOption.MatchString(previous) {
 			folder = tok.text
 		}
 		if folder = path.Clean(folder); folder != "." && filepath.IsLocal(folder) {
@@ -80,3 +84,8 @@ var separated = func() *strings.Replacer {
 	}
 	return strings.NewReplacer(pairs...)
 }()
+
+// IsWithin reports whether a result of Folders is the folder with a path of this machine, or lies below it.
+func IsWithin(name, folder string) bool {
+	return strings.HasPrefix(name+"/", filepath.ToSlash(filepath.Clean(folder))+"/")
+}

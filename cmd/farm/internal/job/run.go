@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -88,6 +89,9 @@ func (a *actions) runCommand() *cli.Command {
 				}
 				return o.checkLine(position, input)
 			}
+			if o.outDir != "" {
+				o.checkInput = a.checkLineAndFolders(&o)
+			}
 			return asJobError(a.launch(c.Context, &o.jobOptions, src))
 		},
 	}
@@ -148,6 +152,19 @@ func (a *actions) warnOfLine(o *runOptions, input json.RawMessage) {
 	}
 	if shared, err := work.SharedFiles(o.shared); err == nil && o.Shell {
 		work.WarnOfMissingPrograms(a.io, o.Command, shared, o.Grants)
+	}
+}
+
+// checkLineAndFolders returns checkLine with a warning if the first command writes into a folder with the name of --out-dir.
+func (a *actions) checkLineAndFolders(o *runOptions) func(int64, json.RawMessage) error {
+	return func(position int64, input json.RawMessage) error {
+		if position == 0 {
+			folders, _ := o.template.Folders(input, 1) // checkLine has the same error
+			if slices.ContainsFunc(folders, func(name string) bool { return argv.IsWithin(name, o.outDir) }) {
+				a.io.Message("created files keep their paths below --out-dir, so those in %s/ arrive in %[1]s/%[1]s/; with \"--out-dir .\" they arrive in %[1]s/", filepath.Clean(o.outDir))
+			}
+		}
+		return o.checkLine(position, input)
 	}
 }
 
