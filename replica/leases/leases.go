@@ -504,10 +504,9 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.MayBlameWorker = s.Level >= scheduler.SickWorkers
 	a.MayCheckpointFiles = s.Level >= scheduler.CheckpointFiles && isProgram(t)
 	if t.Options != nil {
-		a.Kind = t.Options.Work
+		a.Kind, a.Folder = t.Options.Work, kinds.FolderIn(t.Options.Needs)
 		if a.Kind != "" {
 			a.Attached, a.By, a.Grants = apiconv.Attachments(t.Options.Attached), t.By, kinds.GrantsIn(t.Options.Needs)
-			a.Folder = kinds.FolderIn(t.Options.Needs)
 		}
 		a.Resources, a.Duration = apiconv.Required(t.Options.Requires)
 	}

@@ -38,6 +38,9 @@ type jobOptions struct {
 	// check is called when the farm is connected, before the job starts. It can be nil.
 	check func(context.Context, *connect.Connection) error
 
+	// findUnsent returns a path of this machine that a failed input may have lacked, or "". It can be nil.
+	findUnsent func(tasks.InputResult) string
+
 	stopReading func() // ends a read of the inputs that waits for a pipe
 
 	addr   string
@@ -216,9 +219,7 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 	if submitted, _ := run.Progress(); o.Reuse && submitted > 0 && ctx.Err() == nil {
 		a.tellOfReuse(ctx, conn, run.ID)
 	}
-	if results.missedFile {
-		work.TellOfPrivateFolder(a.io, o.kind())
-	}
+	a.tellOfPlace(ctx, conn, o, run.ID, results)
 	return results.endError(run.ID, err)
 }
 

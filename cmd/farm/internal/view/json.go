@@ -62,6 +62,7 @@ type TaskJSON struct {
 	CreatedBytes int64    `json:"created_bytes,omitempty" about:"size of the created files that farm keeps"`
 	ReusedFrom   string   `json:"reused_from,omitempty" about:"task that has computed the result, if --reuse has taken it from there"`
 	Discarded    string   `json:"discarded,omitempty" about:"name of one created file, if farm has not kept them"`
+	Notice       string   `json:"notice,omitempty" about:"a remark of the worker, for example that the command has run without the sandbox"`
 	ProcessJSON           // only in task show
 }
 
@@ -90,6 +91,7 @@ func Task(i *tasks.Info) TaskJSON {
 	t.CheckpointBytes, t.CheckpointSaved = i.CheckpointBytes, Time(i.CheckpointSaved)
 	t.ReusedFrom = i.ReusedFrom
 	t.UsageJSON, t.Uses, t.CreatedBytes, t.Discarded = usageJSON(i.Usage), i.Grants, i.CreatedBytes, i.Discarded
+	t.Notice = i.Notice
 	for _, e := range EarlierUsage(i) {
 		t.Earlier = append(t.Earlier, EarlierJSON{e.Number, usageJSON(e.Usage)})
 	}
@@ -383,6 +385,9 @@ type JobJSON struct {
 	ProgramBytes int64  `json:"program_bytes,omitempty" about:"size of their program for all architectures"`
 	SharedBytes  int64  `json:"shared_bytes,omitempty" about:"size of the files of --file of their program or command"`
 
+	Folder string `json:"folder,omitempty" about:"folder in which its commands run with --here; not in job list"`
+	Unseen string `json:"unseen,omitempty" about:"names the workers that have lately not seen that folder, and says why; only in job show"`
+
 	Options *taskopts.JSON `json:"options,omitempty" about:"options of the first task of a map, while farm keeps that task; only in job show"`
 
 	StoredBytes      int64        `json:"stored_bytes,omitempty" about:"size of its code and files, and of its inputs, results and created files; this field and the next three are only in job list and job show"`
@@ -413,7 +418,7 @@ func Failure(f *tasks.InputError) FailureJSON {
 func Job(j *tasks.Job) JobJSON {
 	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
 		j.Inputs, j.Done, j.Reused, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.Concurrency, j.CPUSeconds, j.PeakMemory,
-		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, nil,
+		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, j.Folder, j.Unseen, nil,
 		j.StoredBytes, j.Running, j.Remaining().Seconds(), jobWait(j)}
 }
 
