@@ -303,12 +303,18 @@ func (s *fileSender) read(ctx context.Context, parcels []*parcel) error {
 	return nil
 }
 
-// explain names the input whose task the farm has refused. err can be nil.
+// explain names the input whose task the farm has refused. err can be nil. If the job has stopped, explain passes on
+// the tasks before that one, because the map ends with their results.
 func (s *fileSender) explain(calls []*api.Call, err error) error {
 	var failed *conn.CallError
 	if !errors.As(err, &failed) {
 		return err
 	}
 	position := calls[failed.Index].GetSubmit().Work.First
+	if s.refusedAsStopped(failed.Err) {
+		for _, task := range s.group[:position-s.group[0].first] {
+			s.accepted(task)
+		}
+	}
 	return fmt.Errorf("input %d (%.100s): %w", position, s.files.inputs[position], failed.Err)
 }

@@ -1,0 +1,66 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"farm/scheduler"
+)
+
+// addStoppedMap adds a map with a limit of failed inputs to every fourth plan. It has its own random generator, so that the
+// rest of the plan stays the same.
+func (d *planner) addStoppedMap() {
+	rnd := rand.New(rand.NewPCG(d.plan.Seed, 87))
+	if rnd.IntN(4) > 0 || len(d.plan.Events) == 0 {
+		return
+	}
+	const id, inputs = "map", 8
+	at := d.plan.Events[rnd.IntN(len(d.plan.Events))].At
+	d.add(Event{At: at, Do: doOpenJob, ID: id})
+	d.add(Event{At: at + 20*time.Millisecond, Do: doLimitFailures, ID: id, N: 1 + rnd.Int64N(2)})
+	for i := range inputs {
+		e := Event{At: at + time.Duration(30+rnd.IntN(40))*time.Millisecond, Do: doSubmit, ID: fmt.Sprint(id, ".", i), Op: opAppend, Job: id}
+		if rnd.IntN(3) == 0 {
+			e.Op, e.N = opFail, 1
+		}
+		d.add(e)
+	}
+	d.add(Event{At: at + time.Second, Do: doSealJob, ID: id, N: inputs})
+}
+
+// mapPosition returns the position of the input of a task with the ID JOB.POSITION.
+func mapPosition(task, job string) (position uint64, ok bool) {
+	number, ok := strings.CutPrefix(task, job+".")
+	position, err := strconv.ParseUint(number, 10, 32)
+	return position, ok && job != "" && err == nil
+}
+
+// noteFailure counts the input of a task that has not succeeded.
+func (j *expectedJob) noteFailure(k *expectedTask) {
+	if position, ok := mapPosition(k.id, k.job); ok && j.stopAfter > 0 && k.final != scheduler.Succeeded {
+		j.failed = append(j.failed, position)
+	}
+}
+
+// checkStop checks where a job that ends has stopped, and that it has cancelled no input before that.
+func (c *checker) checkStop(j *expectedJob, x *scheduler.Job) {
+	stops := j.stopAfter > 0 && len(j.failed) >= j.stopAfter && !j.cancelled
+	if x.Stop.Reached != stops {
+		c.w.fail("job", "job %s has the failed inputs %v and ended with %+v", x.ID, j.failed, x.Stop)
+	}
+	if !stops {
+		return
+	}
+	j.sealed = true
+	slices.Sort(j.failed)
+	for position := range j.failed[j.stopAfter-1] + 1 {
+		k := c.tasks[fmt.Sprint(x.ID, ".", position)]
+		if x.Stop.At != j.failed[j.stopAfter-1] || k == nil || k.final == scheduler.Cancelled {
+			c.w.fail("job", "job %s has the failed inputs %v and stopped at %d, without an end of input %d", x.ID, j.failed, x.Stop.At, position)
+		}
+	}
+}
