@@ -263,7 +263,7 @@ func TestManifestsOfUnchangedFilesAreKept(t *testing.T) {
 	path := randomFile(t, filepath.Join(dir, "a"), cachedBundle, 1)
 	// describe returns the manifest, or nil if it must not read the file but needs to.
 	describe := func(mayRead bool) *parcel {
-		p, err := scanParcel("data", []bundle.Source{{Name: "a", Path: path}})
+		p, err := scanParcel("data", []bundle.Source{{Name: "a", Path: path}}, false)
 		if err != nil {
 			t.Fatal(err)
 		}
