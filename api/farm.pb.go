@@ -1813,8 +1813,11 @@ type Work struct {
 	KeepFiles       bool     `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"`                     // the files that the attempt creates belong to its result; the task has at most one input
 	KeepFailedFiles bool     `protobuf:"varint,800,opt,name=keep_failed_files,json=keepFailedFiles,proto3" json:"keep_failed_files,omitempty"` // with keep_files: a task that fails keeps the files of its last attempt; needs level:4
 	Declared        []byte   `protobuf:"bytes,940,opt,name=declared,proto3" json:"declared,omitempty"`                                         // with JobSpec.here: hash of the files on which the result depends; Submit.reuse needs it
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Bundles can have attributes, in both directions. A task that gets such a bundle must need level:4.
+	FileAttributes bool     `protobuf:"varint,941,opt,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty"`
+	Folders        []string `protobuf:"bytes,942,rep,name=folders,proto3" json:"folders,omitempty"` // for a command: folders to create in its own; the task must need level:4
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Work) Reset() {
@@ -1983,6 +1986,20 @@ func (x *Work) GetKeepFailedFiles() bool {
 func (x *Work) GetDeclared() []byte {
 	if x != nil {
 		return x.Declared
+	}
+	return nil
+}
+
+func (x *Work) GetFileAttributes() bool {
+	if x != nil {
+		return x.FileAttributes
+	}
+	return false
+}
+
+func (x *Work) GetFolders() []string {
+	if x != nil {
+		return x.Folders
 	}
 	return nil
 }
@@ -4407,6 +4424,7 @@ type JobSpec struct {
 	KeepFailedFiles bool              `protobuf:"varint,800,opt,name=keep_failed_files,json=keepFailedFiles,proto3" json:"keep_failed_files,omitempty"`                                                   // as in the Work of each task
 	FoldArgs        map[string]string `protobuf:"bytes,700,rep,name=fold_args,json=foldArgs,proto3" json:"fold_args,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // Work.args of the tasks of the fold; from feature level 4
 	Here            *Here             `protobuf:"bytes,740,opt,name=here,proto3" json:"here,omitempty"`                                                                                                   // for commands that run in the folder of the client; from feature level 4
+	FileAttributes  bool              `protobuf:"varint,941,opt,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty"`                                                        // as in the Work of each task
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -4558,6 +4576,13 @@ func (x *JobSpec) GetHere() *Here {
 		return x.Here
 	}
 	return nil
+}
+
+func (x *JobSpec) GetFileAttributes() bool {
+	if x != nil {
+		return x.FileAttributes
+	}
+	return false
 }
 
 // Here describes the folder of a client. The tasks that run there have a need that begins with "folder:".
@@ -14646,7 +14671,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xc7\x05\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\x8c\x06\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -14669,7 +14694,9 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x12+\n" +
 	"\x11keep_failed_files\x18\xa0\x06 \x01(\bR\x0fkeepFailedFiles\x12\x1b\n" +
-	"\bdeclared\x18\xac\a \x01(\fR\bdeclared\x1a7\n" +
+	"\bdeclared\x18\xac\a \x01(\fR\bdeclared\x12(\n" +
+	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x12\x19\n" +
+	"\afolders\x18\xae\a \x03(\tR\afolders\x1a7\n" +
 	"\tArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -14867,7 +14894,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"?\n" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
-	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xc2\x05\n" +
+	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xec\x05\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -14888,7 +14915,8 @@ const file_farm_proto_rawDesc = "" +
 	"parameters\x12+\n" +
 	"\x11keep_failed_files\x18\xa0\x06 \x01(\bR\x0fkeepFailedFiles\x12<\n" +
 	"\tfold_args\x18\xbc\x05 \x03(\v2\x1e.farm.v1.JobSpec.FoldArgsEntryR\bfoldArgs\x12\"\n" +
-	"\x04here\x18\xe4\x05 \x01(\v2\r.farm.v1.HereR\x04here\x1a8\n" +
+	"\x04here\x18\xe4\x05 \x01(\v2\r.farm.v1.HereR\x04here\x12(\n" +
+	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

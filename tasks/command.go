@@ -47,11 +47,10 @@ func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 		return invalid(err)
 	}
 	s.Kind, s.Needs = k.Stated(), append(s.Needs, grants...)
-	if t.KeepFailedFiles { // an older worker would drop the files
-		s.Needs = append(s.Needs, kinds.LevelCapability(taskopts.FailedFilesLevel))
-	}
 	slices.Sort(s.Needs)
-	s.Needs = slices.Compact(s.Needs)
+	if t.KeepFailedFiles { // an older worker would drop the files
+		s.Needs = kinds.WithLevel(s.Needs, taskopts.FailedFilesLevel)
+	}
 	w := s.Work
 	w.Files, w.KeepFiles, w.Argv = nil, t.KeepFiles || t.KeepFailedFiles, t.Argv
 	w.KeepFailedFiles = t.KeepFailedFiles

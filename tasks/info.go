@@ -542,6 +542,7 @@ type Job struct {
 	beginFailed  bool // the task that begins the fold has failed
 	knowsInputs  bool // the job knows the positions of its inputs, and has some
 	here         *api.Here
+	attributes   bool // its files keep their modes and the order of their times
 }
 
 // Computed returns the number of inputs that have got their result by running.
@@ -563,6 +564,7 @@ func newJob(j *api.Job) *Job {
 		job.KeepFailedFiles = s.KeepFailedFiles
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
 		job.here, job.Folder, job.Unseen = s.Here, s.Here.GetFolder().GetPath(), j.GetUnseen()
+		job.attributes = s.FileAttributes
 		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles
 		job.ProgramBytes, job.SharedBytes = storedProgram(s.Attached.GetProgram()).Size(), int64(s.Attached.GetShared().GetSize())
 	}

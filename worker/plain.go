@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"farm/internal/sandbox"
-	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/worker/internal/runner"
@@ -72,7 +71,7 @@ func (c *allowance) checkOpen() error {
 func (c *allowance) capabilities() []string {
 	list := c.grants.Capabilities()
 	if len(c.kinds) > 0 { // the leader adds this only for worker machines, but the worker of a node needs it too
-		list = append(list, kinds.LevelCapability(taskopts.FailedFilesLevel))
+		list = append(list, kinds.LevelCapability(kinds.AttributesLevel))
 	}
 	if c.plain != nil {
 		list = append(list, kinds.NoSandboxCapability(c.plain.Owner))

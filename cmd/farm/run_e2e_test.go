@@ -95,7 +95,7 @@ func TestRun(t *testing.T) {
 		"Tables": f.testTables, "Advice": f.testAdvice, "Limit": f.testLimit, "Timers": f.testTimers, "PrivateFolder": f.testPrivateFolder,
 		"Conflicts": f.testConflicts, "Discarded": f.testDiscarded, "FailedRuns": f.testFailedRuns, "Retry": f.testRetry, "InPlace": f.testInPlace,
 		"Shells": f.testShells, "RemainingProcesses": f.testRemainingProcesses, "SilentLosses": f.testSilentLosses,
-		"Attach": f.testAttach,
+		"Attributes": f.testAttributes, "OutFolders": f.testOutFolders, "Attach": f.testAttach,
 		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits,
 		"Reuse": f.testReuse, "ReuseAfterEdits": f.testReuseAfterEdits, "ReuseHere": f.testReuseHere,
 	} {

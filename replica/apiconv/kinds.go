@@ -58,6 +58,8 @@ func checkProcess(k *kinds.Kind, s *api.Submit) error {
 		return fmt.Errorf("the task has %d inputs, but one with input files or output files can have only one", len(w.Inputs))
 	case w.KeepFailedFiles && !slices.Contains(s.Needs, kinds.LevelCapability(scheduler.AccountedFiles)):
 		return fmt.Errorf("a task that keeps the files of a failure must need %s", kinds.LevelCapability(scheduler.AccountedFiles))
+	case len(w.Folders) > argv.MaxFolders:
+		return fmt.Errorf("the task names %d folders, the limit is %d", len(w.Folders), argv.MaxFolders)
 	case !k.Has(kinds.Executables):
 		return cmp.Or(argv.Check(w.Argv), argv.CheckEnv(w.Env))
 	case w.Call != "" && len(w.Argv) > 0:
