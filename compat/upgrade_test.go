@@ -34,6 +34,7 @@ func TestUpgradeKeepsWork(t *testing.T) {
 		m.checkNoResources()
 		m.checkNoLossLimits()
 		m.checkNoJobLimits()
+		m.checkNoNewOutputs()
 		m.checkUsage(false)
 	}
 

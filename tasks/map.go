@@ -225,7 +225,16 @@ func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[Inp
 	return func(yield func(InputResult, error) bool) {
 		m := newMapper(r)
 		m.keepInputs, m.out = true, outFolders{dir: o.OutDir, exists: map[string]bool{}}
-		if err := r.c.deliver(ctx, r.ID, o, r.spec.KeepFiles, yield, m.execute); err != nil {
+		inputsEnded := false
+		err := r.c.deliver(ctx, r.ID, o, r.spec.KeepFiles, yield, func(ctx context.Context, yield func(inputEnd) bool) error {
+			err := m.execute(ctx, yield)
+			inputsEnded = err == nil
+			return err
+		})
+		if err != nil && inputsEnded && ctx.Err() != nil { // joined tasks can still run
+			err = m.abandon(ctx, err)
+		}
+		if err != nil {
 			yield(InputResult{}, &MapError{Job: r.ID, Err: err})
 		}
 	}

@@ -41,7 +41,7 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 	if o.KeepFiles {
 		a.tellKept(job.ID)
 	} else if kind := o.kind(); kind == kinds.Command && !o.Here || kind == kinds.Program {
-		a.io.Message("farm discards any files that the inputs create in their private folders; --keep-files keeps them")
+		a.io.Message("the job discards any files that its inputs create in their private folders; --keep-files keeps them")
 	}
 	a.tellIfStuck(ctx, conn, job.ID)
 	a.farm.WarnLocalFarmStops(conn)
@@ -109,7 +109,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 		bar.End()
 		return results.failedInputsError(run.ID, failed, !o.Here && (o.InputFiles != nil || len(o.Shared) > 0))
 	}
-	if o.FoldCall == "" {
+	if o.FoldCall == "" || results.side.failedJoined > 0 { // the value of the fold would be incomplete
 		return nil
 	}
 	info, err := run.Fold(ctx)

@@ -1,0 +1,40 @@
+package apiconv
+
+import (
+	"slices"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/taskopts"
+	"farm/scheduler"
+)
+
+func TestClientsKnowTheLevelsOfOutputs(t *testing.T) {
+	if taskopts.FailedFilesLevel != scheduler.AccountedFiles || taskopts.RetryTimeoutLevel != scheduler.ContinuedRetries {
+		t.Error("the levels of package taskopts differ from those of the scheduler")
+	}
+}
+
+func TestRetryTakesTheCheckpointsOfTheFailedInputs(t *testing.T) {
+	one := []byte("1")
+	body, _ := proto.Marshal(&api.Work{Call: "F", Inputs: [][]byte{one, one, one}})
+	outcome, _ := proto.Marshal(&api.Outcome{Results: [][]byte{nil, one, nil}, Failed: []*api.InputError{{Index: 0}, {Index: 2}}})
+	task := &scheduler.TaskRecord{ID: "j.0", State: scheduler.Failed, Body: body, Outcome: outcome}
+	commands, err := ReplaceCommands(&api.RetryJob{Id: "j", Round: 1}, task)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keepCheckpoints(commands, task)
+	if c := commands[0]; !slices.Equal(c.Checkpoints, []uint32{0, 2}) || c.Items[1].ID != "j.0/2/r1" {
+		t.Errorf("%+v", c)
+	}
+}
+
+func TestWorkerOfTheThirdReleaseCannotCountItsFiles(t *testing.T) {
+	got := Discarded(&api.Complete{Ending: api.Ending_SUCCESS, Outcome: &api.Outcome{Discarded: "a"}})
+	if got != (scheduler.DiscardedFiles{Count: 1, More: true}) {
+		t.Errorf("%+v", got)
+	}
+}
