@@ -503,7 +503,7 @@ type Job struct {
 	Running     uint64
 	Waiting     JobWait
 	// Folder is the folder in which the commands of a map with Here run. Unseen names the workers that have lately not
-	// seen it, and says why. Only Client.Job returns Unseen, and Client.Jobs neither.
+	// seen it, and says why. Only Client.Job returns Unseen.
 	Folder, Unseen string
 
 	here       *api.Here

@@ -963,6 +963,7 @@ func (c *checker) unfinished() string {
 // compareNodes compares the tasks and namespaces of every node with their expected state.
 func (c *checker) compareNodes() {
 	c.checkChunks()
+	c.checkRemovals()
 	for _, n := range c.w.nodes {
 		n.machine.View(func(s *scheduler.State) {
 			for _, id := range slices.Sorted(maps.Keys(c.tasks)) {

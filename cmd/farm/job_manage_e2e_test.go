@@ -11,7 +11,7 @@ import (
 func (f commandFarm) testRemove(t *testing.T) {
 	const start = "run --id again --fold-source folds.go --fold again:Add -- echo {}"
 	f.run(t, "1\n2\n", start).prints(t, "3\n")
-	f.run(t, "", "job list").printsPart(t, "STORED", "echo ")
+	f.run(t, "", "job list").printsPart(t, "\tadmin.", "B\techo ")
 	f.run(t, "", "job show again").printsPart(t, "stored", "by ")
 	f.run(t, "", "job remove again").prints(t, "")
 	f.run(t, "", "task list --job again -o {{.id}}").prints(t, "")
