@@ -12,7 +12,7 @@ import (
 func TestTexts(t *testing.T) {
 	mixed := newGrid(7, present.NewTable(present.Elements([]byte(`[{"z":9007199254740993,"a":"x"},{"a":null},5]`))))
 	start := time.Now()
-	job := newJobRow(&tasks.Job{Created: start, Inputs: 100, Done: 25}, start.Add(10*time.Second))
+	job := newJobRow(&tasks.Job{Created: start, Inputs: 100, Done: 25, Succeeded: 25, Running: 2, Rate: 2.5}, start.Add(time.Hour))
 	for _, c := range [][2]string{
 		{count(-123456), "-123,456"},
 		{plural(uint64(1_000_000), "task"), "1,000,000 tasks"},
@@ -21,7 +21,7 @@ func TestTexts(t *testing.T) {
 		{command("task list", "--error", "it's $x", "a b"), `farm task list --error 'it'\''s $x' 'a b'`},
 		{address("task", "id", "a/1&b", "empty", "", "from", 0), "task?id=a%2F1%26b&from=0"},
 		{fmt.Sprintf("%q %q %q", mixed.Columns, mixed.Rows[0].Cells, mixed.Rows[1].Cells), `["z" "a" "value"] ["9007199254740993" "x" ""] ["" "null" ""]`},
-		{job.Rate + " " + duration(job.Remaining), "2.5 30 s"},
+		{job.Speed + " " + duration(job.Remaining()), "2.5 30 s"},
 		{fmt.Sprint(markSource("f(", &tasks.TaskError{Message: "9:1: incomplete"})), "[{f(   [incomplete] 2}]"},
 	} {
 		if c[0] != c[1] {

@@ -19,7 +19,7 @@ func (f commandFarm) testRemove(t *testing.T) {
 	f.run(t, "10\n", start).prints(t, "10\n")
 
 	f.run(t, "", "run --detach --id removed -- sleep 1000").has(t, 0)
-	f.run(t, "", "job remove removed").has(t, 1, "has not ended", "--cancel")
+	f.run(t, "", "job remove removed").has(t, exitRefused, "has not ended", "--cancel")
 	f.run(t, "", "job remove --cancel -o {{.id}} removed").prints(t, "removed\n")
 }
 

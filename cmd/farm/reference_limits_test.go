@@ -150,6 +150,8 @@ var limitTables = []struct {
 		{"its command line", "internal/work/argv.MaxBytes", "bytes"},
 		{"its variables", "internal/work/argv.MaxEnv", "bytes"},
 		{"its standard output", "internal/work/argv.MaxOutput", "bytes"},
+		{"time for which the processes that a command leaves can be idle", "worker/internal/command.LingerIdle", "time"},
+		{"time for which they can go on working", "worker/internal/command.LingerMost", "time"},
 		{"time between SIGTERM and SIGKILL", "worker/internal/command.Grace", "time"},
 		{"time for which a worker waits for its own signal after the end of a command", "worker/internal/runner.SignalWait", "time"},
 		{"ratio of the time of a successful command to that wait", "worker/internal/runner.SuccessWaitDivisor", "number"},
