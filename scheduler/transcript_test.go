@@ -44,6 +44,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	complete ID [attempt=N] [worker=W] [inc=N] [epoch=N] [base=N] [took=MILLISECONDS]
 //	       [put=K:V] [parts=K:PART+PART] [del=K] [fail=CAUSE] [wrong=CAUSE] [stopped] [snooze=SECONDS] [out=BYTES]
 //	       [unfit=CAUSE] [disturbed=CAUSE]  a fault of the worker
+//	       [elsewhere=CAUSE]                the worker does not see the folder
 //	       [result=PART+PART]               a large result
 //	       [files=PART]                     output files
 //	       [submits=ID@JOB:NS,ID] [kind=N]  submitted tasks; an ID that begins with '/' is
@@ -430,6 +431,8 @@ func (p *player) complete(id string) Command {
 		c.Status, c.Cause = Unfit, f.text("unfit", "")
 	case f.text("disturbed", "") != "":
 		c.Status, c.Cause = Disturbed, f.text("disturbed", "")
+	case f.text("elsewhere", "") != "":
+		c.Status, c.Cause = Elsewhere, f.text("elsewhere", "")
 	case f.has("stopped"):
 		c.Status = Stopped
 	case f.text("snooze", "") != "":

@@ -130,7 +130,7 @@ func (c *checker) couldRun(w *scheduler.Worker, t *scheduler.TaskRecord) bool {
 func (c *checker) suits(w *scheduler.Worker, t *scheduler.TaskRecord) bool {
 	const margin = int64(time.Second)
 	o := cmp.Or(t.Options, &scheduler.TaskOptions{})
-	lacks := slices.ContainsFunc(o.Needs, func(need string) bool { return !slices.Contains(w.Has, need) })
+	lacks := slices.ContainsFunc(o.Needs, func(need string) bool { return !c.meets(w.ID, need, true) })
 	if r := o.Requires; r != nil {
 		lacks = lacks || !w.Offer.Covers(r.Amounts) || r.Duration > 0 && w.Offer.Ends != 0 && c.clock+r.Duration+margin > w.Offer.Ends
 	}

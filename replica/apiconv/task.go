@@ -141,6 +141,7 @@ func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 	}
 	v.Kind, v.Needs, v.Key = o.Work, o.Needs, o.Key
 	v.Files = transfer.EncodeManifest(t.OutputFiles())
+	v.ReusedFrom = t.ReusedFrom()
 	if o.Sharing != nil {
 		v.Imports, v.RerunBy, v.Blocked = o.ImportNames(), o.Sharing.RerunBy, o.Sharing.Blocked
 	}
@@ -164,6 +165,7 @@ func Job(j *scheduler.Job) *api.Job {
 	if j.Pace.Time > 0 {
 		v.Rate = float64(j.Pace.Inputs) / time.Duration(j.Pace.Time).Seconds()
 	}
+	v.Reuses, v.Reused = j.Reuse.Asked, j.Reuse.Inputs
 	switch {
 	case j.Finished != 0 && j.Cancelled:
 		v.State = "cancelled"
