@@ -24,6 +24,9 @@ func (c *RemoveJob) AppendTo(b []byte) []byte {
 // removalWork is the number of records and chunks after which a log entry stops removing.
 const removalWork = 2000
 
+// keysPerScan is large, because each scan of the records has a high fixed cost.
+const keysPerScan = removalWork / 2
+
 const removalPrefix = "R/"
 
 // removalStage is the part of the state that a removal searches.
@@ -219,7 +222,7 @@ func removeKept(s *State, x *removal) (work int) {
 			work += removeWithJob(s, k.id)
 		}
 	}
-	if len(keys) < pageEntries {
+	if len(keys) < keysPerScan {
 		x.stage, x.key = removingRecords, ""
 	}
 	return work
@@ -239,11 +242,11 @@ func removeRecords(s *State, x *removal) (work int) {
 	return work
 }
 
-// firstKeys returns up to pageEntries keys with a prefix that are not below from.
+// firstKeys returns up to keysPerScan keys with a prefix that are not below from.
 func firstKeys(rec Records, prefix, from string) (keys []string) {
 	rec.Scan(prefix, from, func(key string, _ []byte) bool {
 		keys = append(keys, key)
-		return len(keys) < pageEntries
+		return len(keys) < keysPerScan
 	})
 	return keys
 }
