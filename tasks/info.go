@@ -507,13 +507,23 @@ type Job struct {
 	// Folder is the folder in which the commands of a map with Here run. Unseen names the workers that have lately not
 	// seen it, and says why. Only Client.Job returns Unseen.
 	Folder, Unseen string
+	// StopAfter is as in Map, with 0 for no limit. Stopped is empty unless the farm has stopped the job, at this limit or
+	// because its fold could not begin. It is then a sentence with the reason. At the limit, StoppedAt is the position of
+	// the last failed input that counts. It can fall until the job has ended.
+	StopAfter int
+	Stopped   string
+	StoppedAt uint64
 
-	here *api.Here
 	// Reuse is as in Map. Reused is the number of inputs among Done that have got the result of an earlier task.
 	Reuse  bool
 	Reused uint64
 
-	cancelling bool // the job is cancelled, but some of its tasks have not ended
+	cancelling   bool // the job is cancelled, but some of its tasks have not ended
+	limitReached bool // StoppedAt is valid
+	beginFailed  bool // the task that begins the fold has failed
+	knowsInputs  bool // the job knows the positions of its inputs, and has some
+	here         *api.Here
+	attributes   bool // its files keep their modes and the order of their times
 }
 
 // Computed returns the number of inputs that have got their result by running.
@@ -526,11 +536,14 @@ func newJob(j *api.Job) *Job {
 		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
 	job.Cancelled, job.FoldCancelled = j.GetCancelled(), j.GetFoldCancelled()
 	job.Concurrency = int(j.GetConcurrency())
+	job.StopAfter, job.Stopped, job.StoppedAt = int(j.GetStopAfter()), j.GetStopped(), j.GetStoppedAt()
+	job.limitReached, job.beginFailed, job.knowsInputs = j != nil && j.StoppedAt != nil, j.GetBeginFailed(), j.GetKnowsInputs()
 	job.Rate, job.StoredBytes, job.Running, job.Waiting = j.GetRate(), int64(j.GetStoredBytes()), j.GetRunning(), newJobWait(j.GetWaiting())
 	job.Reuse, job.Reused = j.GetReuses(), j.GetReused()
 	if s := j.GetSpec(); s != nil {
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
 		job.here, job.Folder, job.Unseen = s.Here, s.Here.GetFolder().GetPath(), j.GetUnseen()
+		job.attributes = s.FileAttributes
 		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles
 		job.ProgramBytes, job.SharedBytes = storedProgram(s.Attached.GetProgram()).Size(), int64(s.Attached.GetShared().GetSize())
 	}

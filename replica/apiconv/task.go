@@ -161,6 +161,7 @@ func Job(j *scheduler.Job) *api.Job {
 		FoldFailed: j.FoldFailed, LastFold: j.LastFold, FirstError: j.FirstError, Created: j.Created, Finished: j.Finished,
 		Inputs: j.Inputs, Done: j.Done, Retries: j.Round, Spawned: j.Spawned, By: j.By,
 		Incomplete: incomplete(j), Cancelling: j.Cancelled && j.Finished == 0, CpuMicros: int64(j.CPUMicros), PeakMemory: int64(j.PeakKiB) * resources.KiB}
+	showRules(v, j)
 	v.Resuming = j.Resuming
 	if j.Pace.Time > 0 {
 		v.Rate = float64(j.Pace.Inputs) / time.Duration(j.Pace.Time).Seconds()
@@ -198,7 +199,7 @@ func InspectedJob(j *scheduler.Job) *api.Job {
 	var spec api.JobSpec
 	if proto.Unmarshal(j.Body, &spec) == nil {
 		v.Spec = &api.JobSpec{Kind: spec.Kind, Call: spec.Call, Handler: spec.Handler, Argv: spec.Argv, KeepFiles: spec.KeepFiles,
-			Parameters: spec.Parameters, Attached: attachedSizes(j.Attached), Here: spec.Here}
+			Parameters: spec.Parameters, FileAttributes: spec.FileAttributes, Attached: attachedSizes(j.Attached), Here: spec.Here}
 	}
 	return v
 }

@@ -86,5 +86,8 @@ func Quote(s string) string {
 	return fmt.Sprintf("%q", s)
 }
 
+// BeginSuffix is the end of each BeginID.
+const BeginSuffix = ".begin"
+
 // BeginID returns the ID of the task that gives the fold of a map its fresh variables.
-func BeginID(job string) string { return job + ".begin" }
+func BeginID(job string) string { return job + BeginSuffix }

@@ -72,6 +72,11 @@ func (c *Conn) CheckJobLimit(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.ConcurrencyLevel, taskopts.ErrConcurrencyLevel)
 }
 
+// CheckStopAfter returns an error unless all nodes can stop a job at a limit of failed inputs.
+func (c *Conn) CheckStopAfter(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.JobRulesLevel, taskopts.ErrStopAfterLevel)
+}
+
 // CheckJobRemoval returns an error unless all nodes can remove jobs.
 func (c *Conn) CheckJobRemoval(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.RemovalLevel, taskopts.ErrRemovalLevel)
