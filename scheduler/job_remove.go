@@ -119,7 +119,6 @@ func removeJob(s *State, c *RemoveJob) Result {
 	}
 	s.finished.remove(listedJob, j.ID, j.Finished)
 	s.rec.Delete("h/" + j.ID)
-	delete(s.folding, j.ID)
 	s.blobs.releaseJob(j, s.Clock)
 	s.blobs.files.dropSpares(j.Attached)
 	if t := s.Task(names.BeginID(j.ID)); t != nil && t.State.Final() && t.Namespace == j.Fold && t.Job == "" && t.By == j.By && !s.needed(t.ID) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/internal/work/names"
 	"farm/internal/work/waiting"
 	"farm/scheduler"
 )
@@ -48,9 +49,14 @@ func (j *liveJob) add(t *scheduler.TaskRecord, c *class) {
 // token and now are as in Answer.
 func (x *Index) Describe(ctx context.Context, jobs []*api.Job, token *scheduler.Token, now int64) error {
 	r := x.newReader(ctx, token, now)
-	r.step(func(*scheduler.State) {
+	begins := map[string][]queuedGroup{}
+	r.step(func(s *scheduler.State) {
+		reasons := s.WaitReasons()
 		for _, j := range jobs {
 			j.StoredBytes += r.data.jobBytes[nameOf(jobName, j.Id)]
+			if j.Finished == 0 {
+				begins[j.Id] = queuedBegin(s, reasons, j.Id)
+			}
 		}
 	})
 	if !slices.ContainsFunc(jobs, func(j *api.Job) bool { return j.Finished == 0 }) {
@@ -61,16 +67,28 @@ func (x *Index) Describe(ctx context.Context, jobs []*api.Job, token *scheduler.
 		if j.Finished == 0 {
 			live := cmp.Or(c.jobs[j.Id], &liveJob{})
 			j.StoredBytes += live.bytes
-			j.Running, j.Waiting = live.running, r.whyWaits(j, live)
+			j.Running, j.Waiting = live.running, r.whyWaits(j, live, begins[j.Id])
 		}
 	}
 	return r.err
 }
 
+// queuedBegin returns a group for the task that begins the fold of a job, if the job waits for it. That task is not in the job.
+func queuedBegin(s *scheduler.State, reasons scheduler.WaitReasons, job string) []queuedGroup {
+	if j := s.Job(job); j == nil || j.Begin != scheduler.BeginLive {
+		return nil
+	}
+	t := s.Task(names.BeginID(job))
+	if t == nil || t.State != scheduler.Queued {
+		return nil
+	}
+	return []queuedGroup{{&class{traits: traitsOf(t, reasons.Of(t))}, true, 1, t.ID}}
+}
+
 // whyWaits returns the reason why a job waits, or nil. It is the one answer to that question, which all commands and pages
 // show. Tasks that are stuck always count. Other reasons count only while nothing of the job runs.
-func (r *reader) whyWaits(j *api.Job, live *liveJob) *api.JobWait {
-	groups := slices.DeleteFunc(slices.Clone(live.queued), func(g queuedGroup) bool { return !r.sees(&g.class.scope) })
+func (r *reader) whyWaits(j *api.Job, live *liveJob, begin []queuedGroup) *api.JobWait {
+	groups := slices.DeleteFunc(slices.Concat(live.queued, begin), func(g queuedGroup) bool { return !r.sees(&g.class.scope) })
 	slices.SortStableFunc(groups, func(a, b queuedGroup) int {
 		x, y := &a.class.wait, &b.class.wait
 		// Tasks behind others in a namespace wait for the same thing as the first one.

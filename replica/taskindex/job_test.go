@@ -1,0 +1,43 @@
+package taskindex
+
+import (
+	"testing"
+
+	"farm/api"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+func TestWhyAJobWaits(t *testing.T) {
+	submit := func(needs ...string) scheduler.Command {
+		return &scheduler.Submit{ID: "j.0", Job: "j", Kind: scheduler.Run, Options: &scheduler.TaskOptions{Needs: needs}}
+	}
+	open, worker := &scheduler.OpenJob{ID: "j", Fold: "sum"}, &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1}
+	handlers := &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: []string{"handler:h"}}
+	for _, c := range []struct {
+		cause    string
+		fold     bool
+		commands []scheduler.Command
+	}{
+		{"input", false, []scheduler.Command{open}},
+		{"no-worker", false, []scheduler.Command{open, submit()}},
+		{"", false, []scheduler.Command{worker, open, submit()}},
+		{"label", false, []scheduler.Command{worker, open, submit("label:a=1")}},
+		{"level", false, []scheduler.Command{worker, open, submit("level:4")}},
+		{"draining", false, []scheduler.Command{worker, &scheduler.DrainWorker{Worker: "w", Drain: true}, open, submit()}},
+		{"disk", false, []scheduler.Command{open, submit(), &scheduler.SetFull{Reason: "n1"}}},
+		{"no-worker", true, []scheduler.Command{handlers, &scheduler.Submit{ID: "j.begin", Namespace: "sum", Kind: scheduler.Run}, open, submit("handler:h")}},
+	} {
+		s := newIndexedState(t, scheduler.NewestLevel).state
+		for _, command := range c.commands {
+			if r := s.Step(command); r.Code != scheduler.OK {
+				t.Fatalf("%s: %+v: %+v", c.cause, command, r)
+			}
+		}
+		j := apiconv.Job(s.Job("j"))
+		err := New(func(view func(*scheduler.State)) { view(s) }).Describe(t.Context(), []*api.Job{j}, nil, 0)
+		if err != nil || j.Waiting.GetCause() != c.cause || j.Waiting.GetFold() != c.fold {
+			t.Errorf("the reason is %v, %v; want %q", j.Waiting, err, c.cause)
+		}
+	}
+}
