@@ -45,7 +45,8 @@ const (
 	Retry      Cause = "retry" // the retry of a job has not handled all its tasks
 )
 
-// lack describes the capabilities that begin with a prefix. In remedy, "%s" stands for the rest of the capability.
+// lack describes the capabilities that begin with a prefix. In remedy, "%s" stands for the rest of the capability, and "%a" for the
+// flag that allows the kind of work.
 type lack struct {
 	prefix string
 	cause  Cause
@@ -59,18 +60,22 @@ var lacks = []lack{
 	{"handler:", Handler, "start a program that serves the handler %s"},
 	{"arch:", Arch, ""},
 	{"grant:", Grant, ""},
-	{"label:", Label, `start a worker with "--label %s"`},
+	{"label:", Label, `start a worker with "%a--label %s"`},
 	{"folder:", Folder, ""},
 	{"level:", Level, "upgrade a worker to a version of farm with feature level %s"},
 }
 
 // Lacking returns the cause and the remedy for needs that no worker has together. missing has those of them that no worker
-// has at all.
-func Lacking(missing []string) (cause Cause, remedy string) {
+// has at all. allowed is a word such as "commands" if workers must allow the kind of work.
+func Lacking(missing []string, allowed string) (cause Cause, remedy string) {
+	flag := ""
+	if allowed != "" {
+		flag = "--allow " + allowed + " "
+	}
 	for _, l := range lacks {
 		for _, need := range missing {
 			if rest, ok := strings.CutPrefix(need, l.prefix); ok {
-				return l.cause, strings.ReplaceAll(l.remedy, "%s", rest)
+				return l.cause, strings.NewReplacer("%s", rest, "%a", flag).Replace(l.remedy)
 			}
 		}
 	}

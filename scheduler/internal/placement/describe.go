@@ -156,7 +156,11 @@ func (set *needsSet) cause(workers []*Worker) (cause waiting.Cause, remedy strin
 	}
 	// A need counts as missing unless a worker has it together with the kind of work or the handler.
 	kind := slices.DeleteFunc(slices.Clone(needs), func(n string) bool { return allowedKind(n) == "" && !kinds.Hosted([]string{n}) })
-	return waiting.Lacking(slices.DeleteFunc(needs, func(n string) bool { return offered(append(kind, n)...) }))
+	allowed := ""
+	for _, n := range kind {
+		allowed = cmp.Or(allowed, allowedKind(n))
+	}
+	return waiting.Lacking(slices.DeleteFunc(needs, func(n string) bool { return offered(append(kind, n)...) }), allowed)
 }
 
 // missingPermission describes the first of these that no worker offers for a program or a command: the kind
