@@ -59,6 +59,9 @@ type Job struct {
 	Stop     Stop
 	Begin    BeginState
 
+	// Discarded counts the created files that its tasks have not kept.
+	Discarded DiscardedFiles
+
 	Pace  Pace
 	Reuse JobReuse
 
@@ -100,6 +103,10 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == ruledVersion {
 		received, stop, begin, v = readSpans(r), readStop(r), BeginState(r.Byte()), r.Byte()
 	}
+	var discarded DiscardedFiles
+	if v == discardedVersion {
+		discarded, v = readDiscarded(r), r.Byte()
+	}
 	var pace Pace
 	if v == pacedVersion {
 		pace, v = readPace(r), r.Byte()
@@ -117,6 +124,7 @@ func decodeJob(b []byte) (*Job, error) {
 	j.Attached, j.released = attached, released
 	j.Concurrency = concurrency
 	j.Received, j.Stop, j.Begin = received, stop, begin
+	j.Discarded = discarded
 	j.Pace = pace
 	j.Reuse = reuse
 	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
@@ -195,6 +203,7 @@ func (j *Job) append(b []byte) []byte {
 	if len(j.Received) > 0 || j.Stop != (Stop{}) || j.Begin != BeginDone {
 		b = append(j.Stop.append(j.Received.append(append(b, ruledVersion))), byte(j.Begin))
 	}
+	b = j.Discarded.append(b, discardedVersion)
 	if j.Pace != (Pace{}) {
 		b = j.Pace.append(append(b, pacedVersion))
 	}

@@ -13,6 +13,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/bundle"
+	"farm/internal/taskopts"
 	"farm/internal/work/argv"
 	"farm/internal/work/kinds"
 	"farm/internal/work/shell"
@@ -47,8 +48,12 @@ func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 	}
 	s.Kind, s.Needs = k.Stated(), append(s.Needs, grants...)
 	slices.Sort(s.Needs)
+	if t.KeepFailedFiles { // an older worker would drop the files
+		s.Needs = kinds.WithLevel(s.Needs, taskopts.FailedFilesLevel)
+	}
 	w := s.Work
-	w.Files, w.KeepFiles, w.Argv = nil, t.KeepFiles, t.Argv
+	w.Files, w.KeepFiles, w.Argv = nil, t.KeepFiles || t.KeepFailedFiles, t.Argv
+	w.KeepFailedFiles = t.KeepFailedFiles
 	if t.Program == nil {
 		if w.Argv, err = t.commandArgs(); err != nil {
 			return invalid(err)
@@ -71,7 +76,7 @@ func (t *Task) checkProcess() error {
 		return errors.New("only the function main gets Argv: leave out Call, or use Inputs")
 	case t.Call == "" && len(t.Inputs) > 0:
 		return errors.New("only the function Call gets Inputs: name one, or use Argv")
-	case t.KeepFiles && len(t.Inputs) > 1:
+	case (t.KeepFiles || t.KeepFailedFiles) && len(t.Inputs) > 1:
 		return fmt.Errorf("a task with KeepFiles has %d inputs, the limit is 1: use a Map", len(t.Inputs))
 	case len(t.Argv) > 0:
 		return argv.Check(append([]string{"main"}, t.Argv...))
@@ -91,6 +96,7 @@ func (t *Task) readProcess(s *api.Submit) {
 		return
 	}
 	t.KeepFiles, t.Grants, t.shared = w.GetKeepFiles(), grantsIn(s.GetNeeds()), s.GetAttached().GetShared()
+	t.KeepFailedFiles = w.GetKeepFailedFiles()
 }
 
 // environment returns the variables of a command as sorted texts NAME=VALUE.

@@ -118,7 +118,7 @@ func (o ResultOptions) openDestination() (destination, error) {
 	}
 	modes := [...]fs.FileMode{bundle.File: 0o644, bundle.Executable: 0o755, bundle.Folder: fs.ModeDir | 0o755}
 	return bundle.NewStream(func(e bundle.Entry, content io.Reader) error {
-		return o.EachFile.ReceiveFile(CreatedFile{e.Name, e.Size, modes[e.Kind]}, content)
+		return o.EachFile.ReceiveFile(CreatedFile{e.Name, e.Size, cmp.Or(e.Mode, modes[e.Kind])}, content)
 	}), nil
 }
 
@@ -203,6 +203,9 @@ func (s *saver) run(ctx context.Context, yield func(InputResult, error) bool) (m
 			return true, flushErr
 		}
 		for _, x := range batch[:n] {
+			if x.created != nil && x.State != Succeeded {
+				x.FailedFiles = FailedFolder + "/" + x.origin().Folder
+			}
 			if len(conflicts) > 0 {
 				x.Conflicts = conflicts[x.origin()]
 			}
