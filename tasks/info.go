@@ -505,7 +505,7 @@ type Job struct {
 	Running     uint64
 	Waiting     JobWait
 	// Folder is the folder in which the commands of a map with Here run. Unseen names the workers that have lately not
-	// seen it, and says why. Only Client.Job returns Unseen, and Client.Jobs neither.
+	// seen it, and says why. Client.Jobs and Client.WaitJob can lack Unseen.
 	Folder, Unseen string
 	// StopAfter is as in Map, with 0 for no limit. Stopped is empty unless the farm has stopped the job, at this limit or
 	// because its fold could not begin. It is then a sentence with the reason. At the limit, StoppedAt is the position of

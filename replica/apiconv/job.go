@@ -79,6 +79,9 @@ func AddWork(s *scheduler.State, v *api.Job) {
 	}
 	work := InspectedJob(j)
 	v.Spec, v.StoredBytes = work.Spec, work.StoredBytes
+	if h := v.Spec.GetHere(); h != nil {
+		h.Env = nil // it can be large
+	}
 	room := maxListedArgv
 	for i, arg := range v.Spec.GetArgv() {
 		if len(arg) >= room {

@@ -3,7 +3,6 @@ package apiconv
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -170,6 +169,15 @@ func listTasks(q *api.ListTasks) View {
 
 // ---- jobs ----
 
+// Unseen returns the field of that name for a job with its work.
+func Unseen(s *scheduler.State, j *api.Job) string {
+	h := j.Spec.GetHere()
+	if h == nil {
+		return ""
+	}
+	return scheduler.WhyUnseen(s, here.Need(j.Id, h))
+}
+
 // ShowJob returns a view of a job.
 func ShowJob(id string) View {
 	return func(s *scheduler.State) *api.Reply {
@@ -178,9 +186,7 @@ func ShowJob(id string) View {
 			return Failure(api.Code_NOT_FOUND, "there is no job %s", id)
 		}
 		v := JobWithWork(j)
-		if h := v.Spec.GetHere(); h != nil {
-			v.Unseen = strings.ToValidUTF8(scheduler.WhyUnseen(s, here.Need(j.ID, h)), "") // the scheduler may have cut a character
-		}
+		v.Unseen = Unseen(s, v)
 		return &api.Reply{Result: &api.Reply_Job{Job: v}}
 	}
 }

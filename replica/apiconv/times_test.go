@@ -25,7 +25,7 @@ var notShifted = []string{
 	"Submit.timeout", "Submit.delay", "Submit.backoff", "Submit.backoff_max", "Submit.deadline", "Submit.within", "Submit.at", "Submit.keep", "Submit.room_wait", "Submit.room_waited", "Unique.period",
 	"Rate.period", "NodeInfo.pid", "NodeInfo.clock", "NodeInfo.clock_ahead", "Status.restored_from", "Status.ask_after",
 	"Submit.memory", "Submit.duration", "Resources.memory", "WorkerInfo.used_memory",
-	"Task.took", "Task.cpu", "Task.peak_memory", "Usage.cpu", "Usage.peak_memory", "Job.cpu_micros", "Job.peak_memory",
+	"FileID.created", "Task.took", "Task.cpu", "Task.peak_memory", "Usage.cpu", "Usage.peak_memory", "Job.cpu_micros", "Job.peak_memory",
 }
 
 // TestShiftTimes sets every signed number in every answer, and checks that ShiftTimes changes

@@ -53,6 +53,7 @@ func (n *Service) inspectJob(c *route.Call, id string) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		if j := s.Job(id); j != nil {
 			job = apiconv.InspectedJob(j)
+			job.Unseen = apiconv.Unseen(s, job)
 		}
 	})
 	if job == nil {

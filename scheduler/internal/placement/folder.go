@@ -36,7 +36,7 @@ func whyUnseen(need string, workers []*Worker) (text string) {
 		switch i := w.unseen(need); {
 		case i < 0:
 		case text == "":
-			text = w.Unseen[i].Cause
+			text = strings.ToValidUTF8(w.Unseen[i].Cause, "") // the owner may have cut a character
 		default:
 			others = append(others, w.ID)
 		}

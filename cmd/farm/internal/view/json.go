@@ -388,7 +388,7 @@ type JobJSON struct {
 	ProgramBytes int64  `json:"program_bytes,omitempty" about:"size of their program for all architectures"`
 	SharedBytes  int64  `json:"shared_bytes,omitempty" about:"size of the files of --file of their program or command"`
 
-	Folder string `json:"folder,omitempty" about:"folder in which its commands run with --here; not in job list"`
+	Folder string `json:"folder,omitempty" about:"folder in which its commands run with --here"`
 	Unseen string `json:"unseen,omitempty" about:"names the workers that have lately not seen that folder, and says why; only in job show"`
 
 	Options *taskopts.JSON `json:"options,omitempty" about:"options of the first task of a map, while farm keeps that task; only in job show"`
