@@ -82,6 +82,9 @@ func mixWorkers(t *testing.T, r released.Release) {
 			}
 		}
 	}
+	if out, err := m.command(current, "run", "--reuse", "--", "true"); err == nil || !strings.Contains(out, "feature level 4") {
+		m.t.Errorf("--reuse before the upgrade: %v\n%s", err, out)
+	}
 	m.compare()
 
 	// A program of the release moves to the new worker and back with its checkpoint. Meanwhile the nodes are upgraded.
@@ -96,7 +99,11 @@ func mixWorkers(t *testing.T, r released.Release) {
 	m.upgradeAll()
 	m.must(m.ResumeQueue(m.ctx, "later"))
 	m.expectOutput("the paused job", m.output(after, "job", "results", "paused"), "note one\nnote two")
+	// The files have an unusual mode. That changes neither the job of the release, nor keeps its worker from a new job.
+	line := []string{"--files", "in/*", "--file", "note.txt", "--", "cat", "note.txt", "{}"}
+	m.expectOutput("the continued job", m.output(after, append([]string{"run", "--id", "paused"}, line...)...), "note one\nnote two")
 	m.join(before)
+	m.expectOutput("a job for the old worker", m.output(after, append([]string{"run", "--label", "side=old"}, line...)...), "note one\nnote two")
 	stopNew()
 	m.expectOutput("the relay", m.output(after, "task", "wait", "-o", "{{.stdout}}", "relay"), "[old new old]")
 	m.compare()

@@ -143,7 +143,10 @@ func (m *mapper) load(ctx context.Context) error {
 			return err
 		}
 	}
-	content := folderContent{program: s.Program, shared: s.Shared, files: s.Files, grants: s.Grants}
+	if err := m.chooseAttributes(ctx); err != nil {
+		return err
+	}
+	content := folderContent{program: s.Program, shared: s.Shared, files: s.Files, grants: s.Grants, attributes: m.attributes}
 	if s.Program == nil {
 		if m.template, err = s.parseTemplate(&content); err != nil {
 			return err
@@ -179,6 +182,7 @@ func (m *mapper) jobSpec() *api.JobSpec {
 	if s.FoldCall != "" && m.farmHasRules {
 		spec.FoldArgs = s.Args
 	}
+	spec.FileAttributes = m.attributes
 	spec.Argv = s.Command
 	if s.Shell {
 		spec.Argv = []string{argv.Shell, "-c", strings.Join(s.Command, " ")}
