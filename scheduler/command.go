@@ -74,7 +74,9 @@ const (
 	cmdLimitJob        = 85
 	cmdRenewToken      = 86
 	cmdLimitFailures   = 87
-	cmdFailedInputs    = 88 // indexes, then a Complete of the type 3, 15, 30, 35, 78 or 81
+	cmdFailedInputs    = 88 // indexes, then a Complete of the type 3, 15, 30, 35, 78, 81 or 89
+	cmdDiscarded       = 89 // DiscardedFiles, then a Complete of the type 3, 15, 30, 35, 78 or 81
+	cmdContinued       = 90 // timeout and checkpoints, then the Replace to which they belong
 	cmdRemoveJob       = 91
 	cmdSaveWithFiles   = 96 // SaveCheckpoint with Files
 	cmdNewest          = cmdSaveWithFiles
@@ -168,9 +170,11 @@ type Complete struct {
 	Condition Condition
 	// Usage needs the level RecordedUsage, unless it is zero.
 	Usage AttemptUsage
-	// Files is the bundle of the files that the attempt has created. It counts only with Success, and needs
-	// the level StatedKinds.
+	// Files is the bundle of the files that the attempt has created. It needs the level StatedKinds. It counts
+	// with Success, and from the level AccountedFiles also with a failure that ends the task.
 	Files *chunk.Manifest
+	// Discarded needs the level AccountedFiles, unless it is zero.
+	Discarded DiscardedFiles
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -324,6 +328,7 @@ func (c *Complete) AppendTo(b []byte) []byte {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
 	}
 	b = appendFailedInputs(b, c.FailedInputs)
+	b = c.Discarded.append(b, cmdDiscarded)
 	if c.Files != nil {
 		b = c.Files.AppendTo(append(b, cmdOutputFiles))
 	}
@@ -469,6 +474,13 @@ func readComplete(t byte, r *wire.Reader) (*Complete, error) {
 			return nil, wire.ErrCorrupt
 		}
 	}
+	var discarded DiscardedFiles
+	if t == cmdDiscarded {
+		discarded, t = readDiscarded(r), r.Byte()
+		if discarded == (DiscardedFiles{}) {
+			return nil, wire.ErrCorrupt
+		}
+	}
 	var files *chunk.Manifest
 	if t == cmdOutputFiles {
 		files = new(chunk.ReadManifest(r))
@@ -485,7 +497,7 @@ func readComplete(t byte, r *wire.Reader) (*Complete, error) {
 		return nil, wire.ErrCorrupt
 	}
 	x := &Complete{Task: r.String(), Attempt: uint32(r.Uint()), Worker: r.String(), Incarnation: r.Uint(), Epoch: r.Uint(), BaseVersion: r.Uint(),
-		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage, Files: files, FailedInputs: failed}
+		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage, Files: files, FailedInputs: failed, Discarded: discarded}
 	if t == cmdCompleteIn || t == cmdCompleteSubmits {
 		x.Delta.readParts(r)
 	}
@@ -522,7 +534,7 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 			}
 		}
 		c = x
-	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles, cmdFailedInputs:
+	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles, cmdFailedInputs, cmdDiscarded:
 		x, err := readComplete(t, r)
 		if err != nil {
 			return nil, err
@@ -549,6 +561,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeParts(r)
 	case cmdResized:
 		return decodeResized(r)
+	case cmdContinued:
+		return decodeContinued(r)
 	case cmdJobWork:
 		return decodeJobWork(r)
 	case cmdOffering:

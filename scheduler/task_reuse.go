@@ -30,12 +30,14 @@ type WorkFingerprint struct {
 	Reuse bool
 	// From is the task that has computed the result, if that is another one.
 	From string
+	// Discarded counts the files that the result lacks, for the jobs that reuse it.
+	Discarded DiscardedFiles
 }
 
 func (f *WorkFingerprint) append(b []byte) []byte {
 	b = wire.AppendBytes(wire.AppendBytes(b, f.Sum[:]), f.Declared[:])
 	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.KeepsFiles), f.ForFold), f.Reuse)
-	return wire.AppendString(b, f.From)
+	return wire.AppendBool(wire.AppendUint(wire.AppendString(b, f.From), f.Discarded.Count), f.Discarded.More)
 }
 
 func readWorkFingerprint(r *wire.Reader) *WorkFingerprint {
@@ -43,6 +45,7 @@ func readWorkFingerprint(r *wire.Reader) *WorkFingerprint {
 	copy(f.Sum[:], r.Bytes())
 	copy(f.Declared[:], r.Bytes())
 	f.KeepsFiles, f.ForFold, f.Reuse, f.From = r.Bool(), r.Bool(), r.Bool(), r.String()
+	f.Discarded = readDiscarded(r)
 	return f
 }
 
@@ -68,7 +71,7 @@ func (c *Submit) fingerprintAllowed(level uint64) Result {
 	case f == nil:
 	case level < ReusedResults:
 		return refuse(Invalid, "results can be reused only from feature level %d on", ReusedResults)
-	case f.From != "" || !c.CanReuse():
+	case f.From != "" || f.Discarded != (DiscardedFiles{}) || !c.CanReuse():
 		return refuse(Invalid, "this task cannot have a fingerprint")
 	}
 	return Result{Code: OK}
@@ -163,6 +166,7 @@ func submitReusing(s *State, c *Submit, earlier *TaskRecord, by string) Result {
 	t.Options.Fingerprint, t.LargeResult, t.inputsDone = &f, earlier.LargeResult, 1
 	j := s.jobs[t.Job]
 	j.Reuse = JobReuse{Asked: true, Inputs: j.Reuse.Inputs + 1}
+	countDiscarded(s, t, f.Discarded)
 	s.finish(t, Succeeded, bytes.Clone(earlier.Outcome))
 	return Result{Code: OK, Order: t.Order}
 }

@@ -276,7 +276,10 @@ func (s *fileSender) send(ctx context.Context) error {
 // submit makes the calls of the group, whose parcels have their manifests.
 func (s *fileSender) submit(ctx context.Context, parcels []*parcel) (err error) {
 	calls := s.calls
-	if s.spec.Reuse && !s.exists {
+	if s.exists {
+		return s.explain(calls, s.compareGroup(ctx, parcels))
+	}
+	if s.spec.Reuse {
 		if calls, parcels, err = s.offer(ctx); err != nil || len(calls) == 0 {
 			return s.explain(s.calls, err)
 		}

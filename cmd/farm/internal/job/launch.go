@@ -5,7 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"iter"
+	"os"
 	"slices"
 	"strings"
 
@@ -61,6 +63,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 		&cli.BoolFlag{Name: "continue", Usage: "with --fold: keep the present variables of the namespace, instead of starting again", Destination: &o.Continue},
 		work.FileFlag(&o.shared),
 		work.KeepFilesFlag(&o.KeepFiles, "farm job results --out-dir"),
+		work.KeepFailedFilesFlag(&o.KeepFailedFiles),
 		work.UseFlag(&o.Grants),
 		reuseFlag(&o.Reuse),
 		limitFlag(&o.Concurrency),
@@ -74,6 +77,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 // read reads the flags that have no destination.
 func (o *jobOptions) read(c *cli.Context) error {
 	o.addr, o.json = c.String("addr"), c.Bool("json")
+	o.KeepFiles = o.KeepFiles || o.KeepFailedFiles
 	if o.detach && !c.IsSet("max-failures") {
 		o.maxFailures = -1
 	}
@@ -271,7 +275,19 @@ func (o *jobOptions) prepare(ctx context.Context, conn *connect.Connection, inpu
 	if o.ID == "" || total == 0 { // only inputs with a known number can be read again
 		return run, nil
 	}
-	return run, run.Check(ctx)
+	err := run.Check(ctx)
+	if errors.Is(err, tasks.ErrConflict) && o.mayEditInputs() {
+		err = fmt.Errorf(`%w. If the job itself has changed these files, a new one would change them again: "farm job retry %s" continues it with its stored `+
+			`copies, and "farm job results --out-dir %s %[2]s" writes its files`, err, o.ID, o.outDir)
+	}
+	return run, err
+}
+
+// mayEditInputs reports whether the job writes its files into the folder of its input files.
+func (o *jobOptions) mayEditInputs() bool {
+	out, outErr := os.Stat(o.outDir)
+	in, inErr := os.Stat(cmp.Or(o.InputDir, "."))
+	return o.InputFiles != nil && outErr == nil && inErr == nil && os.SameFile(out, in)
 }
 
 // connectFor connects to the farm, and checks a program against the namespaces that it imports.
