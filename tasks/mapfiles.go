@@ -96,7 +96,7 @@ func (m *mapper) scanInput(position uint64, input json.RawMessage) (*parcel, []b
 	sources := make([]bundle.Source, len(paths))
 	for i, name := range paths {
 		if !filepath.IsLocal(name) {
-			return nil, nil, fmt.Errorf("%w: %s: the path %q leads outside the folder of the inputs: use a relative path without \"..\"", ErrInvalid, what, name)
+			return nil, nil, fmt.Errorf("%w: %s: the path %q leads outside the folder of the inputs: use a relative path without \"..\", or let a command read it where it is, with --here", ErrInvalid, what, name)
 		}
 		sources[i] = bundle.Source{Name: path.Clean(filepath.ToSlash(name)), Path: filepath.Join(m.spec.InputDir, name)}
 	}

@@ -136,7 +136,7 @@ func (r *resultFile) failedInputsError(job string, n int, hasFiles bool) error {
 		what += ", " + count(r.cancelled) + " cancelled"
 	}
 	if hasFiles {
-		files = ", with the stored copies of any files; a repaired file needs a new job, such as one with only that file in --files"
+		files = ", with the stored copies of any files; a repaired file needs a new job, which --reuse limits to the changed inputs"
 	}
 	return fmt.Errorf("%s: \"farm job failures %s\" lists the reasons, and \"farm job retry %[2]s\" runs failed inputs again%s", what, job, files)
 }
