@@ -127,6 +127,10 @@ const (
 	lossLimits = 4
 	// JobLimits is the level from which a job can limit its running attempts, see job_limit.go.
 	JobLimits = 4
+	// AccountedFiles is the level from which a job counts its discarded files, and from which a failed task can keep files.
+	AccountedFiles = 4
+	// ContinuedRetries is the level from which the retry of a job can change the timeout, and keeps checkpoints.
+	ContinuedRetries = 4
 	// JobRules is the level from which a map knows the inputs that it has received, can have a limit of failed inputs, and
 	// waits for the task that begins its fold. See job_received.go, job_stop.go and job_begin.go.
 	JobRules = 4

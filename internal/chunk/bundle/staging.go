@@ -130,7 +130,9 @@ func (s *staging) copyIn(path string) (string, error) {
 	}
 	_ = to.Chmod(info.Mode().Perm()) // as in Create
 	_, err = io.Copy(to, from)
-	return name, cmp.Or(err, s.root.Chtimes(name, time.Time{}, info.ModTime()), to.Sync(), to.Close())
+	_ = to.Chmod(info.Mode().Perm()) // some file systems have no modes, or refuse times
+	_ = s.root.Chtimes(name, time.Time{}, info.ModTime())
+	return name, cmp.Or(err, to.Sync(), to.Close())
 }
 
 // sync writes files or folders of the root to the disk. It skips those that have been removed.
