@@ -382,7 +382,7 @@ func (s *State) copyTask(t *TaskRecord, id string, body []byte) *TaskRecord {
 		Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Parent: t.Parent, Depth: t.Depth}
 	if t.Options != nil {
 		n.Options = t.Options.clone()
-		n.Options.request, n.Options.Unique, n.Options.Span = "", nil, Span{} // these belong only to the old task
+		n.Options.request, n.Options.Unique, n.Options.Span = nil, nil, Span{} // these belong only to the old task
 		s.noteEndStates(n)
 		n.renewDeadline(s.Clock)
 	}

@@ -39,11 +39,11 @@ type TaskOptions struct {
 	Requires *Requirements
 	// Attached is nil unless the task has attachments of its own, see blob_attachments.go.
 	Attached *Attachments
+	// Fingerprint is nil unless the task can reuse a result, or give its own to others. See task_reuse.go.
+	Fingerprint *WorkFingerprint
 	// FailAfterLosses is the number of lost workers that fails the task, see task_losses.go. 0 means
 	// MaxLosses + 1, and -1 that no number does.
 	FailAfterLosses int32
-	// Fingerprint is nil unless the task can reuse a result, or give its own to others. See task_reuse.go.
-	Fingerprint *WorkFingerprint
 
 	singledOut bool            // the task runs alone until it loses a worker again, see settleLoss
 	released   bool            // the task no longer holds Attached

@@ -31,7 +31,7 @@ func (s *State) retry(c *Retry) Result {
 		return refuse(Invalid, "the ID of a request has %d bytes, the limit is %d", len(c.Request), MaxIDBytes)
 	case t == nil:
 		return refuse(NotFound, "there is no task %s", c.ID)
-	case !t.State.Final() || c.Request != "" && t.timing().request == c.Request:
+	case !t.State.Final() || t.timing().retriedBy(c.Request):
 		return Result{Code: Duplicate, Order: t.Order}
 	case t.State == Succeeded:
 		return refuse(Conflict, "task %s succeeded: only failed and cancelled tasks can be retried", c.ID)
@@ -55,7 +55,7 @@ func (s *State) retry(c *Retry) Result {
 		s.blobs.chunks.pinBody(t.Body)
 	}
 	if c.Request != "" {
-		t.options().request = c.Request
+		t.options().request = new(c.Request)
 	}
 	s.uniqueKeys.holdAgain(t, s.Clock, s.Level)
 	s.makeLive(t)

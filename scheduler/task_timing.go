@@ -31,7 +31,7 @@ type Timing struct {
 
 	cutShort  cutShort // beside AfterWhen, so that the options take less memory
 	endStates string   // a byte with the state of each task in After when it ended, see task_dependency.go
-	request   string   // ID of the last request that retried the task
+	request   *string  // ID of the last request that retried the task, or nil; a pointer takes less memory
 	resent    int64    // time from TaskRecord.Started until the worker received the attempt, if it was sent again
 }
 
@@ -57,10 +57,13 @@ const (
 	MaxKeep    = 90 * 24 * 3600 * second
 )
 
+// retriedBy reports whether a request is the last one that has retried the task.
+func (o *Timing) retriedBy(request string) bool { return o.request != nil && *o.request == request }
+
 // none reports whether no option is set.
 func (o *Timing) none() bool {
 	return o.Backoff == 0 && o.BackoffMax == 0 && o.Deadline == 0 && o.Within == 0 && o.At == 0 && o.Keep == 0 &&
-		len(o.After) == 0 && o.endStates == "" && o.request == "" && o.cutShort.all == 0 && o.resent == 0
+		len(o.After) == 0 && o.endStates == "" && o.request == nil && o.cutShort.all == 0 && o.resent == 0
 }
 
 func (o *Timing) write(w *optionWriter) {
@@ -82,8 +85,8 @@ func (o *Timing) write(w *optionWriter) {
 	if o.endStates != "" {
 		w.put(optEnded, append(w.room[:0], o.endStates...))
 	}
-	if o.request != "" {
-		w.put(optRequest, append(w.room[:0], o.request...))
+	if o.request != nil {
+		w.put(optRequest, append(w.room[:0], *o.request...))
 	}
 	if o.cutShort.all > 0 {
 		w.put(optCutShort, append(w.room[:0], o.cutShort.all, o.cutShort.inVain))
@@ -109,7 +112,7 @@ func (o *Timing) set(tag uint64, r *wire.Reader) bool {
 	case optEnded:
 		o.endStates = string(r.Fixed(len(r.Rest())))
 	case optRequest:
-		o.request = string(r.Fixed(len(r.Rest())))
+		o.request = new(string(r.Fixed(len(r.Rest()))))
 	case optCutShort:
 		o.cutShort = cutShort{r.Byte(), r.Byte()}
 	case optResent:
@@ -138,7 +141,7 @@ func (o *Timing) allowed() Result {
 		return refuse(Invalid, "the time at which a task is to start is out of range")
 	case o.Keep != 0 && (o.Keep < MinKeep || o.Keep > MaxKeep):
 		return refuse(Invalid, "a finished task is kept for %d seconds to %d days", MinKeep/second, MaxKeep/second/24/3600)
-	case o.endStates != "" || o.request != "" || o.cutShort != cutShort{} || o.resent != 0:
+	case o.endStates != "" || o.request != nil || o.cutShort != cutShort{} || o.resent != 0:
 		return refuse(Invalid, "the task comes with options that are not its client's")
 	}
 	return o.checkAfter()
