@@ -108,21 +108,25 @@ const (
 	// With LIMIT: chunks that nothing uses yet fill the room for uploads. Repeat the upload later.
 	Reason_UPLOADS_FULL Reason = 2
 	Reason_UNKNOWN_CALL Reason = 3 // with INVALID: the node does not know the operation, so it is older than the client
+	// With LIMIT: other work has reached the limit, so the same request can succeed later.
+	Reason_NO_ROOM Reason = 10
 )
 
 // Enum value maps for Reason.
 var (
 	Reason_name = map[int32]string{
-		0: "REASON_UNSPECIFIED",
-		1: "MISSING_CHUNKS",
-		2: "UPLOADS_FULL",
-		3: "UNKNOWN_CALL",
+		0:  "REASON_UNSPECIFIED",
+		1:  "MISSING_CHUNKS",
+		2:  "UPLOADS_FULL",
+		3:  "UNKNOWN_CALL",
+		10: "NO_ROOM",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED": 0,
 		"MISSING_CHUNKS":     1,
 		"UPLOADS_FULL":       2,
 		"UNKNOWN_CALL":       3,
+		"NO_ROOM":            10,
 	}
 )
 
@@ -3746,7 +3750,10 @@ type SetKey struct {
 	Strict bool `protobuf:"varint,150,opt,name=strict,proto3" json:"strict,omitempty"`
 	// Json or parts contain a Go value as a unit (docs/develop/format.md) instead of JSON. From
 	// feature level 2.
-	Unit          bool `protobuf:"varint,151,opt,name=unit,proto3" json:"unit,omitempty"`
+	Unit bool `protobuf:"varint,151,opt,name=unit,proto3" json:"unit,omitempty"`
+	// The beginning of id that stands for the caller's request; the rest stands for the content. A task of the
+	// namespace that has this beginning and other content is a conflict. From feature level 4.
+	Request       string `protobuf:"bytes,152,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3828,6 +3835,13 @@ func (x *SetKey) GetUnit() bool {
 		return x.Unit
 	}
 	return false
+}
+
+func (x *SetKey) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
 }
 
 type DeleteKey struct {
@@ -14143,7 +14157,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xb3\x01\n" +
+	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xce\x01\n" +
 	"\x06SetKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -14151,7 +14165,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04json\x18\x04 \x01(\fR\x04json\x12'\n" +
 	"\x05parts\x18\x05 \x01(\v2\x11.farm.v1.ManifestR\x05parts\x12\x17\n" +
 	"\x06strict\x18\x96\x01 \x01(\bR\x06strict\x12\x13\n" +
-	"\x04unit\x18\x97\x01 \x01(\bR\x04unit\"K\n" +
+	"\x04unit\x18\x97\x01 \x01(\bR\x04unit\x12\x19\n" +
+	"\arequest\x18\x98\x01 \x01(\tR\arequest\"K\n" +
 	"\tDeleteKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -15033,12 +15048,14 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"NOT_LEADER\x10\a\x12\n" +
 	"\n" +
-	"\x06DENIED\x10\b*X\n" +
+	"\x06DENIED\x10\b*e\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eMISSING_CHUNKS\x10\x01\x12\x10\n" +
 	"\fUPLOADS_FULL\x10\x02\x12\x10\n" +
-	"\fUNKNOWN_CALL\x10\x03*\x9a\x01\n" +
+	"\fUNKNOWN_CALL\x10\x03\x12\v\n" +
+	"\aNO_ROOM\x10\n" +
+	"*\x9a\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aSUCCESS\x10\x01\x12\v\n" +

@@ -69,7 +69,7 @@ func (s *State) roomForCommand(c Command) Result {
 	if s.full == "" || !s.adds(c) {
 		return Result{Code: OK}
 	}
-	return refuse(Limit, "the farm takes no new work: %s", s.full)
+	return crowded("the farm takes no new work: %s", s.full)
 }
 
 // adds reports whether a command adds new tasks or data.

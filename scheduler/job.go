@@ -211,7 +211,7 @@ func (s *State) openJob(c *OpenJob) Result {
 	case len(c.Body) > MaxBodyBytes:
 		return refuse(Limit, "the job's body has %d bytes, the limit is %d", len(c.Body), MaxBodyBytes)
 	case len(s.jobs) >= MaxJobs:
-		return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
+		return crowded("%d jobs are open, which is the limit", len(s.jobs))
 	}
 	if r := s.jobWorkAllowed(c); r.Code != OK {
 		return r

@@ -281,7 +281,7 @@ func (s *State) nextRoundAllowed(j *Job) Result {
 	case j.Cancelled && j.Finished == 0:
 		return refuse(Conflict, "job %s is being cancelled", j.ID)
 	case j.Finished != 0 && len(s.jobs) >= MaxJobs:
-		return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
+		return crowded("%d jobs are open, which is the limit", len(s.jobs))
 	}
 	return Result{Code: OK}
 }
@@ -303,7 +303,7 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 		return refuse(Invalid, "task %s is a change of a namespace: it cannot be replaced", t.ID)
 	}
 	if len(s.tasks)+len(c.Items)+1 > maxLive(s.Level) { // 1 for a fold task
-		return refuse(Limit, "%d tasks are waiting or running, the limit is %d", len(s.tasks), maxLive(s.Level))
+		return crowded("%d tasks are waiting or running, the limit is %d", len(s.tasks), maxLive(s.Level))
 	}
 	if t.Options != nil {
 		if r := s.queues.hasRoomFor(t.Options, s.Level); r.Code != OK {
@@ -311,7 +311,7 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 		}
 	}
 	if n := s.namespaces.get(t.Namespace); n != nil && len(n.tasks)+len(c.Items) > MaxNamespaceQueue {
-		return refuse(Limit, "%d tasks wait in namespace %s, the limit is %d", len(n.tasks), n.Name, MaxNamespaceQueue)
+		return crowded("%d tasks wait in namespace %s, the limit is %d", len(n.tasks), n.Name, MaxNamespaceQueue)
 	}
 	for _, it := range c.Items {
 		if len(it.Body) > MaxBodyBytes {

@@ -21,6 +21,25 @@ func (s *State) Task(id string) *TaskRecord {
 	return mustTask(rec)
 }
 
+// TaskWithPrefix returns a task of a namespace whose ID begins with a prefix, or nil. Of the finished tasks with
+// that prefix, it only looks at the one with the first ID.
+func TaskWithPrefix(s *State, namespace, prefix string) (found *TaskRecord) {
+	if n := s.namespaces.get(namespace); n != nil {
+		for _, t := range n.tasks {
+			if strings.HasPrefix(t.ID, prefix) {
+				return t
+			}
+		}
+	}
+	s.rec.Scan("t/"+prefix, "", func(_ string, rec []byte) bool {
+		if t := mustTask(rec); t.Namespace == namespace {
+			found = t
+		}
+		return false
+	})
+	return found
+}
+
 // mustTask decodes the record of a finished task. It panics on an error, because the cause is a
 // bug or a damaged disk and the node must not continue.
 func mustTask(rec []byte) *TaskRecord {

@@ -132,12 +132,12 @@ func (l queueList) hasRoomFor(o *TaskOptions, level uint64) Result {
 	switch q := p.Queue(name); {
 	case o.Key == "" || q.HasKey(o.Key):
 	case p.Keys() >= maxKeys(level):
-		return refuse(Limit, "%d keys are in use, which is the limit", p.Keys())
+		return crowded("%d keys are in use, which is the limit", p.Keys())
 	case q != nil && q.Keys() >= MaxKeys:
-		return refuse(Limit, "%d keys are in use in queue %s, which is the limit", q.Keys(), name)
+		return crowded("%d keys are in use in queue %s, which is the limit", q.Keys(), name)
 	}
 	if p.NeedsSets() >= MaxNeedsSets && !p.HasNeeds(o.Needs) {
-		return refuse(Limit, "waiting and running tasks have %d different sets of needs, which is the limit", p.NeedsSets())
+		return crowded("waiting and running tasks have %d different sets of needs, which is the limit", p.NeedsSets())
 	}
 	return Result{Code: OK}
 }

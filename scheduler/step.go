@@ -39,6 +39,8 @@ type Result struct {
 	Detail string // explanation for people, if Code is neither OK nor Duplicate
 	Order  uint64 // TaskRecord.Order of the task
 	Full   bool   // with Limit: the submission or upload can succeed after others have ended
+	// Passing is set with Limit if the state is the reason, and not the command itself. Full implies it.
+	Passing bool
 }
 
 // EffectKind is a kind of action that the leader must take after a command.
@@ -240,8 +242,15 @@ func (s *State) emit(e Effect) { s.effects = append(s.effects, e) }
 
 // noRoom refuses a submission or an upload that can succeed after others have ended.
 func noRoom(format string, args ...any) Result {
-	r := refuse(Limit, format, args...)
+	r := crowded(format, args...)
 	r.Full = true
+	return r
+}
+
+// crowded refuses a command because of a limit that other work has reached. Unlike with noRoom, no node waits for a change.
+func crowded(format string, args ...any) Result {
+	r := refuse(Limit, format, args...)
+	r.Passing = true
 	return r
 }
 

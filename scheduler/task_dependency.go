@@ -79,7 +79,7 @@ func (s *State) afterAllowed(id string, o *Timing, b *batch) Result {
 		case s.tasks[x] == nil && s.rec.Get("t/"+x) == nil && !b.has(x):
 			return refuse(NotFound, "there is no task %s to wait for", x)
 		case len(s.dependencies.waiting[x])+b.waitingFor(x) >= MaxDependents:
-			return refuse(Limit, "%d tasks wait for task %s, which is the limit", MaxDependents, x)
+			return crowded("%d tasks wait for task %s, which is the limit", MaxDependents, x)
 		}
 	}
 	return Result{Code: OK}
@@ -113,7 +113,7 @@ func (d *dependencies) canWaitAgain(t *TaskRecord) Result {
 	}
 	for i, e := range []byte(o.endStates) {
 		if id := o.After[i]; e == stillLive && len(d.waiting[id]) >= MaxDependents {
-			return refuse(Limit, "%d tasks wait for task %s, which is the limit", MaxDependents, id)
+			return crowded("%d tasks wait for task %s, which is the limit", MaxDependents, id)
 		}
 	}
 	return Result{Code: OK}

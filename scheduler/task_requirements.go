@@ -99,9 +99,9 @@ func (l queueList) addRequirements(to *newRequirements, o *TaskOptions) Result {
 	}
 	switch {
 	case add(&to.all, false) > MaxRequirements:
-		return refuse(Limit, "waiting and running tasks have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxRequirements)
+		return crowded("waiting and running tasks have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxRequirements)
 	case o.Key != "" && add(&to.keyed, true) > MaxKeyedRequirements:
-		return refuse(Limit, "waiting and running tasks with keys have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxKeyedRequirements)
+		return crowded("waiting and running tasks with keys have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxKeyedRequirements)
 	}
 	return Result{Code: OK}
 }

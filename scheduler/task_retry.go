@@ -96,7 +96,7 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 		case j.Cancelled:
 			return refuse(Conflict, "job %s of the task was cancelled", t.Job)
 		case j.Finished != 0 && len(s.jobs) >= MaxJobs:
-			return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
+			return crowded("%d jobs are open, which is the limit", len(s.jobs))
 		default:
 			if r := s.unfinished.retryAloneAllowed(j, t); r.Code != OK {
 				return r

@@ -79,7 +79,7 @@ func (s *State) uniqueAllowed(u *UniqueKey) Result {
 		return r
 	}
 	if s.uniqueKeys.held >= maxUniques(s.Level) {
-		return refuse(Limit, "%d unique keys are held, which is the limit", s.uniqueKeys.held)
+		return crowded("%d unique keys are held, which is the limit", s.uniqueKeys.held)
 	}
 	return Result{Code: OK}
 }

@@ -20,6 +20,9 @@ var (
 	ErrIncomplete = errors.New("incomplete job")
 	// ErrLimit is returned if the request is larger than a limit, or would exceed one.
 	ErrLimit = conn.ErrLimit
+	// ErrNoRoom matches an ErrLimit that passes when other work has ended, such as that of a full queue. Nodes
+	// of earlier releases do not tell the difference.
+	ErrNoRoom = conn.ErrNoRoom
 	// ErrInvalid is returned if the request is wrong, so that it would fail at any time.
 	ErrInvalid = conn.ErrInvalid
 	// ErrUnavailable is returned if no node answered within Options.Timeout. The farm may have

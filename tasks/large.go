@@ -134,8 +134,8 @@ func (n *Namespace) storedItems(ctx context.Context) (*api.Namespace, error) {
 	return r.GetNamespace(), nil
 }
 
-// readContents reads the items of the namespace and fetches the large ones.
-func (n *Namespace) readContents(ctx context.Context) (*Contents, error) {
+// readContents reads the items of the namespace and fetches the large ones whose keys are wanted.
+func (n *Namespace) readContents(ctx context.Context, wanted func(key string) bool) (*Contents, error) {
 	for try := 1; ; try++ {
 		ns, err := n.storedItems(ctx)
 		if err != nil {
@@ -144,7 +144,7 @@ func (n *Namespace) readContents(ctx context.Context) (*Contents, error) {
 		c := &Contents{Version: ns.GetVersion(), Items: map[string][]byte{}}
 		for _, it := range ns.GetStored() {
 			c.Items[it.Key] = it.Value
-			if it.Parts == nil {
+			if it.Parts == nil || !wanted(it.Key) {
 				continue
 			}
 			if c.Items[it.Key], err = n.c.downloadValue(ctx, it.Parts); err != nil {

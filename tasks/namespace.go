@@ -4,10 +4,12 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"farm/api"
@@ -101,9 +103,36 @@ func (n *Namespace) SetJSONStrict(ctx context.Context, key string, value json.Ra
 // that names this change. Another call with the same request, key and value has no effect, even if the variable
 // has changed since, for as long as farm keeps the task of the first call.
 func (n *Namespace) SetJSONOnce(ctx context.Context, request, key string, value json.RawMessage) error {
-	// The farm does not compare the values of two changes with one ID, so the ID depends on the value.
-	id := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %x", request, n.name, key, sha256.Sum256(value)))
-	return n.setValue(ctx, key, value, &api.SetKey{Id: fmt.Sprintf("set-%.16x", id)})
+	return n.setValue(ctx, key, value, &api.SetKey{Id: n.changeID(request, key, value)})
+}
+
+// changeID returns the ID of a change. The farm does not compare the values of two changes with one ID, so the
+// ID depends on the value.
+func (n *Namespace) changeID(request, key string, value json.RawMessage) string {
+	return fmt.Sprintf("set-%.16x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %x", request, n.name, key, sha256.Sum256(value))))
+}
+
+// requestLevel is the feature level from which a farm finds the other changes of a request.
+const requestLevel = 4
+
+// SetJSONAs is like SetJSONOnce, but request stands for one change of the namespace: a later call with the same
+// request and another key or value returns ErrConflict. Below feature level 4, that call is a new change.
+func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value json.RawMessage) error {
+	q := &api.SetKey{Id: n.changeID(request, key, value)}
+	known, err := n.c.conn.AtLevel(ctx, requestLevel)
+	if err != nil {
+		return err
+	}
+	if known {
+		switch _, err := n.c.getWithOptions(ctx, q.Id); { // the first call can have come before that level
+		case errors.Is(err, ErrNotFound):
+			q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q", request, n.name)))
+			q.Id = q.Request + q.Id
+		case err != nil:
+			return err
+		}
+	}
+	return n.setValue(ctx, key, value, q)
 }
 
 func (n *Namespace) setJSON(ctx context.Context, key string, value json.RawMessage, strict bool) error {
@@ -211,7 +240,7 @@ type Contents struct {
 // Export returns the whole content of the namespace. Errors include ErrLimit if the small values
 // are too many for one answer, and ErrConflict if the namespace kept changing.
 func (n *Namespace) Export(ctx context.Context) (*Contents, error) {
-	return n.readContents(ctx)
+	return n.readContents(ctx, func(string) bool { return true })
 }
 
 // Import creates the namespace from exported items. Errors include ErrConflict if the namespace
@@ -274,6 +303,15 @@ func (n *Namespace) Items(ctx context.Context) (map[string][]byte, error) {
 		items[it.Key] = it.Value
 	}
 	return items, nil
+}
+
+// ItemsWith is like Items, but has the whole values of some variables. Its errors are those of Export.
+func (n *Namespace) ItemsWith(ctx context.Context, variables ...string) (map[string][]byte, error) {
+	c, err := n.readContents(ctx, func(key string) bool { return slices.Contains(variables, strings.TrimPrefix(key, "v/")) })
+	if err != nil {
+		return nil, err
+	}
+	return c.Items, nil
 }
 
 // Namespaces returns the namespaces whose names match a pattern with '*' and '?', sorted by name.

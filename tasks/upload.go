@@ -275,7 +275,7 @@ func (c *Client) checkRoom(ctx context.Context, bytes int64) error {
 	case err != nil:
 		return err
 	case s.Full != "":
-		return fmt.Errorf("%w: %s", ErrLimit, s.Full)
+		return conn.ReplyError(&api.Error{Code: api.Code_LIMIT, Reason: api.Reason_NO_ROOM, Message: s.Full})
 	case bytes > s.FileRoom:
 		return fmt.Errorf("%w: the files need %s, but the farm has room for %s: drop finished tasks with files, or %s",
 			ErrLimit, resources.FormatSize(bytes), resources.FormatSize(s.FileRoom), useGrantedFolder)

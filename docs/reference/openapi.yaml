@@ -153,7 +153,7 @@ components:
     idempotencyKey:
       name: Idempotency-Key
       in: header
-      description: A repeated request with the same key has no further effect. The same key with another task is a conflict.
+      description: A repeated request with the same key has no further effect. The same key with other work, options or values is a conflict.
       schema: {type: string}
   responses:
     Task:

@@ -25,3 +25,12 @@ func Code(c scheduler.Code) api.Code {
 	}
 	return api.Code_INVALID
 }
+
+// Refusal returns the error for a result with which the scheduler has refused a command.
+func Refusal(r scheduler.Result) *api.Error {
+	e := &api.Error{Code: Code(r.Code), Message: r.Detail}
+	if r.Passing {
+		e.Reason = api.Reason_NO_ROOM
+	}
+	return e
+}

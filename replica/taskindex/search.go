@@ -2,12 +2,8 @@ package taskindex
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"math"
 	"slices"
-	"strconv"
-	"strings"
 
 	"farm/api"
 	"farm/replica/apiconv"
@@ -20,40 +16,6 @@ const MaxExamined = 2000
 // maxPageWork limits the records that one request reads, see recordWork. It ends pages of very large
 // tasks early.
 const maxPageWork = 64 * stepWork
-
-// cursor is the position of the last task that a search has passed. Clients see it, so it is never
-// the position of a task that their token does not see.
-type cursor struct {
-	order    uint64 // of an unfinished task
-	finished place  // of a finished task; without an ID before the first one
-}
-
-func (c cursor) String() string {
-	if c.finished.id == "" {
-		return fmt.Sprintf("u%d", c.order)
-	}
-	return fmt.Sprintf("f%d.%s", c.finished.finished, c.finished.id)
-}
-
-var errCursor = errors.New("invalid cursor: use the one from the previous page")
-
-func parseCursor(text string) (c cursor, err error) {
-	c.finished.finished = math.MaxInt64
-	switch head, id, _ := strings.Cut(text, "."); {
-	case text == "":
-	case text[0] == 'u':
-		c.order, err = strconv.ParseUint(text[1:], 10, 63)
-	case text[0] == 'f' && id != "":
-		c.finished.id = id
-		c.finished.finished, err = strconv.ParseInt(head[1:], 10, 64)
-	default:
-		err = errCursor
-	}
-	if err != nil {
-		return c, errCursor
-	}
-	return c, nil
-}
 
 // searcher creates one page of a search, or counts its tasks.
 type searcher struct {
@@ -79,10 +41,15 @@ func (r *reader) search(request *api.SearchTasks) *api.Reply {
 		return apiconv.Failure(api.Code_INVALID, "%v", err)
 	}
 	q := &searcher{reader: r, request: request, filter: f, limit: int(limit), cursor: from, list: &api.TaskList{}, listed: map[string]bool{}}
-	if from.finished.id == "" && !f.state.Final() && (f.cause == "" || f.retrying) {
+	live := from.finished.id == "" && !f.state.Final() && (f.cause == "" || f.retrying)
+	finished := (f.state == 0 || f.state.Final()) && f.waiting == "" && !f.retrying
+	switch {
+	case live && finished && !request.Count:
+		q.searchLiveAndEnded()
+	case live:
 		q.searchLive()
 	}
-	if q.open() && (f.state == 0 || f.state.Final()) && f.waiting == "" && !f.retrying {
+	if q.open() && finished {
 		q.list.Indexing = r.indexing
 		q.searchFinished()
 	}

@@ -27,6 +27,11 @@ func API(code api.Code, format string, args ...any) *api.Error {
 	return &api.Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
+// NoRoom returns the error of a reply about a limit that other requests have reached.
+func NoRoom(format string, args ...any) *api.Error {
+	return &api.Error{Code: api.Code_LIMIT, Reason: api.Reason_NO_ROOM, Message: fmt.Sprintf(format, args...)}
+}
+
 // Final returns a *transfer.RefusedError. Another try of the request would fail too.
 func Final(code api.Code, format string, args ...any) error {
 	return &transfer.RefusedError{Err: API(code, format, args...)}

@@ -39,7 +39,7 @@ func (c *Call) FailWith(e *api.Error) {
 
 // Refuse answers a call with the reason why the scheduler refused its command.
 func (c *Call) Refuse(r scheduler.Result) {
-	c.Fail(apiconv.Code(r.Code), "%s", r.Detail)
+	c.FailWith(apiconv.Refusal(r))
 }
 
 // Request returns a command as the request of the call's token. The caller must propose it.

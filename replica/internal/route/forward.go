@@ -44,7 +44,7 @@ func (h *forwarder) add(c *Call) {
 	}
 	h.mu.Unlock()
 	if full {
-		c.Fail(api.Code_LIMIT, "%d calls wait for a leader, which is the limit", MaxHeld)
+		c.FailWith(errs.NoRoom("%d calls wait for a leader, which is the limit", MaxHeld))
 		return
 	}
 	if first {

@@ -147,7 +147,7 @@ func (n *Router) receive(g api.Farm_DoServer, s *Stream) {
 			x.By = who.OnBehalf(x.Forwarded, x.By)
 			c := &Call{Call: x, Stream: s, Reply: reply}
 			if i >= ok {
-				c.Fail(api.Code_LIMIT, "%d calls of this stream are not answered yet, which is the limit", MaxCallsPerStream)
+				c.FailWith(errs.NoRoom("%d calls of this stream are not answered yet, which is the limit", MaxCallsPerStream))
 				continue
 			}
 			calls = append(calls, c)

@@ -3,6 +3,7 @@ package service
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -50,6 +51,10 @@ func (x *change) start() {
 		n.router.Forward(x.c)
 		return
 	}
+	if other := x.otherContent(); other != "" {
+		x.c.Fail(api.Code_CONFLICT, "task %s has made another change for the same request: use a new key for a new change", other)
+		return
+	}
 	largeRequest := x.q.Parts != nil || len(x.q.Json) >= chunk.LargeBytes
 	var exists, manyItems, largeNamespace bool
 	n.store.FSM.View(func(s *scheduler.State) {
@@ -65,6 +70,19 @@ func (x *change) start() {
 	default:
 		x.submit(x.plan())
 	}
+}
+
+// otherContent returns the ID of a task that has made another change for the caller's request, or "".
+func (x *change) otherContent() (id string) {
+	if x.q.Request == "" {
+		return ""
+	}
+	x.n.store.FSM.View(func(s *scheduler.State) {
+		if t := scheduler.TaskWithPrefix(s, x.q.Namespace, x.q.Request); t != nil && !strings.HasPrefix(t.ID, x.q.Id) {
+			id = t.ID
+		}
+	})
+	return id
 }
 
 // plan returns the task that makes the change. A *transfer.RefusedError is final. After other

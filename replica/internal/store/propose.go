@@ -6,12 +6,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/internal/chunk/transfer"
 	"farm/internal/net/slowlink"
 	"farm/internal/work/validate"
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
-	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -147,7 +147,7 @@ func (n *Store) ProposeWhileOverloaded(ctx context.Context, cmd scheduler.Comman
 func (n *Store) Commit(ctx context.Context, c scheduler.Command) error {
 	r, err := n.ProposeWhileOverloaded(ctx, c)
 	if err == nil && r.Code != scheduler.OK && r.Code != scheduler.Duplicate {
-		return errs.Final(apiconv.Code(r.Code), "%s", r.Detail)
+		return &transfer.RefusedError{Err: apiconv.Refusal(r)}
 	}
 	return err
 }

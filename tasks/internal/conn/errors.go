@@ -17,6 +17,7 @@ var (
 	ErrNotFound    = errors.New("not found")
 	ErrConflict    = errors.New("conflict")
 	ErrLimit       = errors.New("limit reached")
+	ErrNoRoom      = errors.New("no room at present")
 	ErrInvalid     = errors.New("invalid")
 	ErrUnavailable = errors.New("farm is unavailable")
 	ErrTimeout     = errors.New("timed out")
@@ -67,6 +68,10 @@ type refusalError struct {
 func (e *refusalError) Error() string { return e.sentinel.Error() + ": " + e.message }
 
 func (e *refusalError) Unwrap() error { return e.sentinel }
+
+func (e *refusalError) Is(target error) bool {
+	return target == ErrNoRoom && (e.reason == api.Reason_NO_ROOM || e.reason == api.Reason_UPLOADS_FULL)
+}
 
 // RefusedFor reports whether err is the refusal of a node with this reason.
 func RefusedFor(err error, reason api.Reason) bool {

@@ -382,7 +382,7 @@ func (c *Conn) read(s *session) error {
 				continue
 			}
 			if r.GetError().GetCode() == api.Code_TIMEOUT && cl.msg.GetSubmit().GetRoomWait() > 0 {
-				cl.noRoom, cl.sent = ReplyError(&api.Error{Code: api.Code_LIMIT, Message: r.Error.Message}), time.Time{}
+				cl.noRoom, cl.sent = ReplyError(&api.Error{Code: api.Code_LIMIT, Reason: api.Reason_NO_ROOM, Message: r.Error.Message}), time.Time{}
 				cl.msg = proto.CloneOf(cl.msg) // gRPC may still read the old message
 				cl.waitForRoom(now)
 				c.enqueue(cl)

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -51,6 +52,9 @@ func newCall(w http.ResponseWriter, r *http.Request, rt route) (c *call, err err
 	c.body = bytes.TrimPrefix(c.body, []byte("\uFEFF"))
 	if !utf8.Valid(c.body) {
 		return nil, badRequest("the body is not UTF-8")
+	}
+	if len(c.body) > 0 && rt.body == noBody && string(bytes.TrimSpace(c.body)) != "{}" {
+		return nil, badRequest("this route takes no body")
 	}
 	// Otherwise the server would end a request that waits. A server without deadlines returns an error.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
@@ -112,6 +116,15 @@ func (c *call) requestID() (string, error) {
 		return key, nil
 	}
 	return fmt.Sprintf("key-%.16x", sha256.Sum256([]byte(key))), nil
+}
+
+// chooseID returns the ID that the request gives its task or job, or "". field is the one in the body.
+func (c *call) chooseID(field string) (string, error) {
+	id, err := c.requestID()
+	if id != "" && field != "" && id != field {
+		return "", badRequest("the field id and the header Idempotency-Key differ; use only one of them")
+	}
+	return cmp.Or(field, id), err
 }
 
 // await calls wait, which waits for the end of a task or job, for as long as the request asks. It is no

@@ -63,8 +63,10 @@ func statusOf(err error) int {
 		return http.StatusForbidden
 	case errors.Is(err, tasks.ErrConflict), errors.Is(err, tasks.ErrCancelled):
 		return http.StatusConflict
-	case errors.Is(err, tasks.ErrLimit):
+	case errors.Is(err, tasks.ErrNoRoom):
 		return http.StatusTooManyRequests
+	case errors.Is(err, tasks.ErrLimit):
+		return http.StatusRequestEntityTooLarge
 	case errors.Is(err, tasks.ErrInvalid), failed: // such as a value that does not fit its variable
 		return http.StatusBadRequest
 	case errors.Is(err, errors.ErrUnsupported):

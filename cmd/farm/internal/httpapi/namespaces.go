@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"encoding/json"
 	"net/http"
 
@@ -25,7 +24,13 @@ func setVariable(c *call) error {
 	if !json.Valid(c.body) {
 		return badRequest("the body must be one JSON value; a text needs quotation marks")
 	}
-	if err := c.farm.Namespace(c.r.PathValue("namespace")).SetJSONOnce(c.ctx, cmp.Or(id, tasks.NewID()), c.r.PathValue("key"), c.body); err != nil {
+	ns, key := c.farm.Namespace(c.r.PathValue("namespace")), c.r.PathValue("key")
+	if id == "" {
+		err = ns.SetJSON(c.ctx, key, c.body)
+	} else {
+		err = ns.SetJSONAs(c.ctx, id, key, c.body)
+	}
+	if err != nil {
 		return err
 	}
 	allowTransfer(c.w)

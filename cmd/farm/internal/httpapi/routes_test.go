@@ -23,7 +23,8 @@ func TestRoutes(t *testing.T) {
 		run  func(*testing.T, user)
 	}{
 		{"tasks", testTasks}, {"lists", testLists}, {"log", testLog}, {"jobs", testJobs}, {"namespaces", testNamespaces},
-		{"repetitions", testRepetitions}, {"mistakes", testMistakes}, {"tokens", testTokens}, {"killed leader", testKilledLeader},
+		{"repetitions", testRepetitions}, {"repeated options", testRepeatedOptions}, {"retry after", testRetryAfter},
+		{"mistakes", testMistakes}, {"tokens", testTokens}, {"killed leader", testKilledLeader},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, f.user(t, i%3)) })
 	}
@@ -135,10 +136,55 @@ func testRepetitions(t *testing.T, u user) {
 	if v := decode[view.VariableJSON](t, u.send("GET namespaces/once/variables/n", "", 200)); string(v.Value) != "3" {
 		t.Errorf("n is %s after three different requests", v.Value)
 	}
-	first.send("PUT namespaces/once/variables/n", "7", 204)
-	u.send("GET namespaces/once/variables/n", "", 200, `"value":7`)
+	first.send("PUT namespaces/once/variables/n", "7", 409, "another change")
+	first.send("PUT namespaces/once/variables/m", "0", 409, "another change")
+	u.send("GET namespaces/once/variables/n", "", 200, `"value":3`)
 	u.send("GET tasks/quoted", "", 200, `"value":2`)
 	first.send("POST tasks", cell("1", `"id":"other"`), 400, "differ")
+}
+
+// Each option is equal to itself in a repeated request, before and after the end of the task, and differs from its absence.
+func testRepeatedOptions(t *testing.T, u user) {
+	u.send("POST tasks?wait=2m", cell("1", `"id":"earlier"`), 201)
+	for i, options := range []string{
+		`"timeout":"90s"`, `"retries":2`, `"retries":1,"backoff":"0s"`, `"retries":1,"backoff":"1m","backoff_max":"2m"`, `"fail_after_losses":-1`,
+		`"priority":-3`, `"queue":"other"`, `"key":"k"`, `"unique":"u1"`, `"unique":"u2","unique_while":"1h"`, `"labels":{"a":"b"}`, `"cpus":1`,
+		`"memory":500000000`, `"resources":{"gpu":1}`, `"duration":"1h"`, `"after":["earlier"]`, `"after":["earlier"],"after_when":"any"`,
+		`"within":"2h"`, `"keep":"1h"`,
+	} {
+		for k, work := range []string{`"source":"1"`, `"command":["true"]`} {
+			id := fmt.Sprintf("option-%d-%d", i, k)
+			plain := fmt.Sprintf(`{"id":%q,"delay":"1h",%s`, id, work)
+			with := plain + "," + strings.Replace(options, `"unique":"`, `"unique":"`+id, 1) + "}"
+			u.send("POST tasks", with, 201)
+			u.send("POST tasks", plain+"}", 409, "different options")
+			u.send("POST tasks/"+id+"/cancel", "", 200)
+			u.send("POST tasks", with, 201, `"state":"cancelled"`)
+		}
+	}
+	u.send("POST tasks", cell("1", `"id":"earlier","queue":"default","labels":{},"resources":{},"after":[]`), 201)
+}
+
+// Only a limit that passes invites a repetition.
+func testRetryAfter(t *testing.T, u user) {
+	var labels []string
+	for i := range 500 {
+		labels = append(labels, fmt.Sprintf(`"l%d":"x"`, i))
+	}
+	u.send("POST tasks", cell("1", `"id":"awaited","delay":"1h"`), 201)
+	defer u.send("POST tasks/awaited/cancel", "", 200)
+	var err error
+	for err == nil {
+		_, err = u.farm.SubmitMany(t.Context(), slices.Repeat([]tasks.Task{{Source: "1", After: []string{"awaited"}}}, 1000))
+	}
+	waiting := cell("1", `"after":["awaited"]`)
+	for body, want := range map[string]string{waiting: "429 1", cell("1", `"labels":{`+strings.Join(labels, ",")+"}"): "413 "} {
+		answer := u.open("POST tasks", body)
+		answer.Body.Close()
+		if got := fmt.Sprint(answer.StatusCode, " ", answer.Header.Get("Retry-After")); got != want {
+			t.Errorf("%.50s: the status and Retry-After are %q, not %q", body, got, want)
+		}
+	}
 }
 
 func testMistakes(_ *testing.T, u user) {
@@ -149,6 +195,13 @@ func testMistakes(_ *testing.T, u user) {
 	}{
 		{"POST tasks", "", 400, "empty"},
 		{"POST tasks", "{}", 400, "nothing to run"},
+		{"POST tasks", `{"source":"func F(n int) int { return n }","inputs":[1]}`, 400, "needs call"},
+		{"POST tasks", `{"source":"func F(n int) int { return n }","call":"F","inputs":[]}`, 400, "inputs is empty"},
+		{"POST tasks", `{"source":"1","backoff":"1s"}`, 400, "need retries"},
+		{"POST tasks", `{"handler":"h","engine":"vm"}`, 400, "no engine"},
+		{"POST tasks", `{"source":"1","input":1}`, 400, "input"},
+		{"POST tasks", `{"source":"1","env":{"A":"b"}}`, 400, "variables"},
+		{"POST tasks/a/cancel", `{"wait":"1s"}`, 400, "no body"},
 		{"POST tasks", "source=1", 400, "no valid request"},
 		{"POST tasks", `{"source":"1"} {"source":"2"}`, 400, "continues"},
 		{"POST tasks", `{"source":"1","retry":1}`, 400, `unknown field \"retry\"`},

@@ -53,19 +53,28 @@ type route struct {
 	parameters   []string // valid names in the query
 	serve        func(*call) error
 	wait         time.Duration // default of that parameter
+	body         bodyUse
 }
 
+// bodyUse is what a route does with the body of a request.
+type bodyUse int
+
+const (
+	noBody    bodyUse = iota // it refuses one
+	wholeBody                // it gets it in call.body
+)
+
 var routes = []route{
-	{http.MethodPost, "tasks", []string{"wait"}, submitTask, 0},
-	{http.MethodGet, "tasks", []string{"state", "queue", "key", "namespace", "job", "handler", "limit", "cursor"}, listTasks, 0},
-	{http.MethodGet, "tasks/{id}", []string{"wait"}, showTask, 0},
-	{http.MethodPost, "tasks/{id}/cancel", []string{"wait"}, cancelTask, 0},
-	{http.MethodGet, "tasks/{id}/log", nil, followLog, 0},
-	{http.MethodGet, "jobs/{id}", []string{"wait"}, showJob, 0},
-	{http.MethodGet, "jobs/{id}/results", []string{"limit", "cursor"}, listResults, 0},
-	{http.MethodPost, "namespaces/{namespace}/exec", []string{"wait"}, execute, time.Minute},
-	{http.MethodPut, "namespaces/{namespace}/variables/{key}", nil, setVariable, 0},
-	{http.MethodGet, "namespaces/{namespace}/variables/{key}", nil, getVariable, 0},
+	{http.MethodPost, "tasks", []string{"wait"}, submitTask, 0, wholeBody},
+	{http.MethodGet, "tasks", []string{"state", "queue", "key", "namespace", "job", "handler", "limit", "cursor"}, listTasks, 0, noBody},
+	{http.MethodGet, "tasks/{id}", []string{"wait"}, showTask, 0, noBody},
+	{http.MethodPost, "tasks/{id}/cancel", []string{"wait"}, cancelTask, 0, noBody},
+	{http.MethodGet, "tasks/{id}/log", nil, followLog, 0, noBody},
+	{http.MethodGet, "jobs/{id}", []string{"wait"}, showJob, 0, noBody},
+	{http.MethodGet, "jobs/{id}/results", []string{"limit", "cursor"}, listResults, 0, noBody},
+	{http.MethodPost, "namespaces/{namespace}/exec", []string{"wait"}, execute, time.Minute, wholeBody},
+	{http.MethodPut, "namespaces/{namespace}/variables/{key}", nil, setVariable, 0, wholeBody},
+	{http.MethodGet, "namespaces/{namespace}/variables/{key}", nil, getVariable, 0, noBody},
 }
 
 // New returns a server. Its connections to the farm end with ctx.

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -48,9 +47,9 @@ func submitTask(c *call) error {
 	if err := c.decode(&s); err != nil {
 		return err
 	}
-	options, err := s.Values()
+	options, err := readOptions(&s.JSON)
 	if err != nil {
-		return badRequest("%v", err)
+		return err
 	}
 	options.At = s.NotBefore
 	t := tasks.Task{ID: s.ID, Source: s.Source, Namespace: s.Namespace, Engine: s.Engine, Call: s.Call, Inputs: s.Inputs, Handler: s.Handler, Input: s.Input,
@@ -61,14 +60,18 @@ func submitTask(c *call) error {
 
 // submit submits a task, and answers with it.
 func (c *call) submit(t tasks.Task) error {
-	id, err := c.requestID()
+	id, err := c.chooseID(t.ID)
 	switch {
 	case err != nil:
 		return err
-	case id != "" && t.ID != "" && id != t.ID:
-		return badRequest("the field id and the header Idempotency-Key differ; use only one of them")
 	case t.Source == "" && t.Call == "" && t.Handler == "" && len(t.Command) == 0:
 		return badRequest("the task has nothing to run: it needs source, call, handler or command")
+	case t.Inputs != nil && t.Call == "":
+		return badRequest("the field inputs needs call, the function to call for each of them; a handler has input instead")
+	case t.Inputs != nil && len(t.Inputs) == 0:
+		return badRequest("the field inputs is empty; to call the function once without arguments, leave it out")
+	case t.Engine != "" && t.Handler != "":
+		return badRequest("a handler has no engine")
 	case size(t) > MaxTaskBytes:
 		return refuse(http.StatusRequestEntityTooLarge, "the code, inputs and arguments of the task have %d bytes, the limit is %d", size(t), MaxTaskBytes)
 	case len(t.Input) > tasks.MaxInput:
@@ -78,10 +81,15 @@ func (c *call) submit(t tasks.Task) error {
 	if len(t.Command) > 0 && strings.Contains(t.Command[0], "/") && !path.IsAbs(t.Command[0]) {
 		return badRequest("the command %s has a relative path, but no file can travel over HTTP: name a program that the workers have", names.Quote(t.Command[0]))
 	}
-	t.ID = cmp.Or(t.ID, id)
+	t.ID = id
 	h, err := c.farm.Submit(c.ctx, t)
 	if err != nil {
 		return err
+	}
+	if id != "" && !h.Duplicate {
+		if err := c.compareWithTask(&t); err != nil {
+			return err
+		}
 	}
 	c.w.Header().Set("Location", Prefix+"tasks/"+url.PathEscape(h.ID)) // also after an error, because the task exists
 	if h.Duplicate {
@@ -90,8 +98,7 @@ func (c *call) submit(t tasks.Task) error {
 	return c.answerWithTask(http.StatusCreated, h.ID)
 }
 
-// MaxTaskBytes is the size of the code, the inputs and the arguments of a task. The farm has the same limit,
-// but its error would not tell a client that a repetition is useless.
+// MaxTaskBytes is the size of the code, the inputs and the arguments of a task. The farm has the same limit.
 const MaxTaskBytes = 1 << 20
 
 func size(t tasks.Task) int {
