@@ -26,6 +26,7 @@ const (
 
 var (
 	errInterrupted = &cellError{kind: "interrupted", message: "the cell was cancelled"}
+	errKernelEnds  = &cellError{kind: "interrupted", message: "the kernel has ended"}
 	errAbandoned   = &cellError{kind: "interrupted", message: "the kernel has stopped waiting for the farm, so the cell may still take effect"}
 )
 
@@ -78,7 +79,7 @@ func (k *kernel) execute(ctx context.Context, req *protocol.Request, c executeRe
 	r.work, r.endWork = context.WithCancelCause(r.wait)
 	defer r.endWait(nil)
 	defer context.AfterFunc(ctx, func() {
-		r.endWork(errInterrupted)
+		r.endWork(errKernelEnds)
 		time.AfterFunc(endTimeout, func() { r.endWait(errAbandoned) })
 	})()
 	k.running.Store(r)

@@ -89,8 +89,11 @@ func (r *run) prepare(localFarm string) error {
 	return r.claim()
 }
 
-// dropWithEngines removes a namespace, its notes, and the namespaces that %%px has created for it.
+// dropWithEngines removes a namespace, its notes, and the namespaces that %%px and %map have created for it.
 func dropWithEngines(ctx context.Context, conn *connect.Connection, name string) error {
+	if err := endMaps(ctx, conn, name, name+mapMark, ""); err != nil {
+		return err
+	}
 	all, err := enginesOf(ctx, conn, name)
 	if err != nil {
 		return err
@@ -127,6 +130,9 @@ func (r *run) greet(first step) error {
 		}
 		if len(info.Variables)+len(info.Declarations)+info.Queue > 0 {
 			r.out.note("Back in the namespace %s, which has %s. %%reset empties it.", r.name, contentText(info))
+		}
+		if err := r.describeMaps(); err != nil {
+			return err
 		}
 	}
 	r.greeted = true

@@ -33,6 +33,8 @@ type notes struct {
 	Scattered map[string]string `json:"scattered"`
 	// Inferred describes the types that %load has declared, by variable.
 	Inferred map[string]inferredNote `json:"inferred"`
+	// Maps has the jobs of %map whose success no kernel has seen, by the variable for their results.
+	Maps map[string]mapNote `json:"maps,omitempty"`
 
 	// Created identifies the namespace whose versions the following fields describe.
 	Created time.Time `json:"created"`
@@ -45,9 +47,11 @@ type notes struct {
 	RemoteAt uint64 `json:"remoteAt,omitempty"`
 }
 
+var errDamagedNotes = errors.New("the kernel's notes are damaged")
+
 // readNotes returns the notes of a notebook's namespace. They are empty at first.
 func readNotes(ctx context.Context, in *tasks.Namespace) (*notes, error) {
-	n := &notes{Scattered: map[string]string{}, Inferred: map[string]inferredNote{}, Before: map[uint64]uint64{}, Restored: map[uint64]uint64{}}
+	n := &notes{Scattered: map[string]string{}, Inferred: map[string]inferredNote{}, Maps: map[string]mapNote{}, Before: map[uint64]uint64{}, Restored: map[uint64]uint64{}}
 	var text string
 	err := in.Get(ctx, notesVariable, &text)
 	if errors.Is(err, tasks.ErrNotFound) {
@@ -55,8 +59,8 @@ func readNotes(ctx context.Context, in *tasks.Namespace) (*notes, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if json.Unmarshal([]byte(text), n) != nil || n.Scattered == nil || n.Inferred == nil || n.Before == nil || n.Restored == nil {
-		return nil, fmt.Errorf("the kernel's notes are damaged; remove the namespace %s", in.Name())
+	if json.Unmarshal([]byte(text), n) != nil || n.Scattered == nil || n.Inferred == nil || n.Maps == nil || n.Before == nil || n.Restored == nil {
+		return nil, fmt.Errorf("%w; remove the namespace %s", errDamagedNotes, in.Name())
 	}
 	return n, nil
 }
@@ -75,6 +79,9 @@ func (r *run) changeNotes(ctx context.Context, change func(*notes)) error {
 	n.Named = n.Named[max(len(n.Named)-maxNotedNames, 0):]
 	if len(n.Scattered) > maxNotedNames {
 		return fmt.Errorf("%w: a notebook can scatter %d different lists; %%reset forgets them", tasks.ErrLimit, maxNotedNames)
+	}
+	if len(n.Maps) > maxNotedMaps {
+		return fmt.Errorf("%w: a notebook can have %d unfinished jobs of %%map; %%reset ends them", tasks.ErrLimit, maxNotedMaps)
 	}
 	text, err := json.Marshal(n)
 	if err != nil {

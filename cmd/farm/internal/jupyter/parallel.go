@@ -124,6 +124,9 @@ func (r *run) scatter(s step) error {
 	if err != nil {
 		return err
 	}
+	if err := r.fetch(scope, name); err != nil {
+		return err
+	}
 	parts, err := scope.split(name, len(targets))
 	if err != nil {
 		return err
@@ -186,6 +189,9 @@ func (r *run) gather(s step) error {
 			return err
 		}
 		listTypes[i] = "[]" + scope.source(element)
+		if err := r.fetch(scope, name); err != nil {
+			return err
+		}
 		whole, err := scope.split(name, 1)
 		copy(parts[i:], whole)
 		return err

@@ -14,8 +14,12 @@ import (
 	"farm/tasks"
 )
 
+// variablePrefix begins the key of the item of a variable.
+const variablePrefix = "v/"
+
 // scope has the Go types of a namespace.
 type scope struct {
+	namespace    string
 	items        namespace.Items // before the cell of scopeAfter
 	pkg          *types.Package
 	imports      map[string]string // the path for each local name
@@ -43,12 +47,23 @@ func (r *run) scopeAfter(name, cell string) (*scope, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &scope{items: items, imports: unit.Env.Imports, declarations: map[string]string{}}
+	s := &scope{namespace: name, items: items, imports: unit.Env.Imports, declarations: map[string]string{}}
 	for _, d := range unit.Env.Decls {
 		s.declarations[d.Key] = d.Source
 	}
 	s.pkg, err = unit.Env.Types()
 	return s, err
+}
+
+// fetch gives a scope the whole values of some variables. Without it, a scope has only the beginning of large ones.
+func (r *run) fetch(s *scope, variables ...string) (err error) {
+	for _, name := range variables {
+		if owner := namespace.Owner(s.items[variablePrefix+name]); owner != "" {
+			variables = append(variables, owner)
+		}
+	}
+	s.items, err = r.conn.Namespace(s.namespace).ItemsWith(r.work, variables...)
+	return err
 }
 
 // typeOf returns the type of a variable or function, or nil if there is none.

@@ -1,0 +1,129 @@
+package jupyter
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"farm/tasks"
+)
+
+// drawing declares a function whose results name their job. Calls for 5 wait until the job's copy has open set.
+const drawing = `import ("errors"; "farm"; "fmt")
+type Draw struct{ n int; job string }
+factor, numbers, open := 2, []int{0, 1, 2, 3, 4, 5}, false
+func scale(n int) int { return n * factor }
+func draw(n int) (Draw, error) {
+	farm.Wait(open || n != 5)
+	if n == 9 { return Draw{}, errors.New("nine") }
+	return Draw{scale(n), farm.Job()}, nil
+}
+func show(d []Draw) (s string) { for _, x := range d { s += fmt.Sprint(x.n, " ") }; return s }`
+
+const drawCell = "%map draws = draw numbers"
+
+// runningMap returns the note of drawCell when its job is another one than before, has all inputs, and has begun.
+func (c *client) runningMap(notebook string, before mapNote) mapNote {
+	t, f := c.t, sharedFarm(c.t)
+	for {
+		note := must(readNotes(t.Context(), f.Namespace(notebook+notesMark)))(t).Maps["draws"]
+		if job, _ := f.Job(t.Context(), note.Job); note != before && job != nil && job.State == "running" && job.Done > 0 {
+			return note
+		}
+	}
+}
+
+// killDuringMap kills the kernel during drawCell, and starts another one.
+func (c *client) killDuringMap(notebook string, before mapNote) mapNote {
+	c.submit(drawCell)
+	note := c.runningMap(notebook, before)
+	c.kill()
+	c.start()
+	return note
+}
+
+func (n mapNote) release(t *testing.T) {
+	check(t, sharedFarm(t).Namespace(n.Copy).Set(t.Context(), "open", true))
+}
+
+func TestMapOutlivesItsKernel(t *testing.T) {
+	c, f := open(t), sharedFarm(t)
+	c.run(drawing)
+	notebook := strings.Fields(c.run("%ns").text())[2]
+	showsJob := func(id string) { c.shows("draws[0].job + draws[5].job", fmt.Sprintf("%q", id+id)) }
+
+	// The farm sets the variable, with the values from the start of the job.
+	first := c.killDuringMap(notebook, mapNote{})
+	c.run("factor = 100", first.Job+" still runs")
+	first.release(t)
+	must(f.WaitJob(t.Context(), first.Job))(t)
+	must(f.Wait(t.Context(), first.storeID()))(t)
+	c.shows("show(draws)", `"0 2 4 6 8 10 "`)
+
+	// The same cell takes the results, although the notebook has run from its top and has other new names.
+	c.run(drawing)
+	c.run("draws := 0\nfunc unrelated() {}")
+	c.run(drawCell)
+	showsJob(first.Job)
+
+	// A cell that has succeeded computes again. It continues a job that still runs, or that was cancelled.
+	second := c.killDuringMap(notebook, first)
+	must(f.CancelJob(t.Context(), second.Job))(t)
+	must(f.WaitJob(t.Context(), second.Job))(t)
+	id := c.submit(drawCell)
+	c.runningMap(notebook, first)
+	second.release(t)
+	c.ends(id, "ok", "lacks results for draws")
+	showsJob(second.Job)
+
+	// Each change gets a new job, and ends the earlier one.
+	last := c.killDuringMap(notebook, second)
+	for _, change := range []string{"factor = 3", "func scale(n int) int { return n*factor + 1 }", "numbers[0] = 7"} {
+		c.run(change)
+		next := c.killDuringMap(notebook, last)
+		if state := must(f.Job(t.Context(), last.Job))(t).State; state != "cancelled" {
+			t.Errorf("after %q, the earlier job is %s", change, state)
+		}
+		last = next
+	}
+	c.run("%reset")
+	if left := must(f.Namespaces(t.Context(), notebook+"*"))(t); len(left) > 0 || must(f.Job(t.Context(), last.Job))(t).State != "cancelled" {
+		t.Errorf("%%reset has left the job, or %d namespaces", len(left))
+	}
+}
+
+func TestGoodResultsOfAFailedMap(t *testing.T) {
+	c := open(t)
+	c.run(drawing)
+	c.run("numbers = []int{1, 2, 9}")
+	c.fails("%partial good, at = draws", "no failed or unfinished")
+	for range 2 {
+		c.fails(drawCell, "draw(numbers[2]) failed", "%partial values, positions = draws")
+	}
+	c.fails("draws", "undefined")
+	c.run("%partial good, at = draws")
+	c.shows("fmt.Sprint(show(good), at)", `"2 4 [0 1]"`)
+	c.fails("%partial good at = draws", "usage")
+}
+
+func TestMapOfLargeValues(t *testing.T) {
+	c := open(t)
+	c.run(`import "strings"
+texts, table, calls := make([]string, 40), make([]int, 1<<20), 0
+for i := range texts { texts[i] = strings.Repeat(string(rune('A'+i)), 1<<16) }
+for i := range table { table[i] = i }
+func mark(s string) string { return s + strings.Repeat("!", table[len(table)-1]%7) }
+func counted(s string) int { calls++; return 0 }`)
+	c.run("%map texts = mark texts")
+	c.shows("texts[39][1<<16-1:]", `"h!!!"`)
+	c.run("%scatter texts 2\n%gather texts")
+	c.shows("texts[39][1<<16-1:]", `"h!!!"`)
+	c.run("two := texts[:2]\n%map zeros = counted two", "only in the job's copy")
+	c.shows("calls", "0")
+	if slices.ContainsFunc(must(sharedFarm(t).Namespaces(t.Context(), strings.Fields(c.run("%ns").text())[2]+"*"))(t), func(ns *tasks.NamespaceInfo) bool {
+		return strings.Contains(ns.Name, mapMark)
+	}) {
+		t.Error("a namespace of a finished map remains")
+	}
+}
