@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 	"farm/replica/internal/streams"
 )
 
