@@ -69,6 +69,7 @@ func (r *run) mapList(s step) error {
 		return err
 	}
 	if len(m.inputs) == 0 {
+		r.out.progressBar().finish(0)
 		err = r.storeParts(r.name, m.result, m.listType(), nil)
 	} else if err = r.runJob(m, note, continued); err == nil {
 		err = r.awaitStore(m, note, continued)
