@@ -30,6 +30,7 @@ type folderContent struct {
 	files    map[string][]byte
 	grants   []string
 	stored   *api.Manifest // see Task.shared
+	store    fileStore
 }
 
 func (t *Task) content() folderContent {
@@ -101,10 +102,17 @@ func (f folderContent) sources() ([]bundle.Source, error) {
 		if f.shared[name] == "" {
 			return nil, fmt.Errorf("%w: the shared file %q has no path", ErrInvalid, name)
 		}
-		sources = append(sources, bundle.Source{Name: path.Clean(name), Path: f.shared[name]})
+		source, err := f.store.source(path.Clean(name), f.shared[name])
+		if err != nil {
+			return nil, err
+		}
+		sources = append(sources, source)
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.files)) {
 		sources = append(sources, bundle.Source{Name: path.Clean(name), Content: f.files[name]})
+	}
+	if f.store != nil {
+		return sources, f.store.checkProgram(f, sources)
 	}
 	for _, program := range append([]string{f.command}, f.scripted...) {
 		if !travels(program) || f.provides(sources, program) {

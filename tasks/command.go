@@ -170,7 +170,7 @@ func (s *Map) parseTemplate(content *folderContent) (*argv.Template, error) {
 	}
 	content.command = t.Program()
 	command := s.Command
-	if s.Shell || s.Bash {
+	if (s.Shell || s.Bash) && s.Supplied == nil {
 		command = make([]string, 1)
 		content.scripted, command[0] = scriptPrograms(s.Command)
 	}

@@ -58,6 +58,9 @@ type Map struct {
 	// With InputFiles or KeepFiles, each input has a task of its own.
 	InputFiles func(input json.RawMessage) ([]string, error) `json:"-"`
 	InputDir   string
+	// Supplied, if not nil, takes the place of this machine's files: the paths in Shared and of InputFiles must be
+	// its keys, and a program with a relative path must be in Shared. A server uses it for the files of its callers.
+	Supplied map[string]SuppliedFile `json:"-"`
 	// FoldNamespace and FoldCall, if set, name a namespace and a function of Source. farm calls the
 	// function in the namespace with each result, exactly once.
 	FoldNamespace string

@@ -124,7 +124,7 @@ func (m *mapper) load(ctx context.Context) error {
 			return err
 		}
 	}
-	content := folderContent{program: s.Program, shared: s.Shared, files: s.Files, grants: s.Grants}
+	content := folderContent{program: s.Program, shared: s.Shared, files: s.Files, grants: s.Grants, store: s.Supplied}
 	if s.Program == nil {
 		if m.template, err = s.parseTemplate(&content); err != nil {
 			return err

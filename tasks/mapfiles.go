@@ -98,7 +98,9 @@ func (m *mapper) scanInput(position uint64, input json.RawMessage) (*parcel, []b
 		if !filepath.IsLocal(name) {
 			return nil, nil, fmt.Errorf("%w: %s: the path %q leads outside the folder of the inputs: use a relative path without \"..\"", ErrInvalid, what, name)
 		}
-		sources[i] = bundle.Source{Name: path.Clean(filepath.ToSlash(name)), Path: filepath.Join(m.spec.InputDir, name)}
+		if sources[i], err = fileStore(m.spec.Supplied).source(path.Clean(filepath.ToSlash(name)), filepath.Join(m.spec.InputDir, name)); err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", what, err)
+		}
 	}
 	p, err := scanParcel(what, sources)
 	if err != nil {

@@ -72,7 +72,84 @@ paths:
           description: Standard output and standard error as they arrive. The answer ends with the task.
           content: {text/plain: {schema: {type: string}}}
         default: {$ref: "#/components/responses/Error"}
+  /jobs:
+    post:
+      operationId: startJob
+      summary: Start or continue a job
+      description: The same ID with the same content continues the job, also a cancelled one. Other content is a conflict.
+      parameters:
+        - $ref: "#/components/parameters/wait"
+        - $ref: "#/components/parameters/idempotencyKey"
+      requestBody:
+        required: true
+        description: An archive has the JobStart in its file job.json, and beside that the files of the job.
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/JobStart"}}
+          application/x-tar: {schema: {type: string, format: binary}}
+      responses:
+        "201":
+          description: The farm has all inputs, unless too many have failed. The state of the job tells whether it has ended, and how.
+          headers:
+            Location: {required: true, description: Path of the job., schema: {type: string}}
+          content: {application/json: {schema: {$ref: "#/components/schemas/Job"}}}
+        default: {$ref: "#/components/responses/Error"}
+    get:
+      operationId: listJobs
+      summary: List the newest jobs
+      parameters:
+        - {name: state, in: query, schema: {type: string, enum: [open, running, succeeded, failed, cancelled]}}
+        - $ref: "#/components/parameters/limit"
+      responses:
+        "200":
+          description: The jobs.
+          content: {application/json: {schema: {$ref: "#/components/schemas/JobList"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /jobs/{id}/cancel:
+    post:
+      operationId: cancelJob
+      summary: Cancel a job
+      description: A finished job does not change.
+      parameters:
+        - $ref: "#/components/parameters/id"
+        - $ref: "#/components/parameters/wait"
+      responses:
+        "200": {$ref: "#/components/responses/Job"}
+        default: {$ref: "#/components/responses/Error"}
+  /jobs/{id}/retry:
+    post:
+      operationId: retryJob
+      summary: Run the failed and cancelled inputs of a job again
+      description: A job without such inputs is a conflict.
+      parameters:
+        - $ref: "#/components/parameters/id"
+        - $ref: "#/components/parameters/wait"
+      requestBody:
+        content: {application/json: {schema: {$ref: "#/components/schemas/JobRetry"}}}
+      responses:
+        "200": {$ref: "#/components/responses/Job"}
+        default: {$ref: "#/components/responses/Error"}
+  /jobs/{id}/files:
+    get:
+      operationId: sendFiles
+      summary: Fetch the files that a job has created
+      description: A job that has not ended, or that keeps no files, is a conflict.
+      parameters:
+        - $ref: "#/components/parameters/id"
+        - $ref: "#/components/parameters/wait"
+      responses:
+        "200":
+          description: The files that --out-dir would have. After an error the connection breaks.
+          content: {application/x-tar: {schema: {type: string, format: binary}}}
+        default: {$ref: "#/components/responses/Error"}
   /jobs/{id}:
+    delete:
+      operationId: removeJob
+      summary: Remove a finished job with its results and files
+      parameters:
+        - $ref: "#/components/parameters/id"
+      responses:
+        "204": {description: The job is removed.}
+        default: {$ref: "#/components/responses/Error"}
     get:
       operationId: showJob
       summary: Show a job, or wait for it
@@ -80,9 +157,7 @@ paths:
         - $ref: "#/components/parameters/id"
         - $ref: "#/components/parameters/wait"
       responses:
-        "200":
-          description: The job.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Job"}}}
+        "200": {$ref: "#/components/responses/Job"}
         default: {$ref: "#/components/responses/Error"}
   /jobs/{id}/results:
     get:
@@ -159,6 +234,9 @@ components:
     Task:
       description: The task. Its state tells whether it has ended, and how.
       content: {application/json: {schema: {$ref: "#/components/schemas/Task"}}}
+    Job:
+      description: The job. Its state tells whether it has ended, and how.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Job"}}}
     Submitted:
       description: The task is durable. Its state tells whether it has ended, and how.
       headers:

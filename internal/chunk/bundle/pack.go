@@ -20,6 +20,9 @@ type Source struct {
 	Path    string
 	Content []byte // of the file, if Path is empty
 	Name    string // in the bundle; "." puts the content of a folder at the top
+	// Section, if not nil, is the file instead of Path and Content. Executable is its kind.
+	Section    *io.SectionReader
+	Executable bool
 }
 
 // List is a bundle whose files are still on disk.
@@ -33,7 +36,8 @@ type scanned struct {
 	Entry
 	path    string
 	version version
-	content []byte // if path is empty
+	content []byte            // if path is empty
+	section *io.SectionReader // instead of content; can be nil
 }
 
 // Scan lists files and the content of folders, without reading the files. It follows links. It refuses
@@ -42,7 +46,9 @@ func Scan(sources ...Source) (*List, error) {
 	s := scanner{found: map[string]scanned{}, folders: map[string]bool{}}
 	for _, source := range sources {
 		var err error
-		if source.Path == "" {
+		if source.Section != nil {
+			err = s.addSection(source)
+		} else if source.Path == "" {
 			err = s.add(scanned{Entry: Entry{source.Name, File, int64(len(source.Content))}, content: source.Content})
 		} else {
 			err = s.scan(source.Path, source.Name, nil)
@@ -72,6 +78,14 @@ func Scan(sources ...Source) (*List, error) {
 type scanner struct {
 	found   map[string]scanned // by name
 	folders map[string]bool    // names of those that are not empty
+}
+
+func (s *scanner) addSection(source Source) error {
+	e := Entry{Name: source.Name, Kind: File, Size: source.Section.Size()}
+	if source.Executable {
+		e.Kind = Executable
+	}
+	return s.add(scanned{Entry: e, section: source.Section})
 }
 
 // scan adds a file or a folder. above lists the folders through which the scan has come.
@@ -122,7 +136,7 @@ func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.F
 }
 
 func (s *scanner) add(f scanned) error {
-	if old, ok := s.found[f.Name]; ok && (old.Entry != f.Entry || old.version != f.version || !bytes.Equal(old.content, f.content)) {
+	if old, ok := s.found[f.Name]; ok && (old.Entry != f.Entry || old.version != f.version || old.section != f.section || !bytes.Equal(old.content, f.content)) {
 		return fmt.Errorf("%q and %q would both have the name %q; rename one", cmp.Or(old.path, old.Name), cmp.Or(f.path, f.Name), f.Name)
 	}
 	s.found[f.Name] = f
@@ -173,7 +187,7 @@ func (l *List) Stamp() (sum [sha256.Size]byte, changed time.Time) {
 		_, _ = fmt.Fprintf(h, "%q %d %d %d %d\n", f.Name, f.Kind, f.Size, f.version, len(f.content)) // a hash has no errors
 		_, _ = h.Write(f.content)
 		newest = max(newest, f.version.changed)
-		if f.version.changed == 0 && f.path != "" && f.Kind != Folder {
+		if f.version.changed == 0 && f.path != "" && f.Kind != Folder || f.section != nil {
 			newest = time.Now().UnixNano()
 		}
 	}
@@ -186,6 +200,10 @@ func (l *List) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (s *scanned) copyTo(w io.Writer) error {
+	if s.section != nil {
+		_, err := io.Copy(w, io.NewSectionReader(s.section, 0, s.Size))
+		return err
+	}
 	if s.path == "" {
 		_, err := w.Write(s.content)
 		return err

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
+	"mime"
 	"net"
 	"net/http"
 	"sync/atomic"
@@ -22,6 +23,7 @@ import (
 const (
 	MaxHTTPHeader  = 32 << 10         // bytes
 	MaxHTTPBody    = 4 << 20          // bytes of a request
+	MaxHTTPArchive = 1 << 30          // bytes of a request that starts a job with files
 	HTTPHeaderTime = 10 * time.Second // for the TLS handshake, and for the header of a request
 	// HTTPRequestTime limits the time to read a request, and to answer it. Pages that stream extend
 	// it with http.ResponseController.
@@ -43,7 +45,7 @@ type webRoutes struct{ metrics, pages http.Handler }
 func Serve(l net.Listener, certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error), g *security.Guard, ready func() bool, life *background.Group, log *slog.Logger) *Server {
 	n := &Server{guard: g, ready: ready}
 	n.server = &http.Server{
-		Handler:        http.MaxBytesHandler(n, MaxHTTPBody),
+		Handler:        http.HandlerFunc(n.serveLimited),
 		MaxHeaderBytes: MaxHTTPHeader, ReadHeaderTimeout: HTTPHeaderTime,
 		ReadTimeout: HTTPRequestTime, WriteTimeout: HTTPRequestTime, IdleTimeout: HTTPIdleTime,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug), // strangers must not fill the log
@@ -58,6 +60,15 @@ func (n *Server) Open(metrics, pages http.Handler) { n.routes.Store(&webRoutes{m
 
 // Stop closes the listener and its connections.
 func (n *Server) Stop() { _ = n.server.Close() }
+
+// serveLimited limits the body of a request. Only the archive that starts a job can be large.
+func (n *Server) serveLimited(w http.ResponseWriter, r *http.Request) {
+	limit := int64(MaxHTTPBody)
+	if media, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); media == "application/x-tar" && r.URL.Path == "/v1/jobs" {
+		limit = MaxHTTPArchive
+	}
+	http.MaxBytesHandler(n, limit).ServeHTTP(w, r)
+}
 
 // ServeHTTP implements http.Handler.
 func (n *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {

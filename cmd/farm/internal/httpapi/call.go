@@ -25,9 +25,9 @@ import (
 
 // call is one request to a route.
 type call struct {
-	ctx     context.Context // ends when the farm has had its time to answer
-	farm    *tasks.Client
-	readers chan struct{} // see Server
+	ctx                context.Context // ends when the farm has had its time to answer
+	farm               *tasks.Client
+	readers, transfers chan struct{} // see Server
 
 	w     http.ResponseWriter
 	r     *http.Request
@@ -42,23 +42,38 @@ func newCall(w http.ResponseWriter, r *http.Request, rt route) (c *call, err err
 	if err := c.readQuery(rt.parameters); err != nil {
 		return nil, err
 	}
-	c.body, err = io.ReadAll(r.Body) // the node limits its size
-	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return nil, refuse(http.StatusRequestEntityTooLarge, "the body has more than %d bytes, which is the limit", large.Limit)
+	if rt.body == bodyOrArchive && isArchive(r) {
+		return c, nil
 	}
-	if err != nil {
-		return nil, badRequest("the body is incomplete: %v", err)
-	}
-	c.body = bytes.TrimPrefix(c.body, []byte("\uFEFF"))
-	if !utf8.Valid(c.body) {
-		return nil, badRequest("the body is not UTF-8")
+	if err := c.readBody(r.Body); err != nil { // the node limits its size
+		return nil, err
 	}
 	if len(c.body) > 0 && rt.body == noBody && string(bytes.TrimSpace(c.body)) != "{}" {
 		return nil, badRequest("this route takes no body")
 	}
-	// Otherwise the server would end a request that waits. A server without deadlines returns an error.
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	return c, nil
+}
+
+// readBody sets c.body. Afterwards the request has nothing more to read.
+func (c *call) readBody(from io.Reader) (err error) {
+	if c.body, err = io.ReadAll(from); err != nil {
+		return bodyError(err)
+	}
+	c.body = bytes.TrimPrefix(c.body, []byte("\uFEFF"))
+	if !utf8.Valid(c.body) {
+		return badRequest("the body is not UTF-8")
+	}
+	// Otherwise the server would end a request that waits. A server without deadlines returns an error.
+	_ = http.NewResponseController(c.w).SetReadDeadline(time.Time{})
+	return nil
+}
+
+// bodyError returns the answer to a request whose body could not be read.
+func bodyError(err error) error {
+	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return refuse(http.StatusRequestEntityTooLarge, "the body has more than %d bytes, which is the limit", large.Limit)
+	}
+	return badRequest("the body is incomplete: %v", err)
 }
 
 func (c *call) readQuery(parameters []string) (err error) {

@@ -118,6 +118,8 @@ func (p *clientPool) explain(ctx context.Context, c *client, err error) error {
 	if !errors.Is(err, tasks.ErrDenied) {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(ctx, farmTime)
+	defer cancel()
 	if _, now := c.farm.PeekStatus(ctx, false); errors.Is(now, tasks.ErrDenied) {
 		p.forget(c)
 		return errUnauthenticated

@@ -32,6 +32,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	defer os.RemoveAll(testDir)
+	openapi3filter.RegisterBodyDecoder(archiveType, openapi3filter.FileBodyDecoder)
 	if err := os.Setenv("FARM_CONFIG_DIR", testDir); err != nil {
 		panic(err)
 	}

@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 
 	"farm/cmd/farm/internal/view"
+	"farm/internal/work/names"
 	"farm/tasks"
 )
 
@@ -26,20 +28,96 @@ type Result struct {
 	Error    *view.ErrorJSON `json:"error,omitempty" about:"reason why a finished input has no value"`
 }
 
-func showJob(c *call) error {
-	id := c.r.PathValue("id")
-	var job *tasks.Job
-	err := c.await(func(ctx context.Context) (err error) {
-		job, err = c.farm.WaitJob(ctx, id)
+// JobList has the newest jobs.
+type JobList struct {
+	Jobs []view.JobJSON `json:"jobs" about:"the jobs, the newest first"`
+}
+
+// JobRetry changes what the retried inputs of a job ask for.
+type JobRetry struct {
+	CPUs   int   `json:"cpus,omitempty" about:"number of CPUs that each attempt needs"`
+	Memory int64 `json:"memory,omitempty" about:"bytes of memory that each attempt needs"`
+}
+
+// jobAfterWait waits for a job if the request asks for that, and returns it.
+func (c *call) jobAfterWait(id string) (*tasks.Job, error) {
+	err := c.await(func(ctx context.Context) error {
+		_, err := c.farm.WaitJob(ctx, id)
 		return err
 	})
-	if err == nil && job == nil {
-		job, err = c.farm.Job(c.ctx, id)
+	if err != nil {
+		return nil, err
 	}
+	return c.farm.InspectJob(c.ctx, id)
+}
+
+func (c *call) answerWithJob(status int, id string) error {
+	job, err := c.jobAfterWait(id)
 	if err != nil {
 		return err
 	}
-	return writeJSON(c.w, http.StatusOK, view.Job(job))
+	return writeJSON(c.w, status, view.Job(job))
+}
+
+func showJob(c *call) error { return c.answerWithJob(http.StatusOK, c.r.PathValue("id")) }
+
+var jobStates = []string{"open", "running", "succeeded", "failed", "cancelled"}
+
+func listJobs(c *call) error {
+	f := tasks.JobFilter{State: c.query.Get("state")}
+	if f.State != "" && !slices.Contains(jobStates, f.State) {
+		return badRequest("state is %s, but must be one of %v", names.Quote(f.State), jobStates)
+	}
+	var err error
+	if f.Limit, err = c.limit(); err != nil {
+		return err
+	}
+	jobs, err := c.farm.Jobs(c.ctx, f)
+	if err != nil {
+		return err
+	}
+	list := JobList{Jobs: []view.JobJSON{}}
+	for _, job := range jobs {
+		list.Jobs = append(list.Jobs, view.Job(job))
+	}
+	return writeJSON(c.w, http.StatusOK, list)
+}
+
+func cancelJob(c *call) error {
+	if _, err := c.farm.CancelJob(c.ctx, c.r.PathValue("id")); err != nil {
+		return err
+	}
+	return showJob(c)
+}
+
+func retryJob(c *call) error {
+	var r JobRetry
+	if len(c.body) > 0 {
+		if err := c.decode(&r); err != nil {
+			return err
+		}
+	}
+	before, err := c.farm.Job(c.ctx, c.r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	after, err := c.farm.RetryJobWith(c.ctx, before.ID, tasks.RetryOptions{CPUs: r.CPUs, Memory: r.Memory})
+	if err != nil {
+		return err
+	}
+	if after.Retries == before.Retries {
+		return refuse(http.StatusConflict, "job %s has no failed inputs to retry", before.ID)
+	}
+	return showJob(c)
+}
+
+func removeJob(c *call) error {
+	if err := c.farm.RemoveJob(c.ctx, c.r.PathValue("id")); err != nil {
+		return err
+	}
+	allowTransfer(c.w)
+	c.w.WriteHeader(http.StatusNoContent)
+	return nil
 }
 
 func listResults(c *call) error {

@@ -57,7 +57,7 @@ func TestRoutesAreThoseOfOpenAPI(t *testing.T) {
 
 func TestSchemas(t *testing.T) {
 	s := schemas{}
-	for _, v := range []any{Submission{}, TaskPage{}, view.JobJSON{}, ResultPage{}, view.VariableJSON{}, ErrorAnswer{}} {
+	for _, v := range []any{Submission{}, TaskPage{}, JobStart{}, JobRetry{}, JobList{}, ResultPage{}, view.VariableJSON{}, ErrorAnswer{}} {
 		s.of(reflect.TypeOf(v))
 	}
 	old := string(must(os.ReadFile(openAPIFile))(t))

@@ -41,10 +41,11 @@ type Setup struct {
 
 // Server is the http.Handler of the routes.
 type Server struct {
-	host    string
-	mux     *http.ServeMux
-	clients *clientPool
-	readers chan struct{} // has one element for each request that holds a variable or results
+	host      string
+	mux       *http.ServeMux
+	clients   *clientPool
+	readers   chan struct{} // has one element for each request that holds a variable or results
+	transfers chan struct{} // has one element for each archive on its way
 }
 
 // route is one operation. If serve returns an error, it has written nothing.
@@ -60,8 +61,9 @@ type route struct {
 type bodyUse int
 
 const (
-	noBody    bodyUse = iota // it refuses one
-	wholeBody                // it gets it in call.body
+	noBody        bodyUse = iota // it refuses one
+	wholeBody                    // it gets it in call.body
+	bodyOrArchive                // the same, but it reads an archive itself
 )
 
 var routes = []route{
@@ -70,6 +72,12 @@ var routes = []route{
 	{http.MethodGet, "tasks/{id}", []string{"wait"}, showTask, 0, noBody},
 	{http.MethodPost, "tasks/{id}/cancel", []string{"wait"}, cancelTask, 0, noBody},
 	{http.MethodGet, "tasks/{id}/log", nil, followLog, 0, noBody},
+	{http.MethodPost, "jobs", []string{"wait"}, startJob, 0, bodyOrArchive},
+	{http.MethodGet, "jobs", []string{"state", "limit"}, listJobs, 0, noBody},
+	{http.MethodDelete, "jobs/{id}", nil, removeJob, 0, noBody},
+	{http.MethodPost, "jobs/{id}/cancel", []string{"wait"}, cancelJob, 0, noBody},
+	{http.MethodPost, "jobs/{id}/retry", []string{"wait"}, retryJob, 0, wholeBody},
+	{http.MethodGet, "jobs/{id}/files", []string{"wait"}, sendFiles, 0, noBody},
 	{http.MethodGet, "jobs/{id}", []string{"wait"}, showJob, 0, noBody},
 	{http.MethodGet, "jobs/{id}/results", []string{"limit", "cursor"}, listResults, 0, noBody},
 	{http.MethodPost, "namespaces/{namespace}/exec", []string{"wait"}, execute, time.Minute, wholeBody},
@@ -79,7 +87,8 @@ var routes = []route{
 
 // New returns a server. Its connections to the farm end with ctx.
 func New(ctx context.Context, setup Setup) *Server {
-	s := &Server{host: setup.Host, mux: http.NewServeMux(), clients: newClientPool(ctx, setup.Nodes), readers: make(chan struct{}, MaxReaders)}
+	s := &Server{host: setup.Host, mux: http.NewServeMux(), clients: newClientPool(ctx, setup.Nodes), readers: make(chan struct{}, MaxReaders),
+		transfers: make(chan struct{}, MaxTransfers)}
 	methods := map[string][]string{}
 	for _, rt := range routes {
 		s.mux.HandleFunc(rt.method+" "+Prefix+rt.path, func(w http.ResponseWriter, r *http.Request) {
@@ -137,8 +146,8 @@ func (s *Server) serve(rt route, w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer s.clients.release(client)
-	c.farm, c.readers = client.farm, s.readers
-	return s.clients.explain(c.ctx, client, rt.serve(c))
+	c.farm, c.readers, c.transfers = client.farm, s.readers, s.transfers
+	return s.clients.explain(r.Context(), client, rt.serve(c))
 }
 
 // tokenOf returns the token of a request, or "" if it has none.

@@ -79,7 +79,7 @@ func (c *call) submit(t tasks.Task) error {
 	}
 	// A command with a relative path would travel with the task, from the disk of this node.
 	if len(t.Command) > 0 && strings.Contains(t.Command[0], "/") && !path.IsAbs(t.Command[0]) {
-		return badRequest("the command %s has a relative path, but no file can travel over HTTP: name a program that the workers have", names.Quote(t.Command[0]))
+		return badRequest("the command %s has a relative path, but only a job can have files: start one, or name a program that the workers have", names.Quote(t.Command[0]))
 	}
 	t.ID = id
 	h, err := c.farm.Submit(c.ctx, t)

@@ -1,0 +1,72 @@
+package httpapi
+
+import (
+	"archive/tar"
+	"errors"
+	"io"
+	"net/http"
+	"time"
+
+	"farm/tasks"
+)
+
+// sendFiles answers with an archive of the files that a finished job has created.
+func sendFiles(c *call) error {
+	job, err := c.jobAfterWait(c.r.PathValue("id"))
+	switch {
+	case err != nil:
+		return err
+	case !job.KeepFiles:
+		return refuse(http.StatusConflict, "job %s keeps no files: start a job with keep_files", job.ID)
+	case job.Finished.IsZero():
+		return refuse(http.StatusConflict, "job %s has not ended: wait for it", job.ID)
+	}
+	release, err := c.takeTransfer()
+	if err != nil {
+		return err
+	}
+	defer release()
+	c.w.Header().Set("Content-Type", archiveType)
+	out := &archiveWriter{tar: tar.NewWriter(pacedAnswer{c.w}), modified: job.Finished}
+	for _, err = range c.farm.JobResultsWith(c.r.Context(), job.ID, tasks.ResultOptions{EachFile: out}) {
+	}
+	// In these two cases the archive has all files of the job.
+	if err == nil || errors.Is(err, tasks.ErrFileConflict) || errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrNotFound) {
+		out.begun = true
+		err = out.tar.Close()
+	}
+	if err != nil && out.begun {
+		panic(http.ErrAbortHandler) // breaks the connection, so that the client does not take the archive for complete
+	}
+	return err
+}
+
+// archiveWriter writes the files of a job into an answer.
+type archiveWriter struct {
+	tar      *tar.Writer
+	modified time.Time
+	begun    bool
+}
+
+// ReceiveFile implements tasks.FileReceiver.
+func (a *archiveWriter) ReceiveFile(f tasks.CreatedFile, content io.Reader) error {
+	a.begun = true
+	h := &tar.Header{Typeflag: tar.TypeReg, Name: f.Path, Size: f.Size, Mode: int64(f.Mode.Perm()), ModTime: a.modified.Truncate(time.Second)}
+	if f.Mode.IsDir() {
+		h.Typeflag, h.Name = tar.TypeDir, f.Path+"/"
+		return a.tar.WriteHeader(h)
+	}
+	if err := a.tar.WriteHeader(h); err != nil {
+		return err
+	}
+	_, err := io.Copy(a.tar, content)
+	return err
+}
+
+// pacedAnswer gives each write its time.
+type pacedAnswer struct{ w http.ResponseWriter }
+
+func (p pacedAnswer) Write(b []byte) (int, error) {
+	allowTransfer(p.w)
+	return p.w.Write(b)
+}

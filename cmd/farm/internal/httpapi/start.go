@@ -1,0 +1,208 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"reflect"
+	"strings"
+	"time"
+
+	"farm/internal/taskopts"
+	"farm/tasks"
+)
+
+// JobStart is a job to start or to continue.
+type JobStart struct {
+	ID      string            `json:"id,omitempty" about:"ID of the job, instead of the header Idempotency-Key"`
+	Source  string            `json:"source,omitempty" about:"Go program that declares call and fold_call"`
+	Call    string            `json:"call,omitempty" about:"function to call for each input"`
+	Handler string            `json:"handler,omitempty" about:"handler to call for each input, instead of call"`
+	Command []string          `json:"command,omitempty" about:"command line to run for each input, with placeholders such as {}, instead of call"`
+	Shell   bool              `json:"shell,omitempty" about:"whether a shell runs that line"`
+	Bash    bool              `json:"bash,omitempty" about:"whether Bash runs that line"`
+	Env     map[string]string `json:"env,omitempty" about:"further environment variables of the command"`
+	Uses    []string          `json:"uses,omitempty" about:"grants that the command needs, as in --use"`
+	Args    map[string]string `json:"args,omitempty" about:"named texts that the code can read"`
+	Engine  string            `json:"engine,omitempty" about:"engine of source: vm or yaegi"`
+	Strict  bool              `json:"strict,omitempty" about:"whether inputs with unknown fields fail"`
+
+	Inputs    []json.RawMessage `json:"inputs,omitempty" about:"the inputs"`
+	Files     []string          `json:"files,omitempty" about:"files of the archive, instead of inputs: each path is one input of the command, which finds that file"`
+	Attach    []string          `json:"attach,omitempty" about:"members of each input that name a file of the archive, which the command finds for that input"`
+	KeepFiles bool              `json:"keep_files,omitempty" about:"whether farm keeps the files that the command creates"`
+
+	FoldNamespace string `json:"fold_namespace,omitempty" about:"namespace in which farm calls fold_call with each result"`
+	FoldCall      string `json:"fold_call,omitempty" about:"function of the fold"`
+	FoldAnyOrder  bool   `json:"fold_any_order,omitempty" about:"whether farm folds each result at once, and not in the order of the inputs"`
+	FoldContinue  bool   `json:"fold_continue,omitempty" about:"whether the fold keeps the present variables of its namespace"`
+
+	Chunk       int `json:"chunk,omitempty" about:"number of inputs in each task of call"`
+	Concurrency int `json:"concurrency,omitempty" about:"largest number of inputs that run at the same time; -1 removes the limit of a continued job"`
+	StopAfter   int `json:"stop_after,omitempty" about:"number of failed inputs that stops the job; none: all inputs run; -1 removes the limit of a continued job"`
+	taskopts.JSON
+}
+
+const (
+	// MaxStartTime is the time in which a node hands the inputs of a job to the farm. It can have to wait for a full queue.
+	MaxStartTime = 10 * time.Minute
+	// tasksPerJob is the number of tasks from which those of a function get several inputs each.
+	tasksPerJob = 1024
+)
+
+var optionsToMap = taskopts.NewCopier[tasks.Map, taskopts.Values]()
+
+// startJob reads the whole request before it begins. From then on the fate of the connection has no effect on the job.
+func startJob(c *call) error {
+	id, err := c.receiveJob()
+	if err != nil {
+		return err
+	}
+	c.w.Header().Set("Location", Prefix+"jobs/"+url.PathEscape(id))
+	var cancel context.CancelFunc
+	c.ctx, cancel = context.WithTimeout(c.r.Context(), c.wait+farmTime)
+	defer cancel()
+	return c.answerWithJob(http.StatusCreated, id)
+}
+
+// receiveJob starts the job of the request, and returns its ID.
+func (c *call) receiveJob() (string, error) {
+	files := &archive{}
+	if isArchive(c.r) {
+		release, err := c.takeTransfer()
+		if err != nil {
+			return "", err
+		}
+		defer release()
+		defer files.close()
+		if err := c.readArchive(files); err != nil {
+			return "", err
+		}
+	}
+	var s JobStart
+	if err := c.decode(&s); err != nil {
+		return "", err
+	}
+	spec, inputs, err := s.toMap(files)
+	if err != nil {
+		return "", err
+	}
+	if spec.ID, err = c.chooseID(s.ID); err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(c.ctx), MaxStartTime, tasks.ErrDetached)
+	defer cancel()
+	run := c.farm.Map(spec, tasks.Values(inputs))
+	if err := c.compareWithJob(ctx, run, &spec); err != nil {
+		return "", err
+	}
+	_, err = run.Submit(ctx)
+	switch {
+	case errors.Is(err, tasks.ErrStopped): // the job's state tells that, as it does after a later stop
+		err = nil
+	case err != nil && ctx.Err() != nil:
+		err = refuse(http.StatusGatewayTimeout, "job %s has not got all inputs within %v: repeat the request with this ID", run.ID, MaxStartTime)
+	}
+	return run.ID, err
+}
+
+// compareWithJob returns a conflict if the job exists with other work, inputs or options.
+func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *tasks.Map) error {
+	if spec.ID == "" {
+		return nil
+	}
+	if err := run.Check(ctx); err != nil {
+		return err
+	}
+	existing, err := c.farm.MapOptions(ctx, run.ID)
+	if existing == nil {
+		return err
+	}
+	return compareOptions("job "+run.ID, existing, taskopts.Of(spec), len(spec.Command) > 0)
+}
+
+// check refuses a request that would do nothing, or in which a field would have no effect. Package tasks checks the rest.
+func (s *JobStart) check() error {
+	switch {
+	case s.Call == "" && s.Handler == "" && len(s.Command) == 0:
+		return badRequest("the job has nothing to run: it needs call, handler or command")
+	case s.Call != "" && s.Source == "" && s.Handler == "" && len(s.Command) == 0:
+		return badRequest("the field call needs source, the program that declares the function")
+	case len(s.Inputs)+len(s.Files) == 0:
+		return badRequest("the job has no inputs: it needs inputs or files")
+	case s.Files != nil && (s.Inputs != nil || s.Attach != nil):
+		return badRequest("the field files gives the job its inputs, so it cannot have inputs or attach")
+	case len(s.Files)+len(s.Attach) > 0 && len(s.Command) == 0:
+		return badRequest("only a command can have files or attach")
+	case (s.FoldNamespace == "") != (s.FoldCall == ""), s.FoldCall == "" && (s.FoldAnyOrder || s.FoldContinue):
+		return badRequest("a fold needs both fold_namespace and fold_call")
+	case s.Engine != "" && s.Source == "":
+		return badRequest("the field engine needs source")
+	}
+	for _, row := range taskopts.Table {
+		field, ok := reflect.TypeFor[taskopts.JSON]().FieldByName(row.Name)
+		if ok && row.NoMap && !reflect.ValueOf(s.JSON).FieldByIndex(field.Index).IsZero() {
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			return badRequest("a job cannot have the field %s", name)
+		}
+	}
+	if s.UniqueWhile != "" {
+		return badRequest("a job cannot have the field unique_while")
+	}
+	return nil
+}
+
+// toMap returns the map and its inputs.
+func (s *JobStart) toMap(files *archive) (m tasks.Map, inputs []json.RawMessage, err error) {
+	if err := s.check(); err != nil {
+		return m, nil, err
+	}
+	options, err := readOptions(&s.JSON)
+	if err != nil {
+		return m, nil, err
+	}
+	if err := options.Check(); err != nil {
+		return m, nil, badRequest("%v", err)
+	}
+	m = tasks.Map{Source: s.Source, Call: s.Call, Handler: s.Handler, Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Grants: s.Uses, Args: s.Args,
+		Engine: s.Engine, Strict: s.Strict, KeepFiles: s.KeepFiles, Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.StopAfter,
+		FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Continue: s.FoldContinue}
+	optionsToMap.Copy(&m, options)
+	inputs = s.Inputs
+	for _, path := range s.Files {
+		input, _ := json.Marshal(path) // a text always has JSON
+		inputs = append(inputs, input)
+	}
+	if s.Call != "" { // a repeated request can run beside the first one, and must submit the same tasks
+		m.Chunk = cmp.Or(m.Chunk, min(max(len(inputs)/tasksPerJob, 1), tasks.MaxChunk))
+	}
+	switch {
+	case len(s.Command) == 0:
+		m.Files, err = files.contents()
+		return m, inputs, err
+	case len(s.Files) > 0:
+		m.InputFiles = tasks.InputIsPath
+	case len(s.Attach) > 0:
+		m.InputFiles = s.attachedFiles
+	}
+	return m, inputs, files.supply(&m, inputs)
+}
+
+// attachedFiles returns the paths in the members of an input that Attach names.
+func (s *JobStart) attachedFiles(input json.RawMessage) (paths []string, err error) {
+	var members map[string]json.RawMessage
+	if json.Unmarshal(input, &members) != nil {
+		return nil, badRequest("attach needs inputs that are objects, not %.100s", input)
+	}
+	for _, name := range s.Attach {
+		path, err := tasks.InputIsPath(members[name])
+		if err != nil {
+			return nil, badRequest("the member %.64q of %.100s must be the path of a file", name, input)
+		}
+		paths = append(paths, path...)
+	}
+	return paths, nil
+}
