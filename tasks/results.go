@@ -94,7 +94,7 @@ type inputEnd struct {
 
 // setTask makes i the task that has ended the input.
 func (x *inputEnd) setTask(i *Info) {
-	x.Task, x.State, x.Discarded = i.ID, i.State, i.Discarded
+	x.Task, x.State, x.Discarded, x.Notice = i.ID, i.State, i.Discarded, i.Notice
 	x.created, x.hasStderr = i.created, i.StderrBytes > 0
 }
 
