@@ -84,6 +84,10 @@ var faults = map[string]fault{
 
 	"program-job":              {"kill machines, nodes and the client during a job of a program with files", duringFileJob(&programWork)},
 	"command-job":              {"kill machines, nodes and the client during a job of commands", duringFileJob(&commandWork)},
+	"kill-command":             {"kill farm map during a job, and repeat it", killCommand},
+	"kill-library":             {"kill a Go program during its map, and start it again", killLibrary},
+	"kill-http-client":         {"kill an HTTP client and its node during a job, and repeat the request", killHTTPClient},
+	"kill-kernel":              {"kill a Jupyter kernel during %map, and run the notebook again", killKernel},
 	"sick-machines":            {"run a job of commands while half of the machines are sick", withSickMachines},
 	"kill-machine":             {"kill a worker machine during a long task, and replace it", onMachine(endBy(syscall.SIGKILL), false)},
 	"stop-machine":             {"stop a worker machine with SIGTERM during a long task, and replace it", onMachine(endBy(syscall.SIGTERM), false)},

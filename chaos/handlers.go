@@ -36,9 +36,10 @@ type handlerInput struct {
 	Fail     bool          // fail without further retries
 }
 
-// Worker serves handlers and never returns if the harness started this process for that
+// Worker serves handlers or runs a client, and never returns, if the harness started this process for that
 // purpose. Otherwise it does nothing. The main function of the farm command calls it.
 func Worker() {
+	runOrder()
 	addrs := os.Getenv(workerVariable)
 	if addrs == "" {
 		return

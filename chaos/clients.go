@@ -1,0 +1,319 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"farm/tasks"
+)
+
+// The scenario "clients" runs a generated job twice through one interface. The second time it kills the client again and
+// again, and starts it in the same way. Input N waits until the variable Gate is above N, so no kill comes too late.
+
+// clientKills is the number of kills during one job.
+const clientKills = 3
+
+// stepSource declares the function of the job. Its gaps are the gate and the distance between failing inputs.
+const stepSource = `
+func Step(n int) (int, error) {
+	farm.Wait(%s > n)
+	if every := %d; every > 0 && n%%every == every-1 {
+		return 0, errors.New("unlucky")
+	}
+	return n * n, nil
+}
+`
+
+// foldSource declares a fold whose value depends on the order of the results.
+const foldSource = `
+var Hash int
+
+func Mix(n int) int {
+	Hash = (Hash*31 + n) % 1000003
+	return Hash
+}
+`
+
+// jobPlan is a generated job.
+type jobPlan struct {
+	Inputs, Chunk int
+	FailEvery     int // 0: no input fails
+	Fold          bool
+}
+
+// outcome returns the outcome of the job as a text.
+func (p jobPlan) outcome() string {
+	state, results, hash := "succeeded", []string{}, 0
+	for n := range p.Inputs {
+		if p.FailEvery > 0 && n%p.FailEvery == p.FailEvery-1 {
+			state, results = "failed", append(results, "null")
+			continue
+		}
+		results, hash = append(results, fmt.Sprint(n*n)), (hash*31+n*n)%1000003
+	}
+	if !p.Fold {
+		hash = 0
+	}
+	return outcomeText(state, hash, results)
+}
+
+func outcomeText(state string, hash int, results []string) string {
+	return fmt.Sprintf("%s, fold %d, %d results: %v", state, hash, len(results), results)
+}
+
+// clientJob is one run of a plan.
+type clientJob struct {
+	jobPlan
+	x      *run
+	name   string // of its namespaces and folder; also the ID of the job, unless the client chooses that
+	client *process
+}
+
+// jobInterface is a way to start a job.
+type jobInterface interface {
+	// adapt returns the most similar plan that the interface can run.
+	adapt(jobPlan) jobPlan
+	// start starts a client, and sets j.client.
+	start(ctx context.Context, j *clientJob) error
+	// find returns the ID of the job and the namespace with its gate. The ID is empty while it is not known.
+	find(ctx context.Context, j *clientJob) (id, gate string)
+	// kill kills the client.
+	kill(ctx context.Context, j *clientJob, r *rand.Rand) error
+	// finish waits for the end. It returns the outcome in the farm, and what the client has given its user.
+	finish(ctx context.Context, j *clientJob) (outcome, delivered string, err error)
+}
+
+func (j *clientJob) farm() *tasks.Client { return j.x.load.clients[0] }
+
+func (j *clientJob) path(file string) string { return filepath.Join(j.x.dir, j.name, file) }
+
+// spawn starts the farm command as the client.
+func (j *clientJob) spawn(env []string, args ...string) error {
+	binary, err := filepath.Abs(j.x.cluster.options.binary)
+	if err != nil {
+		return err
+	}
+	stdout, err := os.Create(j.path("stdout"))
+	if err != nil {
+		return err
+	}
+	defer stdout.Close()
+	stderr, err := os.Create(j.path("stderr"))
+	if err != nil {
+		return err
+	}
+	defer stderr.Close()
+	cmd := exec.Command(binary, args...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = j.path(""), stdout, stderr
+	cmd.Env = append(os.Environ(), "FARM_ADDR="+strings.Join(j.x.cluster.proxyAddrs(), ","), "FARM_TOKEN="+j.x.cluster.token.Text(), "FARM_CONFIG_DIR=config")
+	cmd.Env = append(cmd.Env, env...)
+	p, err := startProcess(cmd)
+	if err == nil {
+		j.client = p
+	}
+	return err
+}
+
+// killProcess kills the client, which must not have ended by itself.
+func (j *clientJob) killProcess() error {
+	if err := j.client.terminate(syscall.SIGKILL, stopLimit); err != nil {
+		return err
+	}
+	if _, by := j.client.exitStatus(); by != syscall.SIGKILL {
+		return j.clientError()
+	}
+	return nil
+}
+
+func (j *clientJob) clientError() error {
+	stderr, _ := os.ReadFile(j.path("stderr"))
+	err := fmt.Errorf("the client of %s has ended with %v: %s", j.name, j.client.cmd.ProcessState, stderr[max(len(stderr)-2000, 0):])
+	j.x.violate(promiseOutcome, "%v", err)
+	return err
+}
+
+func killCommand(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+	return killClients(ctx, x, r, throughCommand{})
+}
+
+func killLibrary(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+	return killClients(ctx, x, r, throughLibrary{})
+}
+
+func killHTTPClient(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+	return killClients(ctx, x, r, throughHTTP{})
+}
+
+func killKernel(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+	return killClients(ctx, x, r, &throughNotebook{})
+}
+
+// killClients runs a job without and with kills of its client, and compares the outcomes.
+func killClients(ctx context.Context, x *run, r *rand.Rand, through jobInterface) (string, error) {
+	plan := through.adapt(jobPlan{Inputs: 200 + r.IntN(200), Chunk: 4 + r.IntN(16), FailEvery: r.IntN(2) * (20 + r.IntN(100)), Fold: r.IntN(3) > 0})
+	var delivered [2]string
+	for i, kills := range []int{0, clientKills} {
+		j := &clientJob{jobPlan: plan, x: x, name: fmt.Sprint("client-", x.lastNumber.Add(1))}
+		outcome, got, err := j.run(ctx, through, kills, r)
+		if err != nil {
+			return "", fmt.Errorf("%s, %+v: %w", j.name, plan, err)
+		}
+		if outcome != plan.outcome() {
+			x.violate(promiseOutcome, "%s, %+v: after %d kills the outcome is %.300s, and not %.300s", j.name, plan, kills, outcome, plan.outcome())
+		}
+		delivered[i] = got
+	}
+	if delivered[0] != delivered[1] {
+		x.violate(promiseOutcome, "%+v: the continued client has delivered %.300q, and the undisturbed one %.300q", plan, delivered[1], delivered[0])
+	}
+	x.checked("%+v: the job has the same outcome with and without %d kills of its client", plan, clientKills)
+	return fmt.Sprintf("%+v", plan), nil
+}
+
+// run runs the job. The first kill follows its creation, and each other one a move of its gate.
+func (j *clientJob) run(ctx context.Context, through jobInterface, kills int, r *rand.Rand) (outcome, delivered string, err error) {
+	if err := os.MkdirAll(j.path(""), 0o700); err != nil {
+		return "", "", err
+	}
+	if err := j.farm().Namespace(j.name+".gate").Set(ctx, "Gate", 0); err != nil {
+		return "", "", err
+	}
+	if err := through.start(ctx, j); err != nil {
+		return "", "", err
+	}
+	defer func() { _ = j.client.terminate(syscall.SIGKILL, stopLimit) }()
+	var id, gate string
+	err = j.await(ctx, "the job has tasks", func() bool {
+		id, gate = through.find(ctx, j)
+		job, err := j.farm().Job(ctx, id)
+		return id != "" && err == nil && job.Total > 0
+	})
+	for kill := 0; kill < kills && err == nil; kill++ {
+		err = j.moveGate(ctx, id, gate, kill*j.Inputs/kills)
+		if err == nil {
+			err = through.kill(ctx, j, r)
+		}
+		if err == nil {
+			err = through.start(ctx, j)
+		}
+	}
+	if err != nil {
+		return "", "", err
+	}
+	if err := j.farm().Namespace(gate).Set(ctx, "Gate", j.Inputs); err != nil {
+		return "", "", err
+	}
+	if outcome, delivered, err = through.finish(ctx, j); err != nil {
+		return "", "", err
+	}
+	job, err := j.farm().Job(ctx, id)
+	if err == nil && (job.Finished.IsZero() || job.State == "cancelled" || job.Inputs != uint64(j.Inputs)) {
+		j.x.violate(promiseOutcome, "the client has not continued job %s to its end: %+v", id, job)
+	}
+	return outcome, delivered, err
+}
+
+// moveGate lets the inputs below a position pass, and waits until about half of them have a result.
+func (j *clientJob) moveGate(ctx context.Context, id, gate string, to int) error {
+	if err := j.farm().Namespace(gate).Set(ctx, "Gate", to); err != nil {
+		return err
+	}
+	return j.await(ctx, "the job has more results", func() bool {
+		job, err := j.farm().Job(ctx, id)
+		return err == nil && job.Done >= uint64(to)*6/10
+	})
+}
+
+// await waits until something has happened. It fails if the client ends before that.
+func (j *clientJob) await(ctx context.Context, what string, happened func() bool) error {
+	err := j.x.waitUntil(ctx, what, func() bool { return j.client.hasExited() || happened() })
+	if err == nil && j.client.hasExited() {
+		return j.clientError()
+	}
+	return err
+}
+
+// namedJobs has the methods of the interfaces whose clients get the ID of the job, and end with it.
+type namedJobs struct{}
+
+func (namedJobs) adapt(p jobPlan) jobPlan { return p }
+
+func (namedJobs) find(_ context.Context, j *clientJob) (id, gate string) {
+	return j.name, j.name + ".gate"
+}
+
+func (namedJobs) kill(_ context.Context, j *clientJob, _ *rand.Rand) error { return j.killProcess() }
+
+func (namedJobs) finish(ctx context.Context, j *clientJob) (outcome, delivered string, err error) {
+	if err := j.x.waitUntil(ctx, "the client ends", j.client.hasExited); err != nil {
+		return "", "", err
+	}
+	code, _ := j.client.exitStatus()
+	if code != 0 && j.FailEvery == 0 {
+		return "", "", j.clientError()
+	}
+	printed, err := os.ReadFile(j.path("stdout"))
+	if err != nil {
+		return "", "", err
+	}
+	outcome, err = j.outcomeInFarm(ctx)
+	return outcome, fmt.Sprintf("exit code %d, %s", code, printed), err
+}
+
+func (j *clientJob) outcomeInFarm(ctx context.Context) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, healthLimit)
+	defer cancel()
+	job, err := j.farm().WaitJob(ctx, j.name)
+	if err != nil {
+		return "", err
+	}
+	var results []string
+	for value, err := range j.farm().JobResults(ctx, j.name) {
+		if _, failed := errors.AsType[*tasks.InputError](err); failed {
+			value = []byte("null")
+		} else if err != nil {
+			return "", err
+		}
+		results = append(results, string(value))
+	}
+	hash := 0
+	if j.Fold {
+		err = j.farm().Namespace(j.name).Get(ctx, "Hash", &hash)
+	}
+	return outcomeText(job.State, hash, results), err
+}
+
+// order returns the job for a client.
+func (j *clientJob) order() clientOrder {
+	o := clientOrder{ID: j.name, Call: "Step", Chunk: j.Chunk}
+	o.Source = fmt.Sprintf("import (\"errors\"; \"farm\"; gate %q)\n", "ns/"+j.name+".gate") + fmt.Sprintf(stepSource, "gate.Gate", j.FailEvery)
+	if j.Fold {
+		o.Source, o.FoldNamespace, o.FoldCall = o.Source+foldSource, j.name, "Mix"
+	}
+	for n := range j.Inputs {
+		o.Inputs = append(o.Inputs, n)
+	}
+	return o
+}
+
+// throughCommand runs "farm map".
+type throughCommand struct{ namedJobs }
+
+func (throughCommand) start(_ context.Context, j *clientJob) error {
+	o := j.order()
+	if err := writeFiles(j.path(""), map[string][]byte{"step.go": []byte(o.Source)}); err != nil {
+		return err
+	}
+	args := []string{"map", "--id", o.ID, "--call", o.Call, "--chunk", fmt.Sprint(o.Chunk), "--max-failures", "-1", "--grid", fmt.Sprintf("n=0..%d", j.Inputs-1)}
+	if j.Fold {
+		args = append(args, "--fold", o.FoldNamespace+":"+o.FoldCall)
+	}
+	return j.spawn(nil, append(args, "step.go")...)
+}
