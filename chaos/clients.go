@@ -31,8 +31,8 @@ func Step(n int) (int, error) {
 }
 `
 
-// foldSource declares a fold whose value depends on the order of the results.
-const foldSource = `
+// mixSource declares a fold whose value depends on the order of the results.
+const mixSource = `
 var Hash int
 
 func Mix(n int) int {
@@ -295,7 +295,7 @@ func (j *clientJob) order() clientOrder {
 	o := clientOrder{ID: j.name, Call: "Step", Chunk: j.Chunk}
 	o.Source = fmt.Sprintf("import (\"errors\"; \"farm\"; gate %q)\n", "ns/"+j.name+".gate") + fmt.Sprintf(stepSource, "gate.Gate", j.FailEvery)
 	if j.Fold {
-		o.Source, o.FoldNamespace, o.FoldCall = o.Source+foldSource, j.name, "Mix"
+		o.Source, o.FoldNamespace, o.FoldCall = o.Source+mixSource, j.name, "Mix"
 	}
 	for n := range j.Inputs {
 		o.Inputs = append(o.Inputs, n)
