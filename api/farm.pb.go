@@ -359,6 +359,7 @@ type Call struct {
 	//	*Call_GetJob
 	//	*Call_CancelJob
 	//	*Call_LimitJob
+	//	*Call_RemoveJob
 	//	*Call_ListJobs
 	//	*Call_ListFailures
 	//	*Call_RetryJob
@@ -713,6 +714,15 @@ func (x *Call) GetLimitJob() *LimitJob {
 	return nil
 }
 
+func (x *Call) GetRemoveJob() *RemoveJob {
+	if x != nil {
+		if x, ok := x.Op.(*Call_RemoveJob); ok {
+			return x.RemoveJob
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetListJobs() *ListJobs {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ListJobs); ok {
@@ -1054,6 +1064,10 @@ type Call_LimitJob struct {
 	LimitJob *LimitJob `protobuf:"bytes,650,opt,name=limit_job,json=limitJob,proto3,oneof"`
 }
 
+type Call_RemoveJob struct {
+	RemoveJob *RemoveJob `protobuf:"bytes,910,opt,name=remove_job,json=removeJob,proto3,oneof"`
+}
+
 type Call_ListJobs struct {
 	ListJobs *ListJobs `protobuf:"bytes,34,opt,name=list_jobs,json=listJobs,proto3,oneof"`
 }
@@ -1209,6 +1223,8 @@ func (*Call_GetJob) isCall_Op() {}
 func (*Call_CancelJob) isCall_Op() {}
 
 func (*Call_LimitJob) isCall_Op() {}
+
+func (*Call_RemoveJob) isCall_Op() {}
 
 func (*Call_ListJobs) isCall_Op() {}
 
@@ -4706,7 +4722,8 @@ func (x *SealJob) GetInputs() uint64 {
 type GetJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Wait          bool                   `protobuf:"varint,2,opt,name=wait,proto3" json:"wait,omitempty"` // reply when the job is finished
+	Wait          bool                   `protobuf:"varint,2,opt,name=wait,proto3" json:"wait,omitempty"`         // reply when the job is finished
+	Inspect       bool                   `protobuf:"varint,910,opt,name=inspect,proto3" json:"inspect,omitempty"` // without wait: fill stored_bytes, running and waiting, as in a list
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4751,6 +4768,13 @@ func (x *GetJob) GetId() string {
 func (x *GetJob) GetWait() bool {
 	if x != nil {
 		return x.Wait
+	}
+	return false
+}
+
+func (x *GetJob) GetInspect() bool {
+	if x != nil {
+		return x.Inspect
 	}
 	return false
 }
@@ -8110,13 +8134,19 @@ type Job struct {
 	Cancelling bool                   `protobuf:"varint,321,opt,name=cancelling,proto3" json:"cancelling,omitempty"`                   // the job is cancelled, but some of its tasks have not ended
 	CpuMicros  int64                  `protobuf:"varint,470,opt,name=cpu_micros,json=cpuMicros,proto3" json:"cpu_micros,omitempty"`    // processor time of all its attempts, in microseconds; nanoseconds could overflow
 	PeakMemory int64                  `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"` // greatest peak of its attempts, without those of folds
-	// Only in the replies about one job whose tasks are no cells: its kind, call, handler, argv and keep_files,
-	// and its attachments without hashes.
+	// Its kind, call, handler, argv and keep_files, and its attachments without hashes. A job of cells has it only in lists
+	// and with GetJob.inspect. Lists have only the beginning of a long argv.
 	Spec          *JobSpec `protobuf:"bytes,503,opt,name=spec,proto3" json:"spec,omitempty"`
 	Cancelled     uint64   `protobuf:"varint,526,opt,name=cancelled,proto3" json:"cancelled,omitempty"`                              // cancelled tasks among failed; counted from feature level 3
 	FoldCancelled uint64   `protobuf:"varint,527,opt,name=fold_cancelled,json=foldCancelled,proto3" json:"fold_cancelled,omitempty"` // the same for fold_failed
 	Concurrency   uint32   `protobuf:"varint,650,opt,name=concurrency,proto3" json:"concurrency,omitempty"`                          // see LimitJob
 	Unseen        string   `protobuf:"bytes,740,opt,name=unseen,proto3" json:"unseen,omitempty"`                                     // with spec.here: names the workers that have lately not seen its folder, and says why
+	Rate          float64  `protobuf:"fixed64,910,opt,name=rate,proto3" json:"rate,omitempty"`                                       // recent inputs per second of the time in which attempts ran; from feature level 4
+	Resuming      bool     `protobuf:"varint,911,opt,name=resuming,proto3" json:"resuming,omitempty"`                                // a retry has not handled all its cancelled tasks yet
+	// Only in lists and with GetJob.inspect:
+	StoredBytes   uint64   `protobuf:"varint,912,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"` // of the job and its tasks, with their results and files
+	Running       uint64   `protobuf:"varint,913,opt,name=running,proto3" json:"running,omitempty"`                            // tasks that workers have
+	Waiting       *JobWait `protobuf:"bytes,914,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8333,6 +8363,188 @@ func (x *Job) GetUnseen() string {
 	return ""
 }
 
+func (x *Job) GetRate() float64 {
+	if x != nil {
+		return x.Rate
+	}
+	return 0
+}
+
+func (x *Job) GetResuming() bool {
+	if x != nil {
+		return x.Resuming
+	}
+	return false
+}
+
+func (x *Job) GetStoredBytes() uint64 {
+	if x != nil {
+		return x.StoredBytes
+	}
+	return 0
+}
+
+func (x *Job) GetRunning() uint64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *Job) GetWaiting() *JobWait {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+// JobWait is the reason why a job waits.
+type JobWait struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cause         string                 `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"` // a code, such as label, cpus or paused
+	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`   // for people; it continues "waits for"
+	Remedy        string                 `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	Stuck         bool                   `protobuf:"varint,4,opt,name=stuck,proto3" json:"stuck,omitempty"` // the tasks do not start until somebody acts
+	Fold          bool                   `protobuf:"varint,5,opt,name=fold,proto3" json:"fold,omitempty"`   // they belong to the fold
+	Tasks         uint64                 `protobuf:"varint,6,opt,name=tasks,proto3" json:"tasks,omitempty"` // their number
+	Task          string                 `protobuf:"bytes,7,opt,name=task,proto3" json:"task,omitempty"`    // the first one
+	Queue         string                 `protobuf:"bytes,8,opt,name=queue,proto3" json:"queue,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobWait) Reset() {
+	*x = JobWait{}
+	mi := &file_farm_proto_msgTypes[85]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobWait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobWait) ProtoMessage() {}
+
+func (x *JobWait) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[85]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
+func (*JobWait) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{85}
+}
+
+func (x *JobWait) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *JobWait) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *JobWait) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *JobWait) GetStuck() bool {
+	if x != nil {
+		return x.Stuck
+	}
+	return false
+}
+
+func (x *JobWait) GetFold() bool {
+	if x != nil {
+		return x.Fold
+	}
+	return false
+}
+
+func (x *JobWait) GetTasks() uint64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *JobWait) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *JobWait) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+// RemoveJob removes a finished job with its tasks. The reply is a Job with only the ID, and comes when all of it is gone. It needs
+// feature level 4.
+type RemoveJob struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveJob) Reset() {
+	*x = RemoveJob{}
+	mi := &file_farm_proto_msgTypes[86]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveJob) ProtoMessage() {}
+
+func (x *RemoveJob) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[86]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
+func (*RemoveJob) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{86}
+}
+
+func (x *RemoveJob) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 type JobList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // the newest first
@@ -8342,7 +8554,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8354,7 +8566,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8367,7 +8579,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -8406,7 +8618,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8418,7 +8630,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8431,7 +8643,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Status) GetLeader() string {
@@ -8589,7 +8801,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8601,7 +8813,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8614,7 +8826,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Problem) GetKind() string {
@@ -8671,7 +8883,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8683,7 +8895,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8696,7 +8908,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -8737,7 +8949,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8749,7 +8961,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8762,7 +8974,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -8813,7 +9025,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8825,7 +9037,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8838,7 +9050,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -9056,7 +9268,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9068,7 +9280,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9081,7 +9293,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -9126,7 +9338,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9138,7 +9350,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9151,7 +9363,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -9287,7 +9499,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9299,7 +9511,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9312,7 +9524,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *SetAside) GetWork() string {
@@ -9361,7 +9573,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9373,7 +9585,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9386,7 +9598,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -9425,7 +9637,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9437,7 +9649,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9450,7 +9662,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -9537,7 +9749,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9549,7 +9761,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9562,7 +9774,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Output) GetTask() string {
@@ -9613,7 +9825,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9625,7 +9837,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9638,7 +9850,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Progress) GetTask() string {
@@ -9699,7 +9911,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9711,7 +9923,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9724,7 +9936,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -9830,15 +10042,17 @@ type CheckpointRequest struct {
 	Base    uint64                 `protobuf:"varint,6,opt,name=base,proto3" json:"base,omitempty"`   // as in Complete
 	// Hash of the stamps of Assign.shared and of the results in Assign.after, or empty if there are none. An
 	// attempt loads only a checkpoint that was saved with the same basis.
-	Basis         []byte `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`
-	Data          []byte `protobuf:"bytes,8,opt,name=data,proto3" json:"data,omitempty"` // the checkpoint to save; empty: load it
+	Basis         []byte    `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`
+	Data          []byte    `protobuf:"bytes,8,opt,name=data,proto3" json:"data,omitempty"`                                 // the checkpoint to save; empty: load it
+	Files         *Manifest `protobuf:"bytes,9,opt,name=files,proto3" json:"files,omitempty"`                               // bundle of the files that a program saves with it; needs Assign.may_checkpoint_files
+	KnowsFiles    bool      `protobuf:"varint,10,opt,name=knows_files,json=knowsFiles,proto3" json:"knows_files,omitempty"` // the worker saves and restores such files
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9850,7 +10064,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9863,7 +10077,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -9922,20 +10136,36 @@ func (x *CheckpointRequest) GetData() []byte {
 	return nil
 }
 
+func (x *CheckpointRequest) GetFiles() *Manifest {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *CheckpointRequest) GetKnowsFiles() bool {
+	if x != nil {
+		return x.KnowsFiles
+	}
+	return false
+}
+
 // CheckpointReply answers a CheckpointRequest.
 type CheckpointReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Error         *Error                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"` // CONFLICT if the attempt is not the current one
-	Wait          int64                  `protobuf:"varint,3,opt,name=wait,proto3" json:"wait,omitempty"`  // if not 0: nothing has happened; send a new request after this time
-	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`   // the loaded checkpoint; empty if there is none
+	Error         *Error                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`      // CONFLICT if the attempt is not the current one
+	Wait          int64                  `protobuf:"varint,3,opt,name=wait,proto3" json:"wait,omitempty"`       // if not 0: nothing has happened; send a new request after this time
+	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`        // the loaded checkpoint; empty if there is none
+	Files         *Manifest              `protobuf:"bytes,5,opt,name=files,proto3" json:"files,omitempty"`      // those of the loaded checkpoint
+	Missing       bool                   `protobuf:"varint,6,opt,name=missing,proto3" json:"missing,omitempty"` // with error: the farm lacks chunks of the files, so the worker must upload them again
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9947,7 +10177,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9960,7 +10190,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -9991,6 +10221,20 @@ func (x *CheckpointReply) GetData() []byte {
 	return nil
 }
 
+func (x *CheckpointReply) GetFiles() *Manifest {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *CheckpointReply) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
 // Use is what the running attempts of a worker use at present.
 type Use struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -10002,7 +10246,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10014,7 +10258,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10027,7 +10271,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -10053,7 +10297,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10065,7 +10309,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10078,7 +10322,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -10117,7 +10361,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10129,7 +10373,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10142,7 +10386,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Hello) GetWorker() string {
@@ -10262,7 +10506,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10274,7 +10518,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10287,7 +10531,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -10322,7 +10566,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10334,7 +10578,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10347,7 +10591,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -10372,7 +10616,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10384,7 +10628,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10397,7 +10641,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 type Location struct {
@@ -10413,7 +10657,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10425,7 +10669,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10438,7 +10682,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Location) GetCluster() string {
@@ -10486,7 +10730,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10498,7 +10742,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10511,7 +10755,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Piece) GetData() []byte {
@@ -10535,7 +10779,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10547,7 +10791,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10560,7 +10804,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -10613,7 +10857,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10625,7 +10869,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10638,7 +10882,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Complete) GetTask() string {
@@ -10782,7 +11026,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10794,7 +11038,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10807,7 +11051,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -10864,7 +11108,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10876,7 +11120,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10889,7 +11133,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Item) GetKey() string {
@@ -10931,7 +11175,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10943,7 +11187,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10956,7 +11200,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -10987,7 +11231,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10999,7 +11243,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11012,7 +11256,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -11047,7 +11291,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11059,7 +11303,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11072,7 +11316,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Executable) GetArch() string {
@@ -11099,7 +11343,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11111,7 +11355,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11124,7 +11368,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -11151,7 +11395,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11163,7 +11407,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11176,7 +11420,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -11204,7 +11448,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11216,7 +11460,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11229,7 +11473,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -11262,7 +11506,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11274,7 +11518,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11287,7 +11531,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -11307,7 +11551,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11319,7 +11563,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11332,7 +11576,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -11359,7 +11603,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11371,7 +11615,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11384,7 +11628,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -11411,7 +11655,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11423,7 +11667,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11436,7 +11680,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -11467,7 +11711,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11479,7 +11723,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11492,7 +11736,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -11668,7 +11912,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11680,7 +11924,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11693,7 +11937,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -11711,44 +11955,45 @@ func (x *Welcome) GetBeat() int64 {
 }
 
 type Assign struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Task           string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
-	Attempt        uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Namespace      string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Epoch          uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Work           []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
-	Timeout        int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	Job            string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
-	Spec           *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
-	Fold           bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
-	Results        [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
-	Load           *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
-	Shared         *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
-	Order          uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
-	Encoded        [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
-	ResultType     string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
-	LargeResult    *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`             // instead of results, encoded and result_type: as in Complete
-	Last           bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                              // if this attempt fails, the task has failed for good
-	Left           int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                              // time from the assignment to the task's deadline; 0: no deadline
-	After          []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                            // results of the tasks that a cell depends on
-	Trace          string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                            // W3C traceparent of the attempt's span; empty without tracing
-	Kind           string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                              // as in Submit
-	MayCheckpoint  bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`      // the farm has feature level 3, so every leader answers a CheckpointRequest
-	HasCheckpoint  bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`      // the task has a checkpoint
-	Resources      *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                    // what the task has asked for; nil if nothing
-	Duration       int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                     // as in Submit
-	Attached       *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                      // as in Submit
-	By             string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                  // for programs and commands: token whose rights the task has; empty in an open farm
-	Grants         []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                          // those of the task's needs that begin with "grant:"
-	MayBlameWorker bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"` // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
-	Folder         string                 `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`                                          // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Task               string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Attempt            uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Namespace          string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Epoch              uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Work               []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
+	Timeout            int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Job                string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
+	Spec               *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
+	Fold               bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
+	Results            [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
+	Load               *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
+	Shared             *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
+	Order              uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
+	Encoded            [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
+	ResultType         string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
+	LargeResult        *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`                         // instead of results, encoded and result_type: as in Complete
+	Last               bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                                          // if this attempt fails, the task has failed for good
+	Left               int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                                          // time from the assignment to the task's deadline; 0: no deadline
+	After              []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                                        // results of the tasks that a cell depends on
+	Trace              string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                                        // W3C traceparent of the attempt's span; empty without tracing
+	Kind               string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                                          // as in Submit
+	MayCheckpoint      bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`                  // the farm has feature level 3, so every leader answers a CheckpointRequest
+	HasCheckpoint      bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`                  // the task has a checkpoint
+	Resources          *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                                // what the task has asked for; nil if nothing
+	Duration           int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                                 // as in Submit
+	Attached           *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                  // as in Submit
+	By                 string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                              // for programs and commands: token whose rights the task has; empty in an open farm
+	Grants             []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                                      // those of the task's needs that begin with "grant:"
+	MayBlameWorker     bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"`             // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
+	MayCheckpointFiles bool                   `protobuf:"varint,690,opt,name=may_checkpoint_files,json=mayCheckpointFiles,proto3" json:"may_checkpoint_files,omitempty"` // for programs: the farm has feature level 4, so every leader stores CheckpointRequest.files
+	Folder             string                 `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`                                                      // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11760,7 +12005,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11773,7 +12018,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Assign) GetTask() string {
@@ -11979,6 +12224,13 @@ func (x *Assign) GetMayBlameWorker() bool {
 	return false
 }
 
+func (x *Assign) GetMayCheckpointFiles() bool {
+	if x != nil {
+		return x.MayCheckpointFiles
+	}
+	return false
+}
+
 func (x *Assign) GetFolder() string {
 	if x != nil {
 		return x.Folder
@@ -12000,7 +12252,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12012,7 +12264,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12025,7 +12277,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Dependency) GetTask() string {
@@ -12077,7 +12329,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12089,7 +12341,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12102,7 +12354,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -12142,7 +12394,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12154,7 +12406,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12167,7 +12419,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Shared) GetOwn() string {
@@ -12216,7 +12468,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12228,7 +12480,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12241,7 +12493,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -12270,7 +12522,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12282,7 +12534,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12295,7 +12547,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -12331,7 +12583,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12343,7 +12595,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12356,7 +12608,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -12392,7 +12644,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12404,7 +12656,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12417,7 +12669,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -12457,7 +12709,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12469,7 +12721,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12482,7 +12734,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Commit) GetId() string {
@@ -12523,7 +12775,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12535,7 +12787,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12548,7 +12800,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -12592,7 +12844,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12604,7 +12856,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12617,7 +12869,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -12659,7 +12911,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12671,7 +12923,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12684,7 +12936,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -12712,7 +12964,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12724,7 +12976,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12737,7 +12989,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -12770,7 +13022,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12782,7 +13034,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12795,7 +13047,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -12854,7 +13106,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12866,7 +13118,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12879,7 +13131,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -12933,7 +13185,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12945,7 +13197,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12958,7 +13210,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 type RemoveRequest struct {
@@ -12970,7 +13222,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12982,7 +13234,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12995,7 +13247,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -13016,7 +13268,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13028,7 +13280,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13041,7 +13293,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -13073,7 +13325,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13085,7 +13337,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13098,7 +13350,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 type TrustReply struct {
@@ -13110,7 +13362,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13122,7 +13374,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13135,7 +13387,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -13159,7 +13411,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13171,7 +13423,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13184,7 +13436,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Security) GetMode() string {
@@ -13237,7 +13489,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13249,7 +13501,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13262,7 +13514,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Token) GetId() string {
@@ -13368,7 +13620,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13380,7 +13632,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13393,7 +13645,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -13427,7 +13679,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13439,7 +13691,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13452,7 +13704,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -13471,7 +13723,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13483,7 +13735,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13496,7 +13748,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -13515,7 +13767,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13527,7 +13779,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13540,7 +13792,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -13560,7 +13812,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13572,7 +13824,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13585,7 +13837,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *RenewToken) GetId() string {
@@ -13605,7 +13857,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13617,7 +13869,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13630,7 +13882,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -13649,7 +13901,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13661,7 +13913,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13674,7 +13926,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -13698,7 +13950,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13710,7 +13962,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13723,7 +13975,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -13778,7 +14030,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13790,7 +14042,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13803,7 +14055,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -13822,7 +14074,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13834,7 +14086,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13847,7 +14099,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -13860,7 +14112,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13872,7 +14124,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13885,7 +14137,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -13907,7 +14159,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13919,7 +14171,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13932,7 +14184,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *Enroll) GetNode() string {
@@ -13965,7 +14217,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13977,7 +14229,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13990,7 +14242,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -14003,7 +14255,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14015,7 +14267,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14028,7 +14280,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -14047,7 +14299,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xb8\x17\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xee\x17\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -14085,7 +14337,9 @@ const file_farm_proto_rawDesc = "" +
 	"\aget_job\x18  \x01(\v2\x0f.farm.v1.GetJobH\x00R\x06getJob\x123\n" +
 	"\n" +
 	"cancel_job\x18! \x01(\v2\x12.farm.v1.CancelJobH\x00R\tcancelJob\x121\n" +
-	"\tlimit_job\x18\x8a\x05 \x01(\v2\x11.farm.v1.LimitJobH\x00R\blimitJob\x120\n" +
+	"\tlimit_job\x18\x8a\x05 \x01(\v2\x11.farm.v1.LimitJobH\x00R\blimitJob\x124\n" +
+	"\n" +
+	"remove_job\x18\x8e\a \x01(\v2\x12.farm.v1.RemoveJobH\x00R\tremoveJob\x120\n" +
 	"\tlist_jobs\x18\" \x01(\v2\x11.farm.v1.ListJobsH\x00R\blistJobs\x12=\n" +
 	"\rlist_failures\x18\x8c\x01 \x01(\v2\x15.farm.v1.ListFailuresH\x00R\flistFailures\x121\n" +
 	"\tretry_job\x18\x8d\x01 \x01(\v2\x11.farm.v1.RetryJobH\x00R\bretryJob\x12,\n" +
@@ -14407,10 +14661,11 @@ const file_farm_proto_rawDesc = "" +
 	"\aSealJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x17\n" +
-	"\x06inputs\x18\xc0\x02 \x01(\x04R\x06inputs\",\n" +
+	"\x06inputs\x18\xc0\x02 \x01(\x04R\x06inputs\"G\n" +
 	"\x06GetJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04wait\x18\x02 \x01(\bR\x04wait\"<\n" +
+	"\x04wait\x18\x02 \x01(\bR\x04wait\x12\x19\n" +
+	"\ainspect\x18\x8e\a \x01(\bR\ainspect\"<\n" +
 	"\bLimitJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vconcurrency\x18\x02 \x01(\rR\vconcurrency\"\x1b\n" +
@@ -14718,7 +14973,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xd9\x05\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xf7\x06\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -14754,7 +15009,23 @@ const file_farm_proto_rawDesc = "" +
 	"\tcancelled\x18\x8e\x04 \x01(\x04R\tcancelled\x12&\n" +
 	"\x0efold_cancelled\x18\x8f\x04 \x01(\x04R\rfoldCancelled\x12!\n" +
 	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\x12\x17\n" +
-	"\x06unseen\x18\xe4\x05 \x01(\tR\x06unseen\"+\n" +
+	"\x06unseen\x18\xe4\x05 \x01(\tR\x06unseen\x12\x13\n" +
+	"\x04rate\x18\x8e\a \x01(\x01R\x04rate\x12\x1b\n" +
+	"\bresuming\x18\x8f\a \x01(\bR\bresuming\x12\"\n" +
+	"\fstored_bytes\x18\x90\a \x01(\x04R\vstoredBytes\x12\x19\n" +
+	"\arunning\x18\x91\a \x01(\x04R\arunning\x12+\n" +
+	"\awaiting\x18\x92\a \x01(\v2\x10.farm.v1.JobWaitR\awaiting\"\xb5\x01\n" +
+	"\aJobWait\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12\x16\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\x12\x14\n" +
+	"\x05stuck\x18\x04 \x01(\bR\x05stuck\x12\x12\n" +
+	"\x04fold\x18\x05 \x01(\bR\x04fold\x12\x14\n" +
+	"\x05tasks\x18\x06 \x01(\x04R\x05tasks\x12\x12\n" +
+	"\x04task\x18\a \x01(\tR\x04task\x12\x14\n" +
+	"\x05queue\x18\b \x01(\tR\x05queue\"\x1b\n" +
+	"\tRemoveJob\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"+\n" +
 	"\aJobList\x12 \n" +
 	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xf2\x04\n" +
 	"\x06Status\x12\x16\n" +
@@ -14898,7 +15169,7 @@ const file_farm_proto_rawDesc = "" +
 	"unanswered\x18\xae\x03 \x01(\bR\n" +
 	"unanswered\x12=\n" +
 	"\vcheckpoints\x18\xb8\x03 \x03(\v2\x1a.farm.v1.CheckpointRequestR\vcheckpoints\x12\x1f\n" +
-	"\x03use\x18\xd6\x03 \x01(\v2\f.farm.v1.UseR\x03use\"\xc3\x01\n" +
+	"\x03use\x18\xd6\x03 \x01(\v2\f.farm.v1.UseR\x03use\"\x8d\x02\n" +
 	"\x11CheckpointRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12\x18\n" +
@@ -14907,12 +15178,18 @@ const file_farm_proto_rawDesc = "" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x12\n" +
 	"\x04base\x18\x06 \x01(\x04R\x04base\x12\x14\n" +
 	"\x05basis\x18\a \x01(\fR\x05basis\x12\x12\n" +
-	"\x04data\x18\b \x01(\fR\x04data\"w\n" +
+	"\x04data\x18\b \x01(\fR\x04data\x12'\n" +
+	"\x05files\x18\t \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1f\n" +
+	"\vknows_files\x18\n" +
+	" \x01(\bR\n" +
+	"knowsFiles\"\xba\x01\n" +
 	"\x0fCheckpointReply\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x12\n" +
 	"\x04wait\x18\x03 \x01(\x03R\x04wait\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\";\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\x12'\n" +
+	"\x05files\x18\x05 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x18\n" +
+	"\amissing\x18\x06 \x01(\bR\amissing\";\n" +
 	"\x03Use\x12\x1c\n" +
 	"\tmillicpus\x18\x01 \x01(\rR\tmillicpus\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\x03R\x06memory\"\x1d\n" +
@@ -15041,7 +15318,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\x96\a\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xc9\a\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -15073,7 +15350,8 @@ const file_farm_proto_rawDesc = "" +
 	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12\x0f\n" +
 	"\x02by\x18\xf5\x03 \x01(\tR\x02by\x12\x17\n" +
 	"\x06grants\x18\xf6\x03 \x03(\tR\x06grants\x12)\n" +
-	"\x10may_blame_worker\x18\xd8\x04 \x01(\bR\x0emayBlameWorker\x12\x17\n" +
+	"\x10may_blame_worker\x18\xd8\x04 \x01(\bR\x0emayBlameWorker\x121\n" +
+	"\x14may_checkpoint_files\x18\xb2\x05 \x01(\bR\x12mayCheckpointFiles\x12\x17\n" +
 	"\x06folder\x18\xe4\x05 \x01(\tR\x06folder\"\xa8\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
@@ -15292,7 +15570,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 168)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 170)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -15382,89 +15660,91 @@ var file_farm_proto_goTypes = []any{
 	(*VariableInfo)(nil),      // 85: farm.v1.VariableInfo
 	(*Declaration)(nil),       // 86: farm.v1.Declaration
 	(*Job)(nil),               // 87: farm.v1.Job
-	(*JobList)(nil),           // 88: farm.v1.JobList
-	(*Status)(nil),            // 89: farm.v1.Status
-	(*Problem)(nil),           // 90: farm.v1.Problem
-	(*LimitUsage)(nil),        // 91: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 92: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 93: farm.v1.NodeInfo
-	(*Mark)(nil),              // 94: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 95: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 96: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 97: farm.v1.WatchRequest
-	(*Event)(nil),             // 98: farm.v1.Event
-	(*Output)(nil),            // 99: farm.v1.Output
-	(*Progress)(nil),          // 100: farm.v1.Progress
-	(*FromWorker)(nil),        // 101: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 102: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 103: farm.v1.CheckpointReply
-	(*Use)(nil),               // 104: farm.v1.Use
-	(*Slots)(nil),             // 105: farm.v1.Slots
-	(*Hello)(nil),             // 106: farm.v1.Hello
-	(*Resources)(nil),         // 107: farm.v1.Resources
-	(*Usage)(nil),             // 108: farm.v1.Usage
-	(*LocateRequest)(nil),     // 109: farm.v1.LocateRequest
-	(*Location)(nil),          // 110: farm.v1.Location
-	(*Piece)(nil),             // 111: farm.v1.Piece
-	(*AttemptRef)(nil),        // 112: farm.v1.AttemptRef
-	(*Complete)(nil),          // 113: farm.v1.Complete
-	(*Condition)(nil),         // 114: farm.v1.Condition
-	(*Item)(nil),              // 115: farm.v1.Item
-	(*Manifest)(nil),          // 116: farm.v1.Manifest
-	(*Attachments)(nil),       // 117: farm.v1.Attachments
-	(*Executable)(nil),        // 118: farm.v1.Executable
-	(*OfferParts)(nil),        // 119: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 120: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 121: farm.v1.PutParts
-	(*PartsKept)(nil),         // 122: farm.v1.PartsKept
-	(*GetParts)(nil),          // 123: farm.v1.GetParts
-	(*PartsFound)(nil),        // 124: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 125: farm.v1.ToWorker
-	(*Instruction)(nil),       // 126: farm.v1.Instruction
-	(*Welcome)(nil),           // 127: farm.v1.Welcome
-	(*Assign)(nil),            // 128: farm.v1.Assign
-	(*Dependency)(nil),        // 129: farm.v1.Dependency
-	(*Load)(nil),              // 130: farm.v1.Load
-	(*Shared)(nil),            // 131: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 132: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 133: farm.v1.Stamp
-	(*Access)(nil),            // 134: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 135: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 136: farm.v1.Commit
-	(*ReadVariables)(nil),     // 137: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 138: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 139: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 140: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 141: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 142: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 143: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 144: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 145: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 146: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 147: farm.v1.TrustReply
-	(*Security)(nil),          // 148: farm.v1.Security
-	(*Token)(nil),             // 149: farm.v1.Token
-	(*CreateToken)(nil),       // 150: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 151: farm.v1.ListTokens
-	(*TokenList)(nil),         // 152: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 153: farm.v1.RemoveToken
-	(*RenewToken)(nil),        // 154: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 155: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 156: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 157: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 158: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 159: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 160: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 161: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 162: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 163: farm.v1.BackupData
-	nil,                       // 164: farm.v1.Work.ArgsEntry
-	nil,                       // 165: farm.v1.Work.FilesEntry
-	nil,                       // 166: farm.v1.Submit.ResourcesEntry
-	nil,                       // 167: farm.v1.JobSpec.FilesEntry
-	nil,                       // 168: farm.v1.Overview.TasksEntry
-	nil,                       // 169: farm.v1.TaskWork.FilesEntry
-	nil,                       // 170: farm.v1.Resources.CountedEntry
+	(*JobWait)(nil),           // 88: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 89: farm.v1.RemoveJob
+	(*JobList)(nil),           // 90: farm.v1.JobList
+	(*Status)(nil),            // 91: farm.v1.Status
+	(*Problem)(nil),           // 92: farm.v1.Problem
+	(*LimitUsage)(nil),        // 93: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 94: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 95: farm.v1.NodeInfo
+	(*Mark)(nil),              // 96: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 97: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 98: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 99: farm.v1.WatchRequest
+	(*Event)(nil),             // 100: farm.v1.Event
+	(*Output)(nil),            // 101: farm.v1.Output
+	(*Progress)(nil),          // 102: farm.v1.Progress
+	(*FromWorker)(nil),        // 103: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 104: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 105: farm.v1.CheckpointReply
+	(*Use)(nil),               // 106: farm.v1.Use
+	(*Slots)(nil),             // 107: farm.v1.Slots
+	(*Hello)(nil),             // 108: farm.v1.Hello
+	(*Resources)(nil),         // 109: farm.v1.Resources
+	(*Usage)(nil),             // 110: farm.v1.Usage
+	(*LocateRequest)(nil),     // 111: farm.v1.LocateRequest
+	(*Location)(nil),          // 112: farm.v1.Location
+	(*Piece)(nil),             // 113: farm.v1.Piece
+	(*AttemptRef)(nil),        // 114: farm.v1.AttemptRef
+	(*Complete)(nil),          // 115: farm.v1.Complete
+	(*Condition)(nil),         // 116: farm.v1.Condition
+	(*Item)(nil),              // 117: farm.v1.Item
+	(*Manifest)(nil),          // 118: farm.v1.Manifest
+	(*Attachments)(nil),       // 119: farm.v1.Attachments
+	(*Executable)(nil),        // 120: farm.v1.Executable
+	(*OfferParts)(nil),        // 121: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 122: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 123: farm.v1.PutParts
+	(*PartsKept)(nil),         // 124: farm.v1.PartsKept
+	(*GetParts)(nil),          // 125: farm.v1.GetParts
+	(*PartsFound)(nil),        // 126: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 127: farm.v1.ToWorker
+	(*Instruction)(nil),       // 128: farm.v1.Instruction
+	(*Welcome)(nil),           // 129: farm.v1.Welcome
+	(*Assign)(nil),            // 130: farm.v1.Assign
+	(*Dependency)(nil),        // 131: farm.v1.Dependency
+	(*Load)(nil),              // 132: farm.v1.Load
+	(*Shared)(nil),            // 133: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 134: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 135: farm.v1.Stamp
+	(*Access)(nil),            // 136: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 137: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 138: farm.v1.Commit
+	(*ReadVariables)(nil),     // 139: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 140: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 141: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 142: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 143: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 144: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 145: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 146: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 147: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 148: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 149: farm.v1.TrustReply
+	(*Security)(nil),          // 150: farm.v1.Security
+	(*Token)(nil),             // 151: farm.v1.Token
+	(*CreateToken)(nil),       // 152: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 153: farm.v1.ListTokens
+	(*TokenList)(nil),         // 154: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 155: farm.v1.RemoveToken
+	(*RenewToken)(nil),        // 156: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 157: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 158: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 159: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 160: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 161: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 162: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 163: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 164: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 165: farm.v1.BackupData
+	nil,                       // 166: farm.v1.Work.ArgsEntry
+	nil,                       // 167: farm.v1.Work.FilesEntry
+	nil,                       // 168: farm.v1.Submit.ResourcesEntry
+	nil,                       // 169: farm.v1.JobSpec.FilesEntry
+	nil,                       // 170: farm.v1.Overview.TasksEntry
+	nil,                       // 171: farm.v1.TaskWork.FilesEntry
+	nil,                       // 172: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -15490,250 +15770,254 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	40,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	41,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	137, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	136, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	139, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	138, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	42,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	46,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	47,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
 	49,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
 	48,  // 29: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	52,  // 30: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	50,  // 31: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	51,  // 32: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	53,  // 33: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	22,  // 34: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	23,  // 35: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	10,  // 36: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	11,  // 37: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	17,  // 38: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	18,  // 39: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	19,  // 40: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	20,  // 41: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	54,  // 42: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	55,  // 43: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	12,  // 44: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	150, // 45: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	151, // 46: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	153, // 47: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	154, // 48: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	155, // 49: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	158, // 50: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	159, // 51: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	160, // 52: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	161, // 53: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	92,  // 54: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	7,   // 55: farm.v1.Reply.error:type_name -> farm.v1.Error
-	56,  // 56: farm.v1.Reply.task:type_name -> farm.v1.Task
-	63,  // 57: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	66,  // 58: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	71,  // 59: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	74,  // 60: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	76,  // 61: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	80,  // 62: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	138, // 63: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	81,  // 64: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	82,  // 65: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	83,  // 66: farm.v1.Reply.history:type_name -> farm.v1.History
-	87,  // 67: farm.v1.Reply.job:type_name -> farm.v1.Job
-	88,  // 68: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	61,  // 69: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	89,  // 70: farm.v1.Reply.status:type_name -> farm.v1.Status
-	25,  // 71: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	15,  // 72: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	16,  // 73: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	95,  // 74: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	13,  // 75: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	148, // 76: farm.v1.Reply.security:type_name -> farm.v1.Security
-	152, // 77: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	156, // 78: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 79: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 80: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	164, // 81: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	33,  // 82: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	165, // 83: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	8,   // 84: farm.v1.Submit.work:type_name -> farm.v1.Work
-	21,  // 85: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	166, // 86: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	117, // 87: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	14,  // 88: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	7,   // 89: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	9,   // 90: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	15,  // 91: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	15,  // 92: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	24,  // 93: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	24,  // 94: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	26,  // 95: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	24,  // 96: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	24,  // 97: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	27,  // 98: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	116, // 99: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	115, // 100: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	43,  // 101: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	167, // 102: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	117, // 103: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	44,  // 104: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	45,  // 105: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	45,  // 106: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	58,  // 107: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	60,  // 108: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	60,  // 109: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	116, // 110: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	116, // 111: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	100, // 112: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	57,  // 113: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	9,   // 114: farm.v1.Task.options:type_name -> farm.v1.Submit
-	116, // 115: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	58,  // 116: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	108, // 117: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	58,  // 118: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	60,  // 119: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	60,  // 120: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	116, // 121: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	58,  // 122: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	62,  // 123: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	58,  // 124: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	56,  // 125: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	31,  // 126: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	168, // 127: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	67,  // 128: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	68,  // 129: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	69,  // 130: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	68,  // 131: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	72,  // 132: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	108, // 133: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	8,   // 134: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	169, // 135: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	117, // 136: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	77,  // 137: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	78,  // 138: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	116, // 139: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	82,  // 140: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	85,  // 141: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	86,  // 142: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	115, // 143: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	84,  // 144: farm.v1.History.versions:type_name -> farm.v1.Version
-	43,  // 145: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	87,  // 146: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	93,  // 147: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	95,  // 148: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	26,  // 149: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	148, // 150: farm.v1.Status.security:type_name -> farm.v1.Security
-	90,  // 151: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	94,  // 152: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	140, // 153: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	91,  // 154: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	107, // 155: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	107, // 156: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	96,  // 157: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	99,  // 158: farm.v1.Event.output:type_name -> farm.v1.Output
-	100, // 159: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	56,  // 160: farm.v1.Event.task:type_name -> farm.v1.Task
-	106, // 161: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	113, // 162: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	112, // 163: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	112, // 164: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	99,  // 165: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	100, // 166: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	105, // 167: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	102, // 168: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	104, // 169: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	7,   // 170: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	112, // 171: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	112, // 172: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	107, // 173: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	170, // 174: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 175: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	115, // 176: farm.v1.Complete.put:type_name -> farm.v1.Item
-	59,  // 177: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 178: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	134, // 179: farm.v1.Complete.access:type_name -> farm.v1.Access
-	114, // 180: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	116, // 181: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	108, // 182: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	116, // 183: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	116, // 184: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	118, // 185: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	116, // 186: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	116, // 187: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	116, // 188: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 189: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 190: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 191: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	126, // 192: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	127, // 193: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	128, // 194: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	112, // 195: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	112, // 196: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	112, // 197: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	112, // 198: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	103, // 199: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	127, // 200: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 201: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	130, // 202: farm.v1.Assign.load:type_name -> farm.v1.Load
-	131, // 203: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	116, // 204: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	129, // 205: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	107, // 206: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	117, // 207: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	116, // 208: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	115, // 209: farm.v1.Load.items:type_name -> farm.v1.Item
-	132, // 210: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	112, // 211: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	133, // 212: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	115, // 213: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	133, // 214: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	135, // 215: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 216: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	115, // 217: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	134, // 218: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 219: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	133, // 220: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	133, // 221: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	139, // 222: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	80,  // 223: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 224: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	140, // 225: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	140, // 226: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 227: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	149, // 228: farm.v1.Security.token:type_name -> farm.v1.Token
-	149, // 229: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	149, // 230: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	157, // 231: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 232: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 233: farm.v1.Farm.One:input_type -> farm.v1.Call
-	97,  // 234: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	162, // 235: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	101, // 236: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	109, // 237: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	111, // 238: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	119, // 239: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	121, // 240: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	123, // 241: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	141, // 242: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	142, // 243: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	144, // 244: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	143, // 245: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	146, // 246: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 247: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 248: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	98,  // 249: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	163, // 250: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	125, // 251: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	110, // 252: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	111, // 253: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	120, // 254: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	122, // 255: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	124, // 256: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	93,  // 257: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	145, // 258: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	145, // 259: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	145, // 260: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	147, // 261: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	247, // [247:262] is the sub-list for method output_type
-	232, // [232:247] is the sub-list for method input_type
-	232, // [232:232] is the sub-list for extension type_name
-	232, // [232:232] is the sub-list for extension extendee
-	0,   // [0:232] is the sub-list for field type_name
+	89,  // 30: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	52,  // 31: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	50,  // 32: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	51,  // 33: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	53,  // 34: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	22,  // 35: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	23,  // 36: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	10,  // 37: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	11,  // 38: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	17,  // 39: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	18,  // 40: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	19,  // 41: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	20,  // 42: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	54,  // 43: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	55,  // 44: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	12,  // 45: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	152, // 46: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	153, // 47: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	155, // 48: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	156, // 49: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	157, // 50: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	160, // 51: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	161, // 52: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	162, // 53: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	163, // 54: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	94,  // 55: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	7,   // 56: farm.v1.Reply.error:type_name -> farm.v1.Error
+	56,  // 57: farm.v1.Reply.task:type_name -> farm.v1.Task
+	63,  // 58: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	66,  // 59: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	71,  // 60: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	74,  // 61: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	76,  // 62: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	80,  // 63: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	140, // 64: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	81,  // 65: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	82,  // 66: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	83,  // 67: farm.v1.Reply.history:type_name -> farm.v1.History
+	87,  // 68: farm.v1.Reply.job:type_name -> farm.v1.Job
+	90,  // 69: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	61,  // 70: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	91,  // 71: farm.v1.Reply.status:type_name -> farm.v1.Status
+	25,  // 72: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	15,  // 73: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	16,  // 74: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	97,  // 75: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	13,  // 76: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	150, // 77: farm.v1.Reply.security:type_name -> farm.v1.Security
+	154, // 78: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	158, // 79: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 80: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 81: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	166, // 82: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	33,  // 83: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	167, // 84: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	8,   // 85: farm.v1.Submit.work:type_name -> farm.v1.Work
+	21,  // 86: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	168, // 87: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	119, // 88: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	14,  // 89: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	7,   // 90: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	9,   // 91: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	15,  // 92: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	15,  // 93: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	24,  // 94: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	24,  // 95: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	26,  // 96: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	24,  // 97: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	24,  // 98: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	27,  // 99: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	118, // 100: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	117, // 101: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	43,  // 102: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	169, // 103: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	119, // 104: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	44,  // 105: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	45,  // 106: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	45,  // 107: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	58,  // 108: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	60,  // 109: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	60,  // 110: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	118, // 111: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	118, // 112: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	102, // 113: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	57,  // 114: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	9,   // 115: farm.v1.Task.options:type_name -> farm.v1.Submit
+	118, // 116: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	58,  // 117: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	110, // 118: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	58,  // 119: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	60,  // 120: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	60,  // 121: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	118, // 122: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	58,  // 123: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	62,  // 124: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	58,  // 125: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	56,  // 126: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	31,  // 127: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	170, // 128: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	67,  // 129: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	68,  // 130: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	69,  // 131: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	68,  // 132: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	72,  // 133: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	110, // 134: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	8,   // 135: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	171, // 136: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	119, // 137: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	77,  // 138: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	78,  // 139: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	118, // 140: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	82,  // 141: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	85,  // 142: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	86,  // 143: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	117, // 144: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	84,  // 145: farm.v1.History.versions:type_name -> farm.v1.Version
+	43,  // 146: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	88,  // 147: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	87,  // 148: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	95,  // 149: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	97,  // 150: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	26,  // 151: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	150, // 152: farm.v1.Status.security:type_name -> farm.v1.Security
+	92,  // 153: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	96,  // 154: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	142, // 155: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	93,  // 156: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	109, // 157: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	109, // 158: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	98,  // 159: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	101, // 160: farm.v1.Event.output:type_name -> farm.v1.Output
+	102, // 161: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	56,  // 162: farm.v1.Event.task:type_name -> farm.v1.Task
+	108, // 163: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	115, // 164: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	114, // 165: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	114, // 166: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	101, // 167: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	102, // 168: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	107, // 169: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	104, // 170: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	106, // 171: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	118, // 172: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	7,   // 173: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	118, // 174: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	114, // 175: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	114, // 176: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	109, // 177: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	172, // 178: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 179: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	117, // 180: farm.v1.Complete.put:type_name -> farm.v1.Item
+	59,  // 181: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 182: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	136, // 183: farm.v1.Complete.access:type_name -> farm.v1.Access
+	116, // 184: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	118, // 185: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	110, // 186: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	118, // 187: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	118, // 188: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	120, // 189: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	118, // 190: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	118, // 191: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	118, // 192: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 193: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 194: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 195: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	128, // 196: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	129, // 197: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	130, // 198: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	114, // 199: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	114, // 200: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	114, // 201: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	114, // 202: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	105, // 203: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	129, // 204: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 205: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	132, // 206: farm.v1.Assign.load:type_name -> farm.v1.Load
+	133, // 207: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	118, // 208: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	131, // 209: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	109, // 210: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	119, // 211: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	118, // 212: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	117, // 213: farm.v1.Load.items:type_name -> farm.v1.Item
+	134, // 214: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	114, // 215: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	135, // 216: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	117, // 217: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	135, // 218: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	137, // 219: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 220: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	117, // 221: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	136, // 222: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 223: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	135, // 224: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	135, // 225: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	141, // 226: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	80,  // 227: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 228: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	142, // 229: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	142, // 230: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 231: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	151, // 232: farm.v1.Security.token:type_name -> farm.v1.Token
+	151, // 233: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	151, // 234: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	159, // 235: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 236: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 237: farm.v1.Farm.One:input_type -> farm.v1.Call
+	99,  // 238: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	164, // 239: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	103, // 240: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	111, // 241: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	113, // 242: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	121, // 243: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	123, // 244: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	125, // 245: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	143, // 246: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	144, // 247: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	146, // 248: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	145, // 249: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	148, // 250: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 251: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 252: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	100, // 253: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	165, // 254: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	127, // 255: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	112, // 256: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	113, // 257: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	122, // 258: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	124, // 259: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	126, // 260: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	95,  // 261: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	147, // 262: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	147, // 263: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	147, // 264: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	149, // 265: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	251, // [251:266] is the sub-list for method output_type
+	236, // [236:251] is the sub-list for method input_type
+	236, // [236:236] is the sub-list for extension type_name
+	236, // [236:236] is the sub-list for extension extendee
+	0,   // [0:236] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -15770,6 +16054,7 @@ func file_farm_proto_init() {
 		(*Call_GetJob)(nil),
 		(*Call_CancelJob)(nil),
 		(*Call_LimitJob)(nil),
+		(*Call_RemoveJob)(nil),
 		(*Call_ListJobs)(nil),
 		(*Call_ListFailures)(nil),
 		(*Call_RetryJob)(nil),
@@ -15823,13 +16108,13 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[95].OneofWrappers = []any{
+	file_farm_proto_msgTypes[97].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[123].OneofWrappers = []any{
+	file_farm_proto_msgTypes[125].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -15841,14 +16126,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[138].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[140].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   168,
+			NumMessages:   170,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

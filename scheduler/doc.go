@@ -34,6 +34,7 @@
 //	uniqueKeys       the holders of unique keys
 //	checkpointList   the progress that attempts have saved for later ones
 //	unfinishedTasks  the tasks that a retry of their job must handle
+//	removalList      the removed jobs of which tasks may remain
 //	workerList       the workers with their tasks
 //	workerHealth     the failures of each work on each worker
 //	queueList        the settings and limits of queues
@@ -78,6 +79,7 @@
 //	t/<task>                  a finished task
 //	j/<job>                   an open job
 //	h/<job>                   a finished job
+//	R/<job>                   a removed job of which tasks may remain
 //	e/<job>/<order>           a task that a retry of the job replaces
 //	o/<job>/<position>        a finished task of an ordered job that waits to be folded
 //	F                         marks a farm whose list of finished tasks is in pages
@@ -103,6 +105,7 @@
 //	W/<worker>                the folders of clients that a worker has lately not seen
 //	Q/<queue>                 a queue that is paused or has limits
 //	K/<queue>/<key>           a key of a queue: its rate and its last attempt
+//	Y/<hash>                  the last turn of the jobs of a token
 //	U                         the number of unique keys that tasks hold
 //	U/<key>                   the task that holds a unique key
 //	V/<time><key>             the time at which a unique key expires

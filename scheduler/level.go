@@ -119,12 +119,20 @@ const (
 	// SickWorkers is the level from which an attempt can end with a fault of its worker, and from which tasks
 	// avoid the workers on which they fail, see worker_health.go.
 	SickWorkers = 4
+	// CheckpointFiles is the level from which the checkpoints of programs can have files.
+	CheckpointFiles = 4
 	// RenewedTokens is the level from which short-lived tokens for workers can be renewed, see access_renewal.go.
 	RenewedTokens = 4
 	// lossLimits is the level from which tasks can have the option FailAfterLosses, see task_losses.go.
 	lossLimits = 4
 	// JobLimits is the level from which a job can limit its running attempts, see job_limit.go.
 	JobLimits = 4
+	// RemovedJobs is the level from which jobs can be removed, see job_remove.go.
+	RemovedJobs = 4
+	// pacedJobs is the level from which a job records its Pace.
+	pacedJobs = 4
+	// fairTokens is the level from which the jobs of different tokens take turns, see job_turn.go.
+	fairTokens = 4
 	// ClientFolders is the level from which commands can run in the folder of their client, see worker_folder.go.
 	ClientFolders = 4
 )
@@ -156,7 +164,11 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	if c.Level <= s.Level {
 		return Result{Code: Duplicate}
 	}
+	before := s.Level
 	s.Level = c.Level
+	if before < fairTokens && s.Level >= fairTokens {
+		beginTurns(s)
+	}
 	for _, w := range s.workers.list {
 		w.findSuspect(s.Level)
 	}

@@ -98,6 +98,7 @@ type State struct {
 	// Jobs.
 	jobs       map[string]*Job // open ones
 	unfinished unfinishedTasks
+	removals   removalList
 	unfolded   map[string]bool // finished tasks whose results wait to be folded in order
 	folding    map[string]bool // ordered jobs that can create more fold tasks with the next entry
 
@@ -148,6 +149,7 @@ func Load(rec Records) (*State, error) {
 		unfolded:     map[string]bool{},
 		folding:      map[string]bool{},
 	}
+	s.checkpoints.files = &s.blobs.files
 	s.Level = FirstLevel
 	var err error
 	each := func(prefix string, fn func([]byte) error) {
@@ -184,6 +186,7 @@ func Load(rec Records) (*State, error) {
 	s.access.tokens.findNextExpiry(s.Clock)
 	each("Q/", s.queues.loadQueue)
 	each("K/", s.queues.loadKey)
+	each(sharePrefix, s.queues.loadShare)
 	each("w/", s.workers.load)
 	each(standingPrefix, s.workers.loadOrder)
 	s.access.tokens.equip(s.workers.list)
@@ -193,6 +196,7 @@ func Load(rec Records) (*State, error) {
 	each("n/", s.namespaces.load)
 	each(droppedKey, s.namespaces.loadDropped)
 	each("j/", s.loadJob)
+	each(removalPrefix, s.removals.load)
 	each("l/", s.blobs.chunks.load)
 	each(sparePrefix, s.blobs.files.loadSpare)
 	each("k/", s.kept.load)

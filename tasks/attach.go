@@ -106,6 +106,7 @@ func (f folderContent) sources() ([]bundle.Source, error) {
 		if err != nil {
 			return nil, err
 		}
+		source.Project = true
 		sources = append(sources, source)
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.files)) {
