@@ -54,7 +54,8 @@ type Job struct {
 	// Concurrency is the number of its attempts that can run at the same time, or 0 for any number. See LimitJob.
 	Concurrency uint32
 
-	Pace Pace
+	Pace  Pace
+	Reuse JobReuse
 
 	// Attached has the attachments that its tasks inherit, or is nil.
 	Attached *Attachments
@@ -92,6 +93,10 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == pacedVersion {
 		pace, v = readPace(r), r.Byte()
 	}
+	var reuse JobReuse
+	if v == reusingVersion {
+		reuse, v = JobReuse{Asked: true, Inputs: r.Uint()}, r.Byte()
+	}
 	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
@@ -101,6 +106,7 @@ func decodeJob(b []byte) (*Job, error) {
 	j.Attached, j.released = attached, released
 	j.Concurrency = concurrency
 	j.Pace = pace
+	j.Reuse = reuse
 	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
@@ -173,6 +179,9 @@ func (j *Job) append(b []byte) []byte {
 	}
 	if j.Pace != (Pace{}) {
 		b = j.Pace.append(append(b, pacedVersion))
+	}
+	if j.Reuse.Asked {
+		b = wire.AppendUint(append(b, reusingVersion), j.Reuse.Inputs)
 	}
 	b = append(b, format)
 	b = wire.AppendString(b, j.ID)

@@ -133,6 +133,8 @@ const (
 	pacedJobs = 4
 	// fairTokens is the level from which the jobs of different tokens take turns, see job_turn.go.
 	fairTokens = 4
+	// ReusedResults is the level from which a task can get the result of an earlier one, see task_reuse.go.
+	ReusedResults = 4
 	// ClientFolders is the level from which commands can run in the folder of their client, see worker_folder.go.
 	ClientFolders = 4
 )

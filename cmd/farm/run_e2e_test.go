@@ -96,6 +96,7 @@ func TestRun(t *testing.T) {
 		"Shells": f.testShells, "RemainingProcesses": f.testRemainingProcesses, "SilentLosses": f.testSilentLosses,
 		"Attach": f.testAttach,
 		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits,
+		"Reuse": f.testReuse, "ReuseAfterEdits": f.testReuseAfterEdits, "ReuseHere": f.testReuseHere,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 	}
