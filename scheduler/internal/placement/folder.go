@@ -64,5 +64,5 @@ func missingFolder(needs []string, workers []*Worker) string {
 	if why := whyUnseen(need, workers); why != "" {
 		return "a worker that sees the folder of --here, there is none: " + why
 	}
-	return "a worker that knows --here, there is none: upgrade the workers"
+	return "a worker that knows --here, there is none: all have an earlier version of farm"
 }
