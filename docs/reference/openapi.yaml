@@ -293,6 +293,7 @@ components:
         first_error: {type: string, description: "first unsuccessful task"}
         inputs: {type: integer, format: int64, description: "number of inputs"}
         done: {type: integer, format: int64, description: "number of inputs with a result"}
+        reused: {type: integer, format: int64, description: "number of those that --reuse has taken from earlier tasks; the others were computed"}
         retries: {type: integer, format: int64, description: "number of retries of the job"}
         created: {type: string, description: "time of its creation"}
         finished: {type: string, description: "end of its last task"}
@@ -302,13 +303,88 @@ components:
         concurrency: {type: integer, format: int64, description: "largest number of its inputs that run at the same time (-j); none: no limit"}
         cpu_seconds: {type: number, description: "processor time of all attempts of its tasks"}
         peak_memory: {type: integer, format: int64, description: "greatest peak memory of these attempts in bytes, without those of the fold"}
-        kind: {type: string, description: "kind of work of its tasks; this field and the next five are not in job list"}
+        kind: {type: string, description: "kind of work of its tasks; for cells only in job list and job show"}
         call: {type: string, description: "function or handler that they call"}
-        command: {type: string, description: "their command line, with its placeholders"}
+        command: {type: string, description: "their command line, with its placeholders; job list shortens a long one"}
         keep_files: {type: boolean, description: "whether farm keeps the files that they create"}
         program_bytes: {type: integer, format: int64, description: "size of their program for all architectures"}
         shared_bytes: {type: integer, format: int64, description: "size of the files of --file of their program or command"}
+        folder: {type: string, description: "folder in which its commands run with --here; not in job list"}
+        unseen: {type: string, description: "names the workers that have lately not seen that folder, and says why; only in job show"}
         options: {allOf: [{$ref: "#/components/schemas/Options"}], description: "options of the first task of a map, while farm keeps that task; only in job show"}
+        stored_bytes: {type: integer, format: int64, description: "size of its code and files, and of its inputs, results and created files; this field and the next three are only in job list and job show"}
+        running: {type: integer, format: int64, description: "number of its tasks that workers have"}
+        remaining_seconds: {type: number, description: "estimated time for the inputs that it has received; none while nothing runs"}
+        waiting: {allOf: [{$ref: "#/components/schemas/JobWait"}], description: "reason why nothing of it runs, or why some of its tasks cannot start"}
+    JobList:
+      type: object
+      required: [jobs]
+      properties:
+        jobs: {type: array, items: {allOf: [{$ref: "#/components/schemas/Job"}]}, description: "the jobs, the newest first"}
+    JobRetry:
+      type: object
+      properties:
+        cpus: {type: integer, format: int64, description: "number of CPUs that each attempt needs"}
+        memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
+    JobStart:
+      type: object
+      properties:
+        id: {type: string, description: "ID of the job, instead of the header Idempotency-Key"}
+        source: {type: string, description: "Go program that declares call and fold_call"}
+        call: {type: string, description: "function to call for each input"}
+        handler: {type: string, description: "handler to call for each input, instead of call"}
+        command: {type: array, items: {type: string}, description: "command line to run for each input, with placeholders such as {}, instead of call"}
+        shell: {type: boolean, description: "whether a shell runs that line"}
+        bash: {type: boolean, description: "whether Bash runs that line"}
+        env: {type: object, additionalProperties: {type: string}, description: "further environment variables of the command"}
+        uses: {type: array, items: {type: string}, description: "grants that the command needs, as in --use"}
+        args: {type: object, additionalProperties: {type: string}, description: "named texts that the code can read"}
+        engine: {type: string, description: "engine of source: vm or yaegi"}
+        strict: {type: boolean, description: "whether inputs with unknown fields fail"}
+        inputs: {type: array, items: {nullable: true}, description: "the inputs"}
+        files: {type: array, items: {type: string}, description: "files of the archive, instead of inputs: each path is one input of the command, which finds that file"}
+        attach: {type: array, items: {type: string}, description: "members of each input that name a file of the archive, which the command finds for that input"}
+        keep_files: {type: boolean, description: "whether farm keeps the files that the command creates"}
+        fold_namespace: {type: string, description: "namespace in which farm calls fold_call with each result"}
+        fold_call: {type: string, description: "function of the fold"}
+        fold_any_order: {type: boolean, description: "whether farm folds each result at once, and not in the order of the inputs"}
+        fold_continue: {type: boolean, description: "whether the fold keeps the present variables of its namespace"}
+        chunk: {type: integer, format: int64, description: "number of inputs in each task of call"}
+        concurrency: {type: integer, format: int64, description: "largest number of inputs that run at the same time; -1 removes the limit of a continued job"}
+        stop_after: {type: integer, format: int64, description: "number of failed inputs that stops the job; none: all inputs run; -1 removes the limit of a continued job"}
+        delay: {type: string, description: "time from the submission to the start; only for a schedule"}
+        timeout: {type: string, description: "time limit of an attempt, such as 1m0s; none: the default"}
+        retries: {type: integer, format: int64, description: "number of attempts that may follow failed ones"}
+        backoff: {type: string, description: "wait before the first retry, or 0s; only with retries"}
+        backoff_max: {type: string, description: "longest wait before a retry"}
+        fail_after_losses: {type: integer, format: int64, description: "number of lost workers that fails the task; -1: no number does; none: 6"}
+        priority: {type: integer, format: int64, description: "priority of the task"}
+        queue: {type: string, description: "queue of the task; for a schedule, none means default"}
+        key: {type: string, description: "key of the task for the limits per key of the queue"}
+        unique: {type: string, description: "unique key of the task"}
+        unique_while: {type: string, description: "period in which the task holds this key: queued, running, or a time such as 1h0m0s"}
+        labels: {type: object, additionalProperties: {type: string}, description: "labels that the worker must have"}
+        cpus: {type: integer, format: int64, description: "number of CPUs that each attempt needs"}
+        memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
+        resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
+        duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
+        after: {type: array, items: {type: string}, description: "tasks on which the task depends"}
+        after_when: {type: string, description: "condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"}
+        deadline: {type: string, description: "time at which the task fails if it has not finished; for a schedule the same as within"}
+        within: {type: string, description: "time limit from the submission, such as 1h0m0s"}
+        keep: {type: string, description: "retention after the end of the task, such as 48h0m0s; none: the default"}
+    JobWait:
+      type: object
+      required: [cause, text]
+      properties:
+        cause: {type: string, description: "code of the reason, such as label, cpus, paused or busy"}
+        text: {type: string, description: "what the job waits for, in words"}
+        remedy: {type: string, description: "what would end the wait"}
+        stuck: {type: boolean, description: "whether the tasks wait until somebody acts"}
+        fold: {type: boolean, description: "whether they belong to the fold"}
+        tasks: {type: integer, format: int64, description: "their number"}
+        task: {type: string, description: "the first of them"}
+        queue: {type: string, description: "their queue"}
     Options:
       type: object
       properties:
@@ -458,7 +534,9 @@ components:
         earlier: {type: array, items: {allOf: [{$ref: "#/components/schemas/Earlier"}]}, description: "failed attempts before the last one whose usage is known; only in task show"}
         uses: {type: array, items: {type: string}, description: "grants that it needs, as in --use"}
         created_bytes: {type: integer, format: int64, description: "size of the created files that farm keeps"}
+        reused_from: {type: string, description: "task that has computed the result, if --reuse has taken it from there"}
         discarded: {type: string, description: "name of one created file, if farm has not kept them"}
+        notice: {type: string, description: "a remark of the worker, for example that the command has run without the sandbox"}
         input: {nullable: true, description: "input of its handler or command"}
         call: {type: string, description: "function that it calls"}
         inputs: {type: array, items: {nullable: true}, description: "inputs of that function"}
@@ -468,7 +546,7 @@ components:
         archs: {type: array, items: {type: string}, description: "architectures of its program"}
         program_bytes: {type: integer, format: int64, description: "size of its program for all architectures"}
         shared_bytes: {type: integer, format: int64, description: "size of the files of --file of its program or command"}
-        input_bytes: {type: integer, format: int64, description: "size of the file of --files"}
+        input_bytes: {type: integer, format: int64, description: "size of the files of --files and --attach"}
         keep_files: {type: boolean, description: "whether farm keeps the files that it creates"}
     TaskPage:
       type: object
