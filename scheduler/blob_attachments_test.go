@@ -78,6 +78,10 @@ func (g *fileTraffic) report() Command {
 		return &Tick{}
 	}
 	t := running[g.rnd.IntN(len(running))]
+	if g.rnd.IntN(4) == 0 {
+		access := CheckpointAccess{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: t.Incarnation, Input: g.rnd.Uint32N(2)}
+		return &SaveCheckpoint{CheckpointAccess: access, Number: uint64(g.s.Clock), Data: []byte("data"), Files: g.value()}
+	}
 	c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: t.Incarnation, Epoch: t.Epoch, Status: Success, InputsDone: 1}
 	if t.FoldOf == "" {
 		c.Files = g.value()
@@ -226,7 +230,7 @@ func TestFilesAreReleased(t *testing.T) {
 		start.want(OK, "", &WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: runsEverything})
 		s, twin := start.State, mustLoad(start.settled())
 		g := &fileTraffic{rand.New(rand.NewPCG(seed, 27)), s}
-		for step := range 600 {
+		for step := range 800 {
 			now := s.Clock + g.rnd.Int64N(second)
 			if g.rnd.IntN(80) == 0 {
 				now += Retention / 2
@@ -266,7 +270,7 @@ func TestFilesAreReleased(t *testing.T) {
 		}
 	}
 	for _, want := range []string{"Submit ok", "Submit missing", "Submit duplicate", "Complete ok", "Complete missing", "Complete stale", "Retry ok",
-		"RemoveTask ok", "Replace ok", "SealJob ok", "CancelJob ok", "PutSchedule ok", "ChangeSchedule ok"} {
+		"RemoveTask ok", "Replace ok", "SealJob ok", "CancelJob ok", "PutSchedule ok", "ChangeSchedule ok", "SaveCheckpoint ok"} {
 		if accepted["*scheduler."+want] < seeds.Count(2, 5) {
 			t.Errorf("%s has occurred %d times", want, accepted["*scheduler."+want])
 		}

@@ -41,6 +41,8 @@ type Result struct {
 	Full   bool   // with Limit: the submission or upload can succeed after others have ended
 	// Passing is set with Limit if the state is the reason, and not the command itself. Full implies it.
 	Passing bool
+	// JobStopped is set with Conflict if the job takes no more inputs, because too many have failed or its fold could not begin.
+	JobStopped bool
 }
 
 // EffectKind is a kind of action that the leader must take after a command.
@@ -191,6 +193,8 @@ func (s *State) Step(c Command) Result {
 		r = s.cancelJob(c)
 	case *LimitJob:
 		r = limitJob(s, c)
+	case *LimitFailures:
+		r = limitFailures(s, c)
 	case *RemoveJob:
 		r = removeJob(s, c)
 	case *Replace:

@@ -53,6 +53,8 @@ func (w *world) inject(e *Event) {
 		w.request(strings.Join(strings.Fields(e.String()), " "), func() scheduler.Command {
 			return &scheduler.LimitJob{ID: e.ID, Concurrency: uint32(max(e.N, 0))}
 		})
+	case doLimitFailures:
+		w.request("limit failures "+e.ID, func() scheduler.Command { return &scheduler.LimitFailures{ID: e.ID, StopAfter: uint32(max(e.N, 0))} })
 	case doRetry:
 		w.request(fmt.Sprintf("retry %s %s %d", e.ID, e.Arg, e.N), func() scheduler.Command { return e.retryCommand(w.checker.finalState(e.Arg)) })
 	case doQueue:

@@ -188,7 +188,7 @@ func testFilesOfTheNode(t *testing.T, u user) {
 		u.send("POST jobs", fmt.Sprintf(`{"command":["cat","{f}"],"attach":["f"],"inputs":[{"f":%q}]}`, path), 400)
 	}
 	u.send("POST jobs", fmt.Sprintf(`{"command":[%q],"inputs":[1]}`, climbing), 400, "not among the supplied files")
-	job := decode[view.JobJSON](t, u.send("POST jobs?wait=2m", fmt.Sprintf(`{"command":["%s {}"],"shell":true,"inputs":[1]}`, climbing), 201))
+	job := decode[view.JobJSON](t, u.send("POST jobs?wait=2m", fmt.Sprintf(`{"command":["true; %s {}"],"shell":true,"inputs":[1]}`, climbing), 201))
 	if job.SharedBytes != 0 {
 		t.Errorf("the job has %d bytes of the node's files", job.SharedBytes)
 	}

@@ -26,7 +26,7 @@ const (
 
 var (
 	errInterrupted = &cellError{kind: "interrupted", message: "the cell was cancelled"}
-	errKernelEnds  = &cellError{kind: "interrupted", message: "the kernel has ended"}
+	errKernelEnds  = errors.Join(&cellError{kind: "interrupted", message: "the kernel has ended"}, tasks.ErrDetached) // a job continues
 	errAbandoned   = &cellError{kind: "interrupted", message: "the kernel has stopped waiting for the farm, so the cell may still take effect"}
 )
 

@@ -105,6 +105,10 @@ func TestGoodResultsOfAFailedMap(t *testing.T) {
 	c.run("%partial good, at = draws")
 	c.shows("fmt.Sprint(show(good), at)", `"2 4 [0 1]"`)
 	c.fails("%partial good at = draws", "usage")
+
+	c.run("import \"time\"\nfunc nap(n int) int { time.Sleep(1200 * time.Millisecond); return n }")
+	c.fails("%timeout 1s\n%map naps = nap numbers", "timeout")
+	c.run("%timeout 2m\n%map naps = nap numbers\nnaps[2]", "\n9")
 }
 
 func TestMapOfLargeValues(t *testing.T) {

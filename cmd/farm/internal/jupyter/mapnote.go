@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/work/names"
@@ -28,11 +29,12 @@ const (
 
 // mapNote describes the job of a %map.
 type mapNote struct {
-	Job         string `json:"job"`
-	Copy        string `json:"copy"`        // namespace with which the calls run
-	Version     uint64 `json:"version"`     // of that namespace before the job
-	Type        string `json:"type"`        // of the variable for the results
-	Declaration string `json:"declaration"` // cell that declares that variable; empty if the notebook has it
+	Job         string        `json:"job"`
+	Copy        string        `json:"copy"`        // namespace with which the calls run
+	Version     uint64        `json:"version"`     // of that namespace before the job
+	Type        string        `json:"type"`        // of the variable for the results
+	Declaration string        `json:"declaration"` // cell that declares that variable; empty if the notebook has it
+	Timeout     time.Duration `json:"timeout"`     // of the calls; 0: the default
 }
 
 // results returns the namespace of the fold.
@@ -72,6 +74,7 @@ func (r *run) chooseJob(m *mapping) (note mapNote, continued bool, err error) {
 	if old, ok, err := r.notedJob(m.result, idPrefix); err != nil || ok {
 		return old, true, errors.Join(err, copied.Drop(r.wait))
 	}
+	note.Timeout = r.timeout
 	note.Job, note.Version, note.Type, note.Declaration = idPrefix+random, info.Version, m.listType(), m.declaration(m.scope)
 	if err := r.forgetMap(m.result, note.Copy); err != nil {
 		return note, false, err
@@ -86,7 +89,10 @@ func (r *run) notedJob(result, idPrefix string) (note mapNote, ok bool, err erro
 		return note, false, err
 	}
 	note = n.Maps[result]
-	_, err = r.conn.Job(r.work, note.Job)
+	job, err := r.conn.Job(r.work, note.Job)
+	if err == nil && job.Failed > job.Cancelled && r.timeout != note.Timeout { // its calls would run into the old timeout again
+		return note, false, nil
+	}
 	for _, name := range []string{note.Copy, note.results()} {
 		if err == nil {
 			_, err = r.conn.Namespace(name).Show(r.work)
