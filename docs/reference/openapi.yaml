@@ -301,6 +301,8 @@ components:
         cancelled: {type: integer, format: int64, description: "number of cancelled tasks, which failed includes"}
         fold_cancelled: {type: integer, format: int64, description: "number of cancelled fold tasks, which fold_failed includes"}
         concurrency: {type: integer, format: int64, description: "largest number of its inputs that run at the same time (-j); none: no limit"}
+        max_failures: {type: integer, format: int64, description: "number of inputs that may fail before the farm stops the job; none: any number"}
+        stopped: {type: string, description: "why the farm has stopped the job"}
         cpu_seconds: {type: number, description: "processor time of all attempts of its tasks"}
         peak_memory: {type: integer, format: int64, description: "greatest peak memory of these attempts in bytes, without those of the fold"}
         kind: {type: string, description: "kind of work of its tasks; for cells only in job list and job show"}
@@ -345,6 +347,7 @@ components:
         files: {type: array, items: {type: string}, description: "files of the archive, instead of inputs: each path is one input of the command, which finds that file"}
         attach: {type: array, items: {type: string}, description: "members of each input that name a file of the archive, which the command finds for that input"}
         keep_files: {type: boolean, description: "whether farm keeps the files that the command creates"}
+        reuse: {type: boolean, description: "whether an input gets the result of an earlier run with the same work, as with --reuse"}
         fold_namespace: {type: string, description: "namespace in which farm calls fold_call with each result"}
         fold_call: {type: string, description: "function of the fold"}
         fold_any_order: {type: boolean, description: "whether farm folds each result at once, and not in the order of the inputs"}

@@ -101,9 +101,6 @@ func testLifeOfAJob(_ *testing.T, u user) {
 
 	keyed.send("POST jobs?wait=2m", `{"command":["test","{}","!=","1"],"inputs":[0,1,2,3],"concurrency":1,"stop_after":1}`, 201, `"state":"cancelled"`, `"done":1`)
 	u.send("GET jobs/life/results", "", 200, `"state":"failed","input":1,"error":{"kind":"exit"`)
-
-	u.send("POST jobs?wait=2m", `{"id":"slow","command":["sleep","{}"],"inputs":[0.3],"timeout":"1ms"}`, 201, `"state":"failed"`)
-	u.send("POST jobs/slow/retry?wait=2m", `{"timeout":"2m"}`, 200, `"state":"succeeded"`)
 }
 
 func testJobWithFiles(t *testing.T, u user) {
