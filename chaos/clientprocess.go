@@ -88,7 +88,7 @@ func (o clientOrder) runWithLibrary(ctx context.Context) error {
 type throughHTTP struct{ namedJobs }
 
 // webAddress finds the HTTP address in the log of a node.
-var webAddress = regexp.MustCompile(`(?m)^ready .*http=(\S+)`)
+var webAddress = regexp.MustCompile(` http=(\S+)`)
 
 func (throughHTTP) start(_ context.Context, j *clientJob) error {
 	c := j.x.cluster
