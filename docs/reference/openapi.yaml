@@ -305,6 +305,8 @@ components:
         stopped: {type: string, description: "why the farm has stopped the job"}
         cpu_seconds: {type: number, description: "processor time of all attempts of its tasks"}
         peak_memory: {type: integer, format: int64, description: "greatest peak memory of these attempts in bytes, without those of the fold"}
+        discarded_files: {type: integer, format: int64, description: "number of files that its inputs with a result have created, and that farm has not kept"}
+        more_discarded: {type: boolean, description: "whether there are further such files, which a worker could not count"}
         kind: {type: string, description: "kind of work of its tasks; for cells only in job list and job show"}
         call: {type: string, description: "function or handler that they call"}
         command: {type: string, description: "their command line, with its placeholders; job list shortens a long one"}
@@ -328,6 +330,7 @@ components:
       properties:
         cpus: {type: integer, format: int64, description: "number of CPUs that each attempt needs"}
         memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
+        timeout: {type: string, description: "time limit of an attempt, such as 2h"}
     JobStart:
       type: object
       properties:
@@ -347,6 +350,7 @@ components:
         files: {type: array, items: {type: string}, description: "files of the archive, instead of inputs: each path is one input of the command, which finds that file"}
         attach: {type: array, items: {type: string}, description: "members of each input that name a file of the archive, which the command finds for that input"}
         keep_files: {type: boolean, description: "whether farm keeps the files that the command creates"}
+        keep_failed_files: {type: boolean, description: "like keep_files, but also for failed runs"}
         reuse: {type: boolean, description: "whether an input gets the result of an earlier run with the same work, as with --reuse"}
         fold_namespace: {type: string, description: "namespace in which farm calls fold_call with each result"}
         fold_call: {type: string, description: "function of the fold"}
@@ -497,6 +501,8 @@ components:
         stderr: {type: string, description: "standard error of the last attempt, after the end of the task"}
         stdout_missing: {type: integer, format: int64, description: "number of bytes that are missing at the end of stdout, because farm keeps fewer; -1: unknown number"}
         stderr_missing: {type: integer, format: int64, description: "the same for stderr"}
+        stdout_end: {type: string, description: "if the task has failed: the last of the bytes that are missing in stdout"}
+        stderr_end: {type: string, description: "the same for stderr"}
         stdout_cut: {type: boolean, description: "whether the task printed more to stdout than farm keeps"}
         stderr_cut: {type: boolean, description: "the same for stderr"}
         error: {allOf: [{$ref: "#/components/schemas/Error"}], description: "reason why it failed or was cancelled"}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"farm/cmd/farm/internal/view"
+	"farm/internal/taskopts"
 	"farm/internal/work/names"
 	"farm/tasks"
 )
@@ -35,8 +36,9 @@ type JobList struct {
 
 // JobRetry changes what the retried inputs of a job ask for.
 type JobRetry struct {
-	CPUs   int   `json:"cpus,omitempty" about:"number of CPUs that each attempt needs"`
-	Memory int64 `json:"memory,omitempty" about:"bytes of memory that each attempt needs"`
+	CPUs    int    `json:"cpus,omitempty" about:"number of CPUs that each attempt needs"`
+	Memory  int64  `json:"memory,omitempty" about:"bytes of memory that each attempt needs"`
+	Timeout string `json:"timeout,omitempty" about:"time limit of an attempt, such as 2h"`
 }
 
 // jobAfterWait waits for a job if the request asks for that, and returns it.
@@ -97,11 +99,15 @@ func retryJob(c *call) error {
 			return err
 		}
 	}
+	options, err := readOptions(&taskopts.JSON{CPUs: r.CPUs, Memory: r.Memory, Timeout: r.Timeout})
+	if err != nil {
+		return err
+	}
 	before, err := c.farm.Job(c.ctx, c.r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	after, err := c.farm.RetryJobWith(c.ctx, before.ID, tasks.RetryOptions{CPUs: r.CPUs, Memory: r.Memory})
+	after, err := c.farm.RetryJobWithTimeout(c.ctx, before.ID, tasks.RetryOptions{CPUs: options.CPUs, Memory: options.Memory}, options.Timeout)
 	if err != nil {
 		return err
 	}

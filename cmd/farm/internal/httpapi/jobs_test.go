@@ -101,6 +101,9 @@ func testLifeOfAJob(_ *testing.T, u user) {
 
 	keyed.send("POST jobs?wait=2m", `{"command":["test","{}","!=","1"],"inputs":[0,1,2,3],"concurrency":1,"stop_after":1}`, 201, `"state":"cancelled"`, `"done":1`)
 	u.send("GET jobs/life/results", "", 200, `"state":"failed","input":1,"error":{"kind":"exit"`)
+
+	u.send("POST jobs?wait=2m", `{"id":"slow","command":["sleep","{}"],"inputs":[0.3],"timeout":"1ms"}`, 201, `"state":"failed"`)
+	u.send("POST jobs/slow/retry?wait=2m", `{"timeout":"2m"}`, 200, `"state":"succeeded"`)
 }
 
 func testJobWithFiles(t *testing.T, u user) {
@@ -122,6 +125,11 @@ func testJobWithFiles(t *testing.T, u user) {
 	u.archives().send("POST jobs?wait=2m", pack(t, "x", "1", "y", "2", "z", "3",
 		startName, `{"id":"pairs","command":["cat {left} {right}; ls | wc -l | tr -d ' '"],"shell":true,"attach":["left","right"],"inputs":[{"left":"x","right":"y"},{"left":"z","right":"z"}]}`), 201)
 	u.send("GET jobs/pairs/results", "", 200, `"value":"122\n"`, `"value":"331\n"`)
+
+	u.send("POST jobs?wait=2m", `{"id":"broken","command":["echo {} >log; false"],"shell":true,"inputs":[7],"keep_failed_files":true}`, 201, `"state":"failed"`)
+	if got := unpack(t, u.send("GET jobs/broken/files", "", 200)); got[tasks.FailedFolder+"/input-0/log"] != "7\n" {
+		t.Errorf("the failed run has the files %q", got)
+	}
 
 	u.send("POST jobs", `{"id":"held","command":["true"],"inputs":[1],"labels":{"no":"worker"},"keep_files":true}`, 201)
 	u.send("GET jobs/held/files?wait=10ms", "", 409, "not ended")

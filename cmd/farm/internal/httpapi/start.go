@@ -30,11 +30,12 @@ type JobStart struct {
 	Engine  string            `json:"engine,omitempty" about:"engine of source: vm or yaegi"`
 	Strict  bool              `json:"strict,omitempty" about:"whether inputs with unknown fields fail"`
 
-	Inputs    []json.RawMessage `json:"inputs,omitempty" about:"the inputs"`
-	Files     []string          `json:"files,omitempty" about:"files of the archive, instead of inputs: each path is one input of the command, which finds that file"`
-	Attach    []string          `json:"attach,omitempty" about:"members of each input that name a file of the archive, which the command finds for that input"`
-	KeepFiles bool              `json:"keep_files,omitempty" about:"whether farm keeps the files that the command creates"`
-	Reuse     bool              `json:"reuse,omitempty" about:"whether an input gets the result of an earlier run with the same work, as with --reuse"`
+	Inputs          []json.RawMessage `json:"inputs,omitempty" about:"the inputs"`
+	Files           []string          `json:"files,omitempty" about:"files of the archive, instead of inputs: each path is one input of the command, which finds that file"`
+	Attach          []string          `json:"attach,omitempty" about:"members of each input that name a file of the archive, which the command finds for that input"`
+	KeepFiles       bool              `json:"keep_files,omitempty" about:"whether farm keeps the files that the command creates"`
+	KeepFailedFiles bool              `json:"keep_failed_files,omitempty" about:"like keep_files, but also for failed runs"`
+	Reuse           bool              `json:"reuse,omitempty" about:"whether an input gets the result of an earlier run with the same work, as with --reuse"`
 
 	FoldNamespace string `json:"fold_namespace,omitempty" about:"namespace in which farm calls fold_call with each result"`
 	FoldCall      string `json:"fold_call,omitempty" about:"function of the fold"`
@@ -169,7 +170,8 @@ func (s *JobStart) toMap(files *archive) (m tasks.Map, inputs []json.RawMessage,
 		return m, nil, badRequest("%v", err)
 	}
 	m = tasks.Map{Source: s.Source, Call: s.Call, Handler: s.Handler, Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Grants: s.Uses, Args: s.Args,
-		Engine: s.Engine, Strict: s.Strict, KeepFiles: s.KeepFiles, Reuse: s.Reuse, Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.StopAfter,
+		Engine: s.Engine, Strict: s.Strict, KeepFiles: s.KeepFiles, KeepFailedFiles: s.KeepFailedFiles, Reuse: s.Reuse,
+		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.StopAfter,
 		FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Continue: s.FoldContinue}
 	optionsToMap.Copy(&m, options)
 	inputs = s.Inputs

@@ -90,8 +90,8 @@ func (r *run) notedJob(result, idPrefix string) (note mapNote, ok bool, err erro
 	}
 	note = n.Maps[result]
 	job, err := r.conn.Job(r.work, note.Job)
-	if err == nil && job.Failed > job.Cancelled && r.timeout != note.Timeout { // its calls would run into the old timeout again
-		return note, false, nil
+	if err == nil && job.Failed > job.Cancelled && r.timeout != note.Timeout && !r.retryWithTimeout(job) {
+		return note, false, nil // its calls would run into the old timeout again
 	}
 	for _, name := range []string{note.Copy, note.results()} {
 		if err == nil {
@@ -102,6 +102,18 @@ func (r *run) notedJob(result, idPrefix string) (note mapNote, ok bool, err erro
 		return note, false, nil
 	}
 	return note, err == nil, err
+}
+
+// retryWithTimeout lets the inputs without a result run with the present timeout, and reports whether the farm can do that.
+func (r *run) retryWithTimeout(job *tasks.Job) bool {
+	if r.timeout == 0 || job.Incomplete != "" {
+		return false
+	}
+	_, err := r.conn.WaitJob(r.work, job.ID)
+	if err == nil {
+		_, err = r.conn.RetryJobWithTimeout(r.work, job.ID, tasks.RetryOptions{}, r.timeout)
+	}
+	return err == nil || !errors.Is(err, tasks.ErrInvalid) && !errors.Is(err, tasks.ErrNotFound) // other errors are no reason to discard results
 }
 
 // forgetMap ends the job for a variable, and removes its note and all namespaces for that variable but one.
