@@ -31,6 +31,7 @@ type folderContent struct {
 	files    map[string][]byte
 	grants   []string
 	stored   *api.Manifest // see Task.shared
+	store    fileStore
 
 	attributes bool // the files keep their modes and the order of their times
 }
@@ -107,10 +108,18 @@ func (f folderContent) sources() ([]bundle.Source, error) {
 		if f.shared[name] == "" {
 			return nil, fmt.Errorf("%w: the shared file %q has no path", ErrInvalid, name)
 		}
-		sources = append(sources, bundle.Source{Name: path.Clean(name), Path: f.shared[name], Project: true})
+		source, err := f.store.source(path.Clean(name), f.shared[name])
+		if err != nil {
+			return nil, err
+		}
+		source.Project = true
+		sources = append(sources, source)
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.files)) {
 		sources = append(sources, bundle.Source{Name: path.Clean(name), Content: f.files[name]})
+	}
+	if f.store != nil {
+		return sources, f.store.checkProgram(f, sources)
 	}
 	for _, program := range append([]string{f.command}, f.scripted...) {
 		if !travels(program) || f.provides(sources, program) {
