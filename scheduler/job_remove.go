@@ -24,6 +24,9 @@ func (c *RemoveJob) AppendTo(b []byte) []byte {
 // removalWork is the number of records and chunks after which a log entry stops removing.
 const removalWork = 2000
 
+// keysPerScan is large, because each scan of the records has a high fixed cost.
+const keysPerScan = removalWork / 2
+
 const removalPrefix = "R/"
 
 // removalStage is the part of the state that a removal searches.
@@ -116,7 +119,6 @@ func removeJob(s *State, c *RemoveJob) Result {
 	}
 	s.finished.remove(listedJob, j.ID, j.Finished)
 	s.rec.Delete("h/" + j.ID)
-	delete(s.folding, j.ID)
 	s.blobs.releaseJob(j, s.Clock)
 	s.blobs.files.dropSpares(j.Attached)
 	if t := s.Task(names.BeginID(j.ID)); t != nil && t.State.Final() && t.Namespace == j.Fold && t.Job == "" && t.By == j.By && !s.needed(t.ID) {
@@ -219,7 +221,7 @@ func removeKept(s *State, x *removal) (work int) {
 			work += removeWithJob(s, k.id)
 		}
 	}
-	if len(keys) < pageEntries {
+	if len(keys) < keysPerScan {
 		x.stage, x.key = removingRecords, ""
 	}
 	return work
@@ -239,11 +241,11 @@ func removeRecords(s *State, x *removal) (work int) {
 	return work
 }
 
-// firstKeys returns up to pageEntries keys with a prefix that are not below from.
+// firstKeys returns up to keysPerScan keys with a prefix that are not below from.
 func firstKeys(rec Records, prefix, from string) (keys []string) {
 	rec.Scan(prefix, from, func(key string, _ []byte) bool {
 		keys = append(keys, key)
-		return len(keys) < pageEntries
+		return len(keys) < keysPerScan
 	})
 	return keys
 }

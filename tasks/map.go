@@ -64,6 +64,9 @@ type Map struct {
 	// With InputFiles or KeepFiles, each input has a task of its own.
 	InputFiles func(input json.RawMessage) ([]string, error) `json:"-"`
 	InputDir   string
+	// Supplied, if not nil, takes the place of this machine's files: the paths in Shared and of InputFiles must be
+	// its keys, and a program with a relative path must be in Shared. A server uses it for the files of its callers.
+	Supplied map[string]SuppliedFile `json:"-"`
 	// Reuse gives an input of a program or command the result and the files of a kept successful task of the same token
 	// that had the same work. Each input then has a task of its own. It needs feature level 4. See docs/jobs.md for
 	// what farm compares, and Job.Reused.

@@ -72,7 +72,84 @@ paths:
           description: Standard output and standard error as they arrive. The answer ends with the task.
           content: {text/plain: {schema: {type: string}}}
         default: {$ref: "#/components/responses/Error"}
+  /jobs:
+    post:
+      operationId: startJob
+      summary: Start or continue a job
+      description: The same ID with the same content continues the job, also a cancelled one. Other content is a conflict.
+      parameters:
+        - $ref: "#/components/parameters/wait"
+        - $ref: "#/components/parameters/idempotencyKey"
+      requestBody:
+        required: true
+        description: An archive has the JobStart in its file job.json, and beside that the files of the job.
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/JobStart"}}
+          application/x-tar: {schema: {type: string, format: binary}}
+      responses:
+        "201":
+          description: The farm has all inputs, unless too many have failed. The state of the job tells whether it has ended, and how.
+          headers:
+            Location: {required: true, description: Path of the job., schema: {type: string}}
+          content: {application/json: {schema: {$ref: "#/components/schemas/Job"}}}
+        default: {$ref: "#/components/responses/Error"}
+    get:
+      operationId: listJobs
+      summary: List the newest jobs
+      parameters:
+        - {name: state, in: query, schema: {type: string, enum: [open, running, succeeded, failed, cancelled]}}
+        - $ref: "#/components/parameters/limit"
+      responses:
+        "200":
+          description: The jobs.
+          content: {application/json: {schema: {$ref: "#/components/schemas/JobList"}}}
+        default: {$ref: "#/components/responses/Error"}
+  /jobs/{id}/cancel:
+    post:
+      operationId: cancelJob
+      summary: Cancel a job
+      description: A finished job does not change.
+      parameters:
+        - $ref: "#/components/parameters/id"
+        - $ref: "#/components/parameters/wait"
+      responses:
+        "200": {$ref: "#/components/responses/Job"}
+        default: {$ref: "#/components/responses/Error"}
+  /jobs/{id}/retry:
+    post:
+      operationId: retryJob
+      summary: Run the failed and cancelled inputs of a job again
+      description: A job without such inputs is a conflict.
+      parameters:
+        - $ref: "#/components/parameters/id"
+        - $ref: "#/components/parameters/wait"
+      requestBody:
+        content: {application/json: {schema: {$ref: "#/components/schemas/JobRetry"}}}
+      responses:
+        "200": {$ref: "#/components/responses/Job"}
+        default: {$ref: "#/components/responses/Error"}
+  /jobs/{id}/files:
+    get:
+      operationId: sendFiles
+      summary: Fetch the files that a job has created
+      description: A job that has not ended, or that keeps no files, is a conflict.
+      parameters:
+        - $ref: "#/components/parameters/id"
+        - $ref: "#/components/parameters/wait"
+      responses:
+        "200":
+          description: The files that --out-dir would have. After an error the connection breaks.
+          content: {application/x-tar: {schema: {type: string, format: binary}}}
+        default: {$ref: "#/components/responses/Error"}
   /jobs/{id}:
+    delete:
+      operationId: removeJob
+      summary: Remove a finished job with its results and files
+      parameters:
+        - $ref: "#/components/parameters/id"
+      responses:
+        "204": {description: The job is removed.}
+        default: {$ref: "#/components/responses/Error"}
     get:
       operationId: showJob
       summary: Show a job, or wait for it
@@ -80,9 +157,7 @@ paths:
         - $ref: "#/components/parameters/id"
         - $ref: "#/components/parameters/wait"
       responses:
-        "200":
-          description: The job.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Job"}}}
+        "200": {$ref: "#/components/responses/Job"}
         default: {$ref: "#/components/responses/Error"}
   /jobs/{id}/results:
     get:
@@ -153,12 +228,15 @@ components:
     idempotencyKey:
       name: Idempotency-Key
       in: header
-      description: A repeated request with the same key has no further effect. The same key with another task is a conflict.
+      description: A repeated request with the same key has no further effect. The same key with other work, options or values is a conflict.
       schema: {type: string}
   responses:
     Task:
       description: The task. Its state tells whether it has ended, and how.
       content: {application/json: {schema: {$ref: "#/components/schemas/Task"}}}
+    Job:
+      description: The job. Its state tells whether it has ended, and how.
+      content: {application/json: {schema: {$ref: "#/components/schemas/Job"}}}
     Submitted:
       description: The task is durable. Its state tells whether it has ended, and how.
       headers:
@@ -215,6 +293,7 @@ components:
         first_error: {type: string, description: "first unsuccessful task"}
         inputs: {type: integer, format: int64, description: "number of inputs"}
         done: {type: integer, format: int64, description: "number of inputs with a result"}
+        reused: {type: integer, format: int64, description: "number of those that --reuse has taken from earlier tasks; the others were computed"}
         retries: {type: integer, format: int64, description: "number of retries of the job"}
         created: {type: string, description: "time of its creation"}
         finished: {type: string, description: "end of its last task"}
@@ -222,15 +301,97 @@ components:
         cancelled: {type: integer, format: int64, description: "number of cancelled tasks, which failed includes"}
         fold_cancelled: {type: integer, format: int64, description: "number of cancelled fold tasks, which fold_failed includes"}
         concurrency: {type: integer, format: int64, description: "largest number of its inputs that run at the same time (-j); none: no limit"}
+        max_failures: {type: integer, format: int64, description: "number of inputs that may fail before the farm stops the job; none: any number"}
+        stopped: {type: string, description: "why the farm has stopped the job"}
         cpu_seconds: {type: number, description: "processor time of all attempts of its tasks"}
         peak_memory: {type: integer, format: int64, description: "greatest peak memory of these attempts in bytes, without those of the fold"}
-        kind: {type: string, description: "kind of work of its tasks; this field and the next five are not in job list"}
+        discarded_files: {type: integer, format: int64, description: "number of files that its inputs with a result have created, and that farm has not kept"}
+        more_discarded: {type: boolean, description: "whether there are further such files, which a worker could not count"}
+        kind: {type: string, description: "kind of work of its tasks; for cells only in job list and job show"}
         call: {type: string, description: "function or handler that they call"}
-        command: {type: string, description: "their command line, with its placeholders"}
+        command: {type: string, description: "their command line, with its placeholders; job list shortens a long one"}
         keep_files: {type: boolean, description: "whether farm keeps the files that they create"}
         program_bytes: {type: integer, format: int64, description: "size of their program for all architectures"}
         shared_bytes: {type: integer, format: int64, description: "size of the files of --file of their program or command"}
+        folder: {type: string, description: "folder in which its commands run with --here; not in job list"}
+        unseen: {type: string, description: "names the workers that have lately not seen that folder, and says why; only in job show"}
         options: {allOf: [{$ref: "#/components/schemas/Options"}], description: "options of the first task of a map, while farm keeps that task; only in job show"}
+        stored_bytes: {type: integer, format: int64, description: "size of its code and files, and of its inputs, results and created files; this field and the next three are only in job list and job show"}
+        running: {type: integer, format: int64, description: "number of its tasks that workers have"}
+        remaining_seconds: {type: number, description: "estimated time for the inputs that it has received; none while nothing runs"}
+        waiting: {allOf: [{$ref: "#/components/schemas/JobWait"}], description: "reason why nothing of it runs, or why some of its tasks cannot start"}
+    JobList:
+      type: object
+      required: [jobs]
+      properties:
+        jobs: {type: array, items: {allOf: [{$ref: "#/components/schemas/Job"}]}, description: "the jobs, the newest first"}
+    JobRetry:
+      type: object
+      properties:
+        cpus: {type: integer, format: int64, description: "number of CPUs that each attempt needs"}
+        memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
+        timeout: {type: string, description: "time limit of an attempt, such as 2h"}
+    JobStart:
+      type: object
+      properties:
+        id: {type: string, description: "ID of the job, instead of the header Idempotency-Key"}
+        source: {type: string, description: "Go program that declares call and fold_call"}
+        call: {type: string, description: "function to call for each input"}
+        handler: {type: string, description: "handler to call for each input, instead of call"}
+        command: {type: array, items: {type: string}, description: "command line to run for each input, with placeholders such as {}, instead of call"}
+        shell: {type: boolean, description: "whether a shell runs that line"}
+        bash: {type: boolean, description: "whether Bash runs that line"}
+        env: {type: object, additionalProperties: {type: string}, description: "further environment variables of the command"}
+        uses: {type: array, items: {type: string}, description: "grants that the command needs, as in --use"}
+        args: {type: object, additionalProperties: {type: string}, description: "named texts that the code can read"}
+        engine: {type: string, description: "engine of source: vm or yaegi"}
+        strict: {type: boolean, description: "whether inputs with unknown fields fail"}
+        inputs: {type: array, items: {nullable: true}, description: "the inputs"}
+        files: {type: array, items: {type: string}, description: "files of the archive, instead of inputs: each path is one input of the command, which finds that file"}
+        attach: {type: array, items: {type: string}, description: "members of each input that name a file of the archive, which the command finds for that input"}
+        keep_files: {type: boolean, description: "whether farm keeps the files that the command creates"}
+        keep_failed_files: {type: boolean, description: "like keep_files, but also for failed runs"}
+        reuse: {type: boolean, description: "whether an input gets the result of an earlier run with the same work, as with --reuse"}
+        fold_namespace: {type: string, description: "namespace in which farm calls fold_call with each result"}
+        fold_call: {type: string, description: "function of the fold"}
+        fold_any_order: {type: boolean, description: "whether farm folds each result at once, and not in the order of the inputs"}
+        fold_continue: {type: boolean, description: "whether the fold keeps the present variables of its namespace"}
+        chunk: {type: integer, format: int64, description: "number of inputs in each task of call"}
+        concurrency: {type: integer, format: int64, description: "largest number of inputs that run at the same time; -1 removes the limit of a continued job"}
+        stop_after: {type: integer, format: int64, description: "number of failed inputs that stops the job; none: all inputs run; -1 removes the limit of a continued job"}
+        delay: {type: string, description: "time from the submission to the start; only for a schedule"}
+        timeout: {type: string, description: "time limit of an attempt, such as 1m0s; none: the default"}
+        retries: {type: integer, format: int64, description: "number of attempts that may follow failed ones"}
+        backoff: {type: string, description: "wait before the first retry, or 0s; only with retries"}
+        backoff_max: {type: string, description: "longest wait before a retry"}
+        fail_after_losses: {type: integer, format: int64, description: "number of lost workers that fails the task; -1: no number does; none: 6"}
+        priority: {type: integer, format: int64, description: "priority of the task"}
+        queue: {type: string, description: "queue of the task; for a schedule, none means default"}
+        key: {type: string, description: "key of the task for the limits per key of the queue"}
+        unique: {type: string, description: "unique key of the task"}
+        unique_while: {type: string, description: "period in which the task holds this key: queued, running, or a time such as 1h0m0s"}
+        labels: {type: object, additionalProperties: {type: string}, description: "labels that the worker must have"}
+        cpus: {type: integer, format: int64, description: "number of CPUs that each attempt needs"}
+        memory: {type: integer, format: int64, description: "bytes of memory that each attempt needs"}
+        resources: {type: object, additionalProperties: {type: integer, format: int64}, description: "counted resources that each attempt needs, by name"}
+        duration: {type: string, description: "expected time of an attempt for each input, such as 2h0m0s"}
+        after: {type: array, items: {type: string}, description: "tasks on which the task depends"}
+        after_when: {type: string, description: "condition for these tasks: all have succeeded (all), one has succeeded (any), or all have finished (finished)"}
+        deadline: {type: string, description: "time at which the task fails if it has not finished; for a schedule the same as within"}
+        within: {type: string, description: "time limit from the submission, such as 1h0m0s"}
+        keep: {type: string, description: "retention after the end of the task, such as 48h0m0s; none: the default"}
+    JobWait:
+      type: object
+      required: [cause, text]
+      properties:
+        cause: {type: string, description: "code of the reason, such as label, cpus, paused or busy"}
+        text: {type: string, description: "what the job waits for, in words"}
+        remedy: {type: string, description: "what would end the wait"}
+        stuck: {type: boolean, description: "whether the tasks wait until somebody acts"}
+        fold: {type: boolean, description: "whether they belong to the fold"}
+        tasks: {type: integer, format: int64, description: "their number"}
+        task: {type: string, description: "the first of them"}
+        queue: {type: string, description: "their queue"}
     Options:
       type: object
       properties:
@@ -340,6 +501,8 @@ components:
         stderr: {type: string, description: "standard error of the last attempt, after the end of the task"}
         stdout_missing: {type: integer, format: int64, description: "number of bytes that are missing at the end of stdout, because farm keeps fewer; -1: unknown number"}
         stderr_missing: {type: integer, format: int64, description: "the same for stderr"}
+        stdout_end: {type: string, description: "if the task has failed: the last of the bytes that are missing in stdout"}
+        stderr_end: {type: string, description: "the same for stderr"}
         stdout_cut: {type: boolean, description: "whether the task printed more to stdout than farm keeps"}
         stderr_cut: {type: boolean, description: "the same for stderr"}
         error: {allOf: [{$ref: "#/components/schemas/Error"}], description: "reason why it failed or was cancelled"}
@@ -380,7 +543,9 @@ components:
         earlier: {type: array, items: {allOf: [{$ref: "#/components/schemas/Earlier"}]}, description: "failed attempts before the last one whose usage is known; only in task show"}
         uses: {type: array, items: {type: string}, description: "grants that it needs, as in --use"}
         created_bytes: {type: integer, format: int64, description: "size of the created files that farm keeps"}
+        reused_from: {type: string, description: "task that has computed the result, if --reuse has taken it from there"}
         discarded: {type: string, description: "name of one created file, if farm has not kept them"}
+        notice: {type: string, description: "a remark of the worker, for example that the command has run without the sandbox"}
         input: {nullable: true, description: "input of its handler or command"}
         call: {type: string, description: "function that it calls"}
         inputs: {type: array, items: {nullable: true}, description: "inputs of that function"}
@@ -390,7 +555,7 @@ components:
         archs: {type: array, items: {type: string}, description: "architectures of its program"}
         program_bytes: {type: integer, format: int64, description: "size of its program for all architectures"}
         shared_bytes: {type: integer, format: int64, description: "size of the files of --file of its program or command"}
-        input_bytes: {type: integer, format: int64, description: "size of the file of --files"}
+        input_bytes: {type: integer, format: int64, description: "size of the files of --files and --attach"}
         keep_files: {type: boolean, description: "whether farm keeps the files that it creates"}
     TaskPage:
       type: object
