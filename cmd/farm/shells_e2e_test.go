@@ -62,6 +62,12 @@ func (f commandFarm) testSilentLosses(t *testing.T) {
 	sent.prints(t, "project/.git/HEAD project/a project/sub/.git/HEAD\n")
 	sent.has(t, 0, "leaves out project/sub/.farm;")
 
+	const caches = "mkdir ~/.cache ~/results; touch ~/.cache/a ~/.history $TMPDIR/scratch"
+	f.run(t, "a\n", "run --shell --", caches+"; : {}").check(t, 0, "", "")
+	for _, flags := range []string{"", "--keep-files"} {
+		f.run(t, "a\na\n", "run --shell "+flags+" --", caches+" ~/results/{}").has(t, 0, `such as "$HOME/results/a"`, "--here")
+	}
+
 	f.run(t, "", "run --preview --files stars/*.txt -- cat").has(t, 0, "not others such as stars/a.txt")
 	f.run(t, "", "run --preview --grid i=0-20:5 -- echo").has(t, 0, "write 0..20..5 for a range")
 	f.run(t, "", `run --preview --grid i=2024-01,"1-10" -- echo`).check(t, 0, "echo 2024-01\necho 1-10\n", "farm: the job has 2 inputs\n")

@@ -27,6 +27,9 @@ const (
 	MaxSize       = MaxBytes + MaxIndexBytes // the whole value
 )
 
+// InHome begins the name of a discarded file that a task has written below its private HOME, where no bundle has it.
+const InHome = "$HOME/"
+
 // ErrLimit is in the errors about more files or bytes than a bundle can have.
 var ErrLimit = errors.New("the files exceed a limit")
 

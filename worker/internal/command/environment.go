@@ -38,7 +38,7 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 	a := &x.attempt
 	env := make([]string, 0, 32)
 	if x.here == nil {
-		env = append(append(env, x.common...), "PWD="+folder.Path(), "HOME="+folder.Temp())
+		env = append(append(env, x.common...), "PWD="+folder.Path(), "HOME="+x.home)
 	} else {
 		env = addHere(append(env, x.commonHere...), x.here)
 	}

@@ -38,6 +38,7 @@ type execution struct {
 	attempt runner.Attempt
 	grants  sandbox.Grants // those that the task has asked for
 	here    *api.Here      // nil unless the command runs in the folder of its client
+	home    string         // the private HOME, without here
 	mark    *os.File       // of here, until the command has started
 	// ctx ends when the command must stop. Its cause is a runner.TaskError, runner.ErrSignalled or an error of the folder.
 	ctx  context.Context
@@ -122,6 +123,11 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 		return none, cmp.Or(context.Cause(x.ctx), err)
 	}
 	defer folder.Release()
+	if x.here == nil {
+		if x.home, err = a.MakeHome(x.ctx, x.cfg.Dir, folder); err != nil {
+			return none, err
+		}
+	}
 	x.result.dir = folder.Temp()
 	defer x.result.close()
 	if err := a.CheckFolder(folder, x.execute(folder)); err != nil {
@@ -140,6 +146,7 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	if !a.Work.KeepFiles {
 		folder.Count(x.wanted, &a.Lost)
 	}
+	folder.CountHome(x.wanted, &a.Lost)
 	if name := folder.Removed(); name != "" && !folder.HasCreated(x.ctx) { // otherwise it may have been replaced, as by gzip
 		a.Notice = fmt.Sprintf("warning: the command has removed only its private copy of %.200q, and your file remains; --here runs it on your own files", name)
 	}

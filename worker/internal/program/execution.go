@@ -180,6 +180,9 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 		if f == nil && err == nil && !x.process.tidy {
 			x.countLostFiles()
 		}
+		if f == nil && err == nil {
+			x.process.folder.CountHome(x.ctx, &x.attempt.Lost)
+		}
 		switch {
 		case errors.Is(err, errStale): // only the first process comes from the pool
 			x.results, x.resultBytes, x.subtasks = outcome.Results{}, 0, subtasks{}

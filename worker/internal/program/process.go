@@ -63,6 +63,10 @@ func (x *execution) start(p *process) (err error) {
 	if p.witness, err = x.Witness(); err != nil {
 		return err
 	}
+	home, err := x.attempt.MakeHome(x.ctx, x.cfg.Dir, p.folder)
+	if err != nil {
+		return err
+	}
 	pipes, err := subprocess.NewPipes(x.Stored.KeptOutput())
 	if err != nil {
 		return err
@@ -73,7 +77,7 @@ func (x *execution) start(p *process) (err error) {
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,
 		Args: append([]string{subject}, x.attempt.Work.Argv...),
-		Env: []string{protocol.Variable + "=" + setting.String(), "TZ=UTC", "TMPDIR=" + p.folder.Temp(), "HOME=" + p.folder.Temp(),
+		Env: []string{protocol.Variable + "=" + setting.String(), "TZ=UTC", "TMPDIR=" + p.folder.Temp(), "HOME=" + home,
 			fmt.Sprint("GOMAXPROCS=", processors), fmt.Sprint("GOMEMLIMIT=", gcpace.HeapGoal(x.memory))},
 		Folders: []string{p.folder.Path(), p.folder.Temp()},
 		Grants:  x.grants,

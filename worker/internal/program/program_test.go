@@ -379,3 +379,13 @@ func BenchmarkComputeBound(b *testing.B) {
 	}
 	b.ReportMetric(job.Seconds()/plain.Seconds(), "times-plain")
 }
+
+// The tasks share one process, and so its HOME.
+func TestFilesAtHomeAreReportedOnce(t *testing.T) {
+	u := use(t, sample)
+	for _, c := range [][2]string{{".settings", ""}, {"result", "$HOME/result"}, {"", ""}} {
+		if info := u.run(tasks.Task{Call: "WriteAtHome", Inputs: encode(c[0])}); info.Err() != nil || info.Discarded != c[1] {
+			t.Errorf("after %q, the task has discarded %q: %v", c[0], info.Discarded, info.Err())
+		}
+	}
+}

@@ -42,6 +42,18 @@ func (r *Attempt) TakeFolder(ctx context.Context, dir *workdir.Dir, c workdir.Co
 	return folder, err
 }
 
+// MakeHome is like the method of a folder from TakeFolder.
+func (r *Attempt) MakeHome(ctx context.Context, dir *workdir.Dir, f *workdir.Folder) (path string, err error) {
+	err = r.WithRoom(ctx, dir, f, func() (err error) {
+		path, err = f.MakeHome()
+		return err
+	})
+	if err != nil {
+		return "", r.CheckFolder(f, err)
+	}
+	return path, nil
+}
+
 // PrepareAgain prepares a folder from TakeFolder for another call.
 func (r *Attempt) PrepareAgain(ctx context.Context, dir *workdir.Dir, f *workdir.Folder, c workdir.Contents) error {
 	return r.WithRoom(ctx, dir, f, func() error { return r.prepare(ctx, f, c) })

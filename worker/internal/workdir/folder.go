@@ -32,6 +32,7 @@ type Folder struct {
 	swept      bool   // no process has had the folder since the last sweep
 	bloated    bool   // see bloatedBytes
 	lasting    *watch // state of CheckUse; nil unless KeepTemp applies
+	home       home
 	idleSince  time.Time
 	idleStamps [2]stamp
 
@@ -210,7 +211,7 @@ func (f *Folder) sweep(folder openFolder, prefix string, keep map[string]*placed
 // exist afterwards. The directories wait for another call under a new name, which is much faster than removing and
 // creating them.
 func (f *Folder) Release() {
-	f.lasting = nil
+	f.lasting, f.home = nil, home{}
 	if f.Clean() != nil || f.bloated {
 		f.Remove()
 		return

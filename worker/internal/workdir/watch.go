@@ -49,7 +49,7 @@ func (s space) low() bool { return s.free < min(ReserveBytes, s.size/3) }
 // fills the disk, Watch calls exceeded once with a *TaskError, in another goroutine. A *RoomError wraps that of a full disk.
 // Watch also passes on an error of Verify. hidden can be nil. It returns
 // the size of the deleted files that the call keeps open. stop waits for a call of these functions that is in
-// progress. Until then the caller must not use the Folder, except for Collect and Restore.
+// progress. Until then the caller must not use the Folder, except for Collect, Restore and CountHome.
 func (f *Folder) Watch(hidden func() int64, exceeded func(error)) (stop func()) {
 	w := &watch{Folder: f, hidden: hidden, exceeded: exceeded}
 	w.mu.Lock()

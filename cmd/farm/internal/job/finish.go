@@ -161,7 +161,11 @@ func discardedText(j *tasks.Job) string {
 
 // tellDiscarded warns if a job has discarded files.
 func (a *actions) tellDiscarded(j *tasks.Job) {
-	if files := discardedText(j); files != "" {
+	switch files := discardedText(j); {
+	case files == "":
+	case j.KeepFiles:
+		a.io.Message("warning: job %s has discarded %s in the private HOME; %s", j.ID, files, work.HomeAdvice)
+	default:
 		a.io.Message("warning: job %s has discarded %s; to get the files, run the work again with --out-dir FOLDER or --keep-files", j.ID, files)
 	}
 }

@@ -196,7 +196,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 		line("keeps", "created files")
 	}
 	if files := discardedText(j); files != "" {
-		line("discarded", files+"; --keep-files keeps such files")
+		line("discarded", files+"; --keep-files keeps those in the folder of a task, but not in its HOME")
 	}
 	if j.Concurrency > 0 {
 		line("limit", fmt.Sprintf("%d at once (-j)", j.Concurrency))

@@ -22,8 +22,15 @@ import (
 	"farm/tasks"
 )
 
+// HomeAdvice tells how to get the files that a task writes below HOME.
+const HomeAdvice = "--out-dir gets only those in the current folder, and \"farm run --here\" uses your own HOME"
+
 // TellDiscarded warns a user who may have forgotten --out-dir. file is one of the files that a task has created.
 func TellDiscarded(streams *console.Streams, task, file string) {
+	if strings.HasPrefix(file, bundle.InHome) {
+		streams.Message("warning: farm has discarded the files in the private HOME, such as %q of task %s; %s", file, task, HomeAdvice)
+		return
+	}
 	streams.Message("warning: farm has discarded the created files, such as %q of task %s; to get them, run the work again with --out-dir FOLDER or --keep-files", file, task)
 }
 

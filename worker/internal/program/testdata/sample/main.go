@@ -263,3 +263,11 @@ func WriteAndSave() string {
 	_ = os.WriteFile("file", nil, 0o666)
 	return fmt.Sprint(farm.SaveCheckpoint(1))
 }
+
+// WriteAtHome writes a file below HOME, unless its name is empty.
+func WriteAtHome(name string) error {
+	if name == "" {
+		return nil
+	}
+	return os.WriteFile(os.Getenv("HOME")+"/"+name, nil, 0o666)
+}

@@ -1,0 +1,78 @@
+package workdir
+
+import (
+	"context"
+	"os"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/chunk/bundle"
+	"farm/internal/text"
+)
+
+// maxExample is the greatest length of the name of a file in HOME that a report has, in bytes.
+const maxExample = 512
+
+// home is the folder for HOME. It lies in the temporary folder.
+type home struct {
+	path    string
+	empty   stamp          // as it was created
+	counted map[stamp]bool // its files at the last count
+}
+
+// MakeHome creates the folder for HOME after Prepare, and returns its path. It lasts as long as the content of Temp.
+func (f *Folder) MakeHome() (path string, err error) {
+	f.home = home{path: f.Temp() + "/.home"}
+	if err := os.Mkdir(f.home.path, 0o777); err != nil {
+		return "", err
+	}
+	if err := os.Chtimes(f.home.path, time.Time{}, earlier()); err != nil {
+		return "", err
+	}
+	f.home.empty, err = stampAt(unix.AT_FDCWD, f.home.path)
+	return f.home.path, err
+}
+
+// CountHome adds the files below the folder of MakeHome that it has not counted before, except for caches and settings. One
+// of them becomes the example, because no flag would keep it.
+func (f *Folder) CountHome(ctx context.Context, files *Created) {
+	h := &f.home
+	if now, err := stampAt(unix.AT_FDCWD, h.path); err != nil || now == h.empty {
+		return
+	}
+	before := h.counted
+	h.counted = map[stamp]bool{}
+	_ = walkHome(ctx, unix.AT_FDCWD, h.path, bundle.InHome, 0, func(name string, s stamp) { // a folder that cannot be read has no known files
+		h.counted[s] = true
+		if !before[s] {
+			files.Count++
+			files.Example = text.Clip(name, maxExample)
+		}
+	})
+}
+
+// isCache reports whether an entry at the top of HOME belongs to a tool, such as .cache, .config or the modules of Go.
+func isCache(base string) bool {
+	return strings.HasPrefix(base, ".") || base == "go" || base == "Library"
+}
+
+// walkHome visits the regular files below a folder, whose name with a slash is prefix.
+func walkHome(ctx context.Context, dir int, base, prefix string, depth int, visit func(name string, s stamp)) error {
+	folder, err := enter(dir, base, toRead)
+	if err != nil {
+		return err
+	}
+	defer folder.close()
+	return folder.each(func(base string) error {
+		switch s, err := stampAt(folder.fd, base); {
+		case err != nil, depth == 0 && isCache(base):
+		case s.isFile():
+			visit(prefix+base, s)
+		case s.isFolder() && depth < MaxDepth:
+			_ = walkHome(ctx, folder.fd, base, prefix+base+"/", depth+1, visit) // the other folders still count
+		}
+		return ctx.Err()
+	})
+}
