@@ -107,8 +107,10 @@ const (
 	Reason_MISSING_CHUNKS Reason = 1
 	// With LIMIT: chunks that nothing uses yet fill the room for uploads. Repeat the upload later.
 	Reason_UPLOADS_FULL Reason = 2
-	Reason_UNKNOWN_CALL Reason = 3   // with INVALID: the node does not know the operation, so it is older than the client
-	Reason_JOB_STOPPED  Reason = 700 // with CONFLICT: the farm has stopped the job, which does not take the inputs of this task
+	Reason_UNKNOWN_CALL Reason = 3 // with INVALID: the node does not know the operation, so it is older than the client
+	// With LIMIT: other work has reached the limit, so the same request can succeed later.
+	Reason_NO_ROOM     Reason = 10
+	Reason_JOB_STOPPED Reason = 700 // with CONFLICT: the farm has stopped the job, which does not take the inputs of this task
 )
 
 // Enum value maps for Reason.
@@ -118,6 +120,7 @@ var (
 		1:   "MISSING_CHUNKS",
 		2:   "UPLOADS_FULL",
 		3:   "UNKNOWN_CALL",
+		10:  "NO_ROOM",
 		700: "JOB_STOPPED",
 	}
 	Reason_value = map[string]int32{
@@ -125,6 +128,7 @@ var (
 		"MISSING_CHUNKS":     1,
 		"UPLOADS_FULL":       2,
 		"UNKNOWN_CALL":       3,
+		"NO_ROOM":            10,
 		"JOB_STOPPED":        700,
 	}
 )
@@ -3811,7 +3815,10 @@ type SetKey struct {
 	Strict bool `protobuf:"varint,150,opt,name=strict,proto3" json:"strict,omitempty"`
 	// Json or parts contain a Go value as a unit (docs/develop/format.md) instead of JSON. From
 	// feature level 2.
-	Unit          bool `protobuf:"varint,151,opt,name=unit,proto3" json:"unit,omitempty"`
+	Unit bool `protobuf:"varint,151,opt,name=unit,proto3" json:"unit,omitempty"`
+	// The beginning of id that stands for the caller's request; the rest stands for the content. A task of the
+	// namespace that has this beginning and other content is a conflict. From feature level 4.
+	Request       string `protobuf:"bytes,152,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3893,6 +3900,13 @@ func (x *SetKey) GetUnit() bool {
 		return x.Unit
 	}
 	return false
+}
+
+func (x *SetKey) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
 }
 
 type DeleteKey struct {
@@ -14854,7 +14868,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xb3\x01\n" +
+	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xce\x01\n" +
 	"\x06SetKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -14862,7 +14876,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04json\x18\x04 \x01(\fR\x04json\x12'\n" +
 	"\x05parts\x18\x05 \x01(\v2\x11.farm.v1.ManifestR\x05parts\x12\x17\n" +
 	"\x06strict\x18\x96\x01 \x01(\bR\x06strict\x12\x13\n" +
-	"\x04unit\x18\x97\x01 \x01(\bR\x04unit\"K\n" +
+	"\x04unit\x18\x97\x01 \x01(\bR\x04unit\x12\x19\n" +
+	"\arequest\x18\x98\x01 \x01(\tR\arequest\"K\n" +
 	"\tDeleteKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -15821,12 +15836,14 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"NOT_LEADER\x10\a\x12\n" +
 	"\n" +
-	"\x06DENIED\x10\b*j\n" +
+	"\x06DENIED\x10\b*w\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eMISSING_CHUNKS\x10\x01\x12\x10\n" +
 	"\fUPLOADS_FULL\x10\x02\x12\x10\n" +
-	"\fUNKNOWN_CALL\x10\x03\x12\x10\n" +
+	"\fUNKNOWN_CALL\x10\x03\x12\v\n" +
+	"\aNO_ROOM\x10\n" +
+	"\x12\x10\n" +
 	"\vJOB_STOPPED\x10\xbc\x05*\xa9\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +

@@ -259,7 +259,7 @@ func (s *State) openJob(c *OpenJob) Result {
 	case BeingRemoved(s, c.ID):
 		return refuse(Conflict, "an earlier job %s is being removed: try again when that has ended", c.ID)
 	case len(s.jobs) >= MaxJobs:
-		return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
+		return crowded("%d jobs are open, which is the limit", len(s.jobs))
 	}
 	if r := s.jobWorkAllowed(c); r.Code != OK {
 		return r

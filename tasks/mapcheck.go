@@ -42,6 +42,8 @@ func (s *Map) check() error {
 	switch {
 	case s.Chunk < 0 || s.Chunk > MaxChunk:
 		return fmt.Errorf("it has the Chunk %d: use 0 to %d", s.Chunk, MaxChunk)
+	case s.Here && s.Supplied != nil:
+		return errors.New("a map with Here uses the files of this machine, so it cannot have Supplied")
 	case s.StopAfter < NoLimit:
 		return fmt.Errorf("it has the StopAfter %d: use a number of inputs, 0 or NoLimit", s.StopAfter)
 	case k.Has(kinds.Code):
@@ -151,7 +153,7 @@ func (m *mapper) load(ctx context.Context) error {
 	if err := m.chooseAttributes(ctx); err != nil {
 		return err
 	}
-	content := folderContent{program: s.Program, shared: s.Shared, files: s.Files, grants: s.Grants, attributes: m.attributes}
+	content := folderContent{program: s.Program, shared: s.Shared, files: s.Files, grants: s.Grants, attributes: m.attributes, store: s.Supplied}
 	if s.Program == nil {
 		if m.template, err = s.parseTemplate(&content); err != nil {
 			return err
