@@ -55,8 +55,8 @@ func TestRetryOfAJobKeepsTheCheckpointOfEachInput(t *testing.T) {
 		s.Step(&OpenJob{ID: "j"})
 		s.Step(&Submit{ID: "j.0", Job: "j", Kind: Run, Inputs: 3, Timeout: second})
 		s.Step(&SealJob{ID: "j", Total: 1})
-		s.Step(&SaveCheckpoint{access("j.0", 0), 8, []byte("first")})
-		s.Step(&SaveCheckpoint{access("j.0", 2), 9, []byte("third")})
+		s.Step(&SaveCheckpoint{CheckpointAccess: access("j.0", 0), Number: 8, Data: []byte("first")})
+		s.Step(&SaveCheckpoint{CheckpointAccess: access("j.0", 2), Number: 9, Data: []byte("third")})
 		reportUsage(t, s, "j.0", Failure, AttemptUsage{})
 		r := s.Step(&Replace{Job: "j", Round: 1, Task: "j.0", Last: true, Timeout: 60 * second,
 			Items: []Replacement{{ID: "j.0/1/r1"}, {ID: "j.0/2/r1"}}, Checkpoints: []uint32{1, 2}})
@@ -72,7 +72,7 @@ func TestRetryOfAJobKeepsTheCheckpointOfEachInput(t *testing.T) {
 				t.Errorf("%s has the checkpoint %q and the timeout %d; %+v", task, got, s.Task(task).Timeout, r)
 			}
 		}
-		if r := s.Step(&SaveCheckpoint{access("j.0/2/r1", 0), 1, []byte("newer")}); r.Code != OK || s.checkpoints.count != 1 {
+		if r := s.Step(&SaveCheckpoint{CheckpointAccess: access("j.0/2/r1", 0), Number: 1, Data: []byte("newer")}); r.Code != OK || s.checkpoints.count != 1 {
 			t.Errorf("the first checkpoint of the new task: %+v; the farm has %d", r, s.checkpoints.count)
 		}
 	}

@@ -61,7 +61,8 @@ func TestAttributesSurvive(t *testing.T) {
 					t.Errorf("seed %d: the files %d and %d have another order", seed, i, j)
 				}
 			}
-			if got = append(got, info); info.Mode() != mode {
+			got = append(got, info)
+			if info.Mode() != mode {
 				t.Errorf("seed %d: the mode %v has become %v", seed, mode, info.Mode())
 			}
 		}

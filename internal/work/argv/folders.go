@@ -42,7 +42,8 @@ func (t *Template) Folders(input json.RawMessage, number int64) ([]string, error
 		if !tok.hasValue && folderOption.MatchString(previous) {
 			folder = tok.text
 		}
-		if folder = path.Clean(folder); folder != "." && filepath.IsLocal(folder) {
+		folder = path.Clean(folder)
+		if folder != "." && filepath.IsLocal(folder) {
 			folders = append(folders, folder)
 		}
 		previous = tok.text
