@@ -34,7 +34,7 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 	case t.State != Queued:
 		return WaitReason{}
 	case t.Blocked() && s.findCycle(t, shortCycleSteps) != nil:
-		return WaitReason{Reason: waiting.Reason{Cause: waiting.Deadlock, Text: "each other (farm.Wait)", Remedy: "cancel one of these tasks"}, Blocked: true, Delayed: true, Stuck: true}
+		return WaitReason{Reason: waiting.Reason{Code: waiting.Deadlock, Text: "each other (farm.Wait)", Remedy: "cancel one of these tasks"}, Blocked: true, Delayed: true, Stuck: true}
 	case t.Blocked():
 		return WaitReason{Reason: because(waiting.Condition, "a change of a namespace (farm.Wait)"), Blocked: true, Delayed: true}
 	case t.awaiting:
@@ -44,7 +44,7 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 	case t.NotBefore > s.Clock:
 		return WaitReason{Reason: because(waiting.StartTime, "its start time"), Delayed: true}
 	case s.full != "" && t.Kind == Run:
-		return WaitReason{Reason: waiting.Reason{Cause: waiting.Disk, Text: "free disk space", Remedy: `enlarge the disks, or free space with "farm job remove"`}, Stuck: true}
+		return WaitReason{Reason: waiting.Reason{Code: waiting.Disk, Text: "free disk space", Remedy: `enlarge the disks, or free space with "farm job remove"`}, Stuck: true}
 	case !t.placing.Joined(), n != nil && len(n.tasks) > 0 && n.tasks[0] != t:
 		return WaitReason{Reason: because(waiting.Turn, "its turn in its namespace")}
 	}
@@ -55,7 +55,7 @@ func (w WaitReasons) ofPlacement(t *placement.Task, queue string) WaitReason {
 	switch t.Obstacle() {
 	case placement.Paused:
 		remedy := `continue with "farm queue resume ` + queue + `"`
-		return WaitReason{Reason: waiting.Reason{Cause: waiting.Paused, Text: "its queue, which is paused", Remedy: remedy}, Limited: true, Stuck: true}
+		return WaitReason{Reason: waiting.Reason{Code: waiting.Paused, Text: "its queue, which is paused", Remedy: remedy}, Limited: true, Stuck: true}
 	case placement.KeyLimit:
 		return WaitReason{Reason: because(waiting.KeyLimit, "a limit of its key"), Limited: true}
 	case placement.QueueLimit:
@@ -67,5 +67,5 @@ func (w WaitReasons) ofPlacement(t *placement.Task, queue string) WaitReason {
 }
 
 func because(cause waiting.Cause, text string) waiting.Reason {
-	return waiting.Reason{Cause: cause, Text: text}
+	return waiting.Reason{Code: cause, Text: text}
 }

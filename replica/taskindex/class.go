@@ -45,7 +45,7 @@ func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 func (x *traits) appendKey(b []byte) []byte {
 	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state)), x.troubled)
 	b = wire.AppendString(wire.AppendBool(b, x.retrying), x.cause)
-	return append(wire.AppendString(b, string(x.wait.Cause)), x.wait.Text...)
+	return append(wire.AppendString(b, string(x.wait.Code)), x.wait.Text...)
 }
 
 // class counts the tasks that have the same traits.

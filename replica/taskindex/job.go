@@ -92,11 +92,11 @@ func (r *reader) whyWaits(j *api.Job, live *liveJob, begin []queuedGroup) *api.J
 	slices.SortStableFunc(groups, func(a, b queuedGroup) int {
 		x, y := &a.class.wait, &b.class.wait
 		// Tasks behind others in a namespace wait for the same thing as the first one.
-		return cmp.Or(trueFirst(x.Stuck, y.Stuck), trueFirst(x.Cause != waiting.Turn, y.Cause != waiting.Turn), cmp.Compare(b.tasks, a.tasks))
+		return cmp.Or(trueFirst(x.Stuck, y.Stuck), trueFirst(x.Code != waiting.Turn, y.Code != waiting.Turn), cmp.Compare(b.tasks, a.tasks))
 	})
 	if len(groups) > 0 && (groups[0].class.wait.Stuck || live.running == 0) {
 		g, w := groups[0], groups[0].class.wait
-		return &api.JobWait{Cause: string(w.Cause), Text: w.Text, Remedy: w.Remedy, Stuck: w.Stuck, Fold: g.fold, Tasks: g.tasks, Task: g.first, Queue: g.class.scope.Queue}
+		return &api.JobWait{Cause: string(w.Code), Text: w.Text, Remedy: w.Remedy, Stuck: w.Stuck, Fold: g.fold, Tasks: g.tasks, Task: g.first, Queue: g.class.scope.Queue}
 	}
 	switch {
 	case live.running > 0 || j.Succeeded+j.Failed < j.Total:

@@ -84,7 +84,7 @@ func Lacking(missing []string, allowed string) (cause Cause, remedy string) {
 
 // Reason is the reason why a task waits.
 type Reason struct {
-	Cause  Cause
+	Code   Cause
 	Text   string // for people; it continues "waits for"
 	Remedy string // empty if nobody needs to act, or if Text contains it
 }

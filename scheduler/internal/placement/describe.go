@@ -74,10 +74,10 @@ func (d Describer) Shortage(t *Task) waiting.Reason {
 	case known:
 		return r
 	case slices.ContainsFunc(sub.needs.group.workers, func(w *Worker) bool { return w.keptFrom(sub.request, p.now) }):
-		r = waiting.Reason{Cause: waiting.Busy, Text: "a worker; the free slots are on one whose task runs alone after lost workers"}
+		r = waiting.Reason{Code: waiting.Busy, Text: "a worker; the free slots are on one whose task runs alone after lost workers"}
 	case sub.request == nil || len(sub.needs.group.workers) == 0:
 		r.Text = sub.needs.missing(p.workers)
-		r.Cause, r.Remedy = sub.needs.cause(p.workers)
+		r.Code, r.Remedy = sub.needs.cause(p.workers)
 		if sub.needs.served && slices.ContainsFunc(p.asking.Items(), func(o *subqueue) bool { return o.server != nil && sub.needs.group.has(o.server) }) {
 			r.Text += ", or reserved for larger tasks"
 		}
@@ -223,7 +223,7 @@ func (d Describer) missingFor(sub *subqueue) waiting.Reason {
 		worker, them = worker+needs+" and ", "none of these"
 	}
 	if sub.server != nil { // without the amounts, so that tasks of all sizes have the same reason
-		return waiting.Reason{Cause: waiting.Busy, Text: worker + "enough room, all that are large enough are busy"}
+		return waiting.Reason{Code: waiting.Busy, Text: worker + "enough room, all that are large enough are busy"}
 	}
 	var asked []string
 	if !r.None() {
@@ -237,17 +237,17 @@ func (d Describer) missingFor(sub *subqueue) waiting.Reason {
 	for _, l := range lacks(g, r.Amounts) {
 		w := d.largestIn(l)
 		if l.amount(w.offer.Amounts) < l.amount(r.Amounts) {
-			return waiting.Reason{Cause: l.cause(), Text: what + ", " + them + " has that much: the largest offer is " + w.offer.String(), Remedy: askForLess}
+			return waiting.Reason{Code: l.cause(), Text: what + ", " + them + " has that much: the largest offer is " + w.offer.String(), Remedy: askForLess}
 		}
 		largest = cmp.Or(largest, w)
 	}
 	switch {
 	case slices.ContainsFunc(g.workers, func(w *Worker) bool { return w.offer.Covers(r.Amounts) && w.outlives(r, d.p.now) }):
-		return waiting.Reason{Cause: waiting.Draining, Text: what + ", all are draining", Remedy: endDraining}
+		return waiting.Reason{Code: waiting.Draining, Text: what + ", all are draining", Remedy: endDraining}
 	case slices.ContainsFunc(g.workers, func(w *Worker) bool { return w.offer.Covers(r.Amounts) }):
-		return waiting.Reason{Cause: waiting.Lifetime, Text: what + ", all that are large enough end sooner", Remedy: "start a worker that lives longer"}
+		return waiting.Reason{Code: waiting.Lifetime, Text: what + ", all that are large enough end sooner", Remedy: "start a worker that lives longer"}
 	}
-	return waiting.Reason{Cause: waiting.NoWorker, Text: what + ", " + them + " has all of that: the largest offer is " + largest.offer.String(), Remedy: askForLess}
+	return waiting.Reason{Code: waiting.NoWorker, Text: what + ", " + them + " has all of that: the largest offer is " + largest.offer.String(), Remedy: askForLess}
 }
 
 // askForLess is the remedy for a request that no worker covers.
