@@ -59,6 +59,7 @@ func TestRulesOfJobs(t *testing.T) {
 	t.Run("signals", f.testSignals)
 	t.Run("expired inputs", f.testExpiredInputs)
 	t.Run("fold that cannot begin", f.testFailedBegin)
+	t.Run("fold that cannot run yet", f.testWaitingFold)
 }
 
 func (f ruledFarm) run(t *testing.T, stdin, line string) commandResult {
@@ -231,6 +232,13 @@ func (f ruledFarm) testExpiredInputs(t *testing.T) {
 	})
 	f.run(t, "1\n2\n3\n", line).has(t, exitRefused, "input 0 has expired")
 	f.run(t, "", "job show -o {{.state}}:{{.inputs}} brief").prints(t, "open:2\n")
+}
+
+func (f ruledFarm) testWaitingFold(t *testing.T) {
+	f.run(t, "", "queue pause default").has(t, 0)
+	f.run(t, "1\n2\n", "map --detach --id later --call F --fold later:Add --fold-any-order --chunk 2 --arg gap=+ f.go").prints(t, "later\n")
+	f.run(t, "", "queue resume default").has(t, 0)
+	f.run(t, "", "job wait later").prints(t, "\"^+1+2\"\n")
 }
 
 func (f ruledFarm) testFailedBegin(t *testing.T) {
