@@ -56,6 +56,7 @@ type mapper struct {
 	chunk      int          // fixed number of inputs in a batch, or 0
 	maxAwaited int          // number of tasks whose results may be awaited at once
 	keepInputs bool         // each result has its input
+	out        outFolders   // has no dir unless the map writes the created files
 
 	newFold  bool              // the map has a fold, and its job did not exist
 	received []*api.InputRange // inputs of the job when it was opened, if it knows them
@@ -68,6 +69,7 @@ type mapper struct {
 	attachments  attachments    // of the job
 	files        *inputFiles    // nil without Map.InputFiles
 	declared     []byte         // with Here and Reuse: hash of the files of all inputs
+	attributes   bool           // the files keep their modes and the order of their times
 
 	// openJob sets these fields with Map.Here.
 	here       *api.Here
