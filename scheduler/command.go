@@ -140,11 +140,11 @@ func (s Status) known(level uint64) bool {
 type Complete struct {
 	Task        string
 	Attempt     uint32
+	Status      Status
 	Worker      string
 	Incarnation uint64
 	Epoch       uint64
 	BaseVersion uint64 // version of the namespace from which the attempt started
-	Status      Status
 	Cause       string // short reason of a failure; the task keeps it
 	Delta       Delta  // delta of the namespace; only with Success
 	Outcome     []byte
