@@ -72,6 +72,16 @@ func (c *Conn) CheckJobLimit(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.ConcurrencyLevel, taskopts.ErrConcurrencyLevel)
 }
 
+// CheckFailedFiles returns an error unless all nodes keep the files of failed tasks.
+func (c *Conn) CheckFailedFiles(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.FailedFilesLevel, taskopts.ErrFailedFilesLevel)
+}
+
+// CheckRetryTimeout returns an error unless all nodes know the timeout of a retry.
+func (c *Conn) CheckRetryTimeout(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.RetryTimeoutLevel, taskopts.ErrRetryTimeoutLevel)
+}
+
 // CheckStopAfter returns an error unless all nodes can stop a job at a limit of failed inputs.
 func (c *Conn) CheckStopAfter(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.JobRulesLevel, taskopts.ErrStopAfterLevel)
@@ -110,6 +120,11 @@ func (c *Conn) CheckLevel(ctx context.Context, s *api.Submit) error {
 	}
 	if s.GetFailAfterLosses() != 0 {
 		if err := c.CheckLossLimit(ctx); err != nil {
+			return err
+		}
+	}
+	if s.GetWork().GetKeepFailedFiles() {
+		if err := c.CheckFailedFiles(ctx); err != nil {
 			return err
 		}
 	}

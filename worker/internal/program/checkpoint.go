@@ -51,7 +51,7 @@ func (c *exchange) collectForCheckpoint(ctx context.Context, a *attempts.Attempt
 	c.files.mu.Lock()
 	defer c.files.mu.Unlock()
 	if !a.Assign.MayCheckpointFiles {
-		if a.Work.KeepFiles && c.folder.Created(ctx) != "" {
+		if a.Work.KeepFiles && c.folder.HasCreated(ctx) {
 			return written, errNoCheckpointFiles
 		}
 		return written, nil

@@ -182,7 +182,7 @@ func (c *exchange) handle(t byte, body []byte) error {
 			return frame.ErrInvalid
 		}
 		defer c.files.mu.Unlock()
-		c.findLostFile()
+		c.countLostFiles()
 		err := c.attempt.CheckFolder(c.folder, nil)
 		if err == nil {
 			err = c.attempt.PrepareAgain(c.ctx, c.cfg.Dir, c.ownFolder(), c.contents())
