@@ -313,7 +313,7 @@ components:
         keep_files: {type: boolean, description: "whether farm keeps the files that they create"}
         program_bytes: {type: integer, format: int64, description: "size of their program for all architectures"}
         shared_bytes: {type: integer, format: int64, description: "size of the files of --file of their program or command"}
-        folder: {type: string, description: "folder in which its commands run with --here; not in job list"}
+        folder: {type: string, description: "folder in which its commands run with --here"}
         unseen: {type: string, description: "names the workers that have lately not seen that folder, and says why; only in job show"}
         options: {allOf: [{$ref: "#/components/schemas/Options"}], description: "options of the first task of a map, while farm keeps that task; only in job show"}
         stored_bytes: {type: integer, format: int64, description: "size of its code and files, and of its inputs, results and created files; this field and the next three are only in job list and job show"}
