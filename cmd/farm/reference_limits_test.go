@@ -100,6 +100,7 @@ var limitTables = []struct {
 	{"Jobs", []limit{
 		{"unfinished jobs", "scheduler.MaxJobs", "number"},
 		{"greatest value of `-j`", "scheduler.MaxJobConcurrency", "number"},
+		{"failed inputs at which the farm itself stops a job", "scheduler.MaxStopAfter", "number"},
 		{"slots that `-j` gives a local farm", "cmd/farm/internal/connect.maxLeastSlots", "number"},
 		{"inputs in one task", "tasks.MaxChunk", "number"},
 		{"the same if they are very short, and farm chooses the number", "internal/taskopts/batches.Large", "number"},
