@@ -78,6 +78,9 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 	s.finished.observe().Reported(t, c)
 	s.blocked.dropCondition(t)
 	t.inputsDone = c.InputsDone
+	if keepsFailedFiles(t, c, s.Level) {
+		s.blobs.holdOutputFiles(t, c.Files)
+	}
 	switch c.Status {
 	case Success:
 		if c.Access != nil {
@@ -105,9 +108,6 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		t.inputsDone = 0
 		returnElsewhere(s, t, c.Cause)
 	default:
-		if keepsFailedFiles(t, c, s.Level) {
-			s.blobs.holdOutputFiles(t, c.Files)
-		}
 		t.Failures++
 		t.addCause(c.Cause)
 		if c.Status == Failure && t.Failures <= t.Retries && !t.Cancelling {
