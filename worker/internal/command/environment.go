@@ -42,7 +42,7 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 	} else {
 		env = addHere(append(env, x.commonHere...), x.here)
 	}
-	env = append(env, "TMPDIR="+folder.Temp(), "FARM_TASK="+a.Task, "FARM_ATTEMPT="+strconv.Itoa(int(a.Number)))
+	env = append(env, "TMPDIR="+folder.Scratch(), "FARM_TASK="+a.Task, "FARM_ATTEMPT="+strconv.Itoa(int(a.Number)))
 	if a.Assign.Job != "" {
 		env = append(env, "FARM_JOB="+a.Assign.Job)
 	}

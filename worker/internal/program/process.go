@@ -77,7 +77,7 @@ func (x *execution) start(p *process) (err error) {
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,
 		Args: append([]string{subject}, x.attempt.Work.Argv...),
-		Env: []string{protocol.Variable + "=" + setting.String(), "TZ=UTC", "TMPDIR=" + p.folder.Temp(), "HOME=" + home,
+		Env: []string{protocol.Variable + "=" + setting.String(), "TZ=UTC", "TMPDIR=" + p.folder.Scratch(), "HOME=" + home,
 			fmt.Sprint("GOMAXPROCS=", processors), fmt.Sprint("GOMEMLIMIT=", gcpace.HeapGoal(x.memory))},
 		Folders: []string{p.folder.Path(), p.folder.Temp()},
 		Grants:  x.grants,

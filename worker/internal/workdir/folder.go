@@ -120,7 +120,7 @@ func makeFolder(path string) (stamp, error) {
 // Path returns the absolute path of the working directory. It stays the same directory until Release or Remove.
 func (f *Folder) Path() string { return f.path }
 
-// Temp is like Path, for TMPDIR. It is outside Path.
+// Temp is like Path, for temporary files. It is outside Path.
 func (f *Folder) Temp() string { return f.path + tempSuffix }
 
 // KeepTemp makes Prepare and Clean leave the temporary folder as it is, until Release. The caller must then also

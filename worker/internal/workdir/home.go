@@ -1,6 +1,7 @@
 package workdir
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"strings"
@@ -22,10 +23,18 @@ type home struct {
 	counted map[stamp]bool // its files at the last count
 }
 
-// MakeHome creates the folder for HOME after Prepare, and returns its path. It lasts as long as the content of Temp.
+// Scratch returns the path for TMPDIR, which never contains HOME.
+func (f *Folder) Scratch() string {
+	if f.home.path == "" {
+		return f.Temp()
+	}
+	return f.Temp() + "/tmp"
+}
+
+// MakeHome creates the folders for HOME and Scratch after Prepare, and returns the first. They last as long as the content of Temp.
 func (f *Folder) MakeHome() (path string, err error) {
-	f.home = home{path: f.Temp() + "/.home"}
-	if err := os.Mkdir(f.home.path, 0o777); err != nil {
+	f.home = home{path: f.Temp() + "/home"}
+	if err := cmp.Or(os.MkdirAll(f.home.path, 0o777), os.MkdirAll(f.Scratch(), 0o777)); err != nil {
 		return "", err
 	}
 	if err := os.Chtimes(f.home.path, time.Time{}, earlier()); err != nil {
