@@ -24,7 +24,7 @@ import (
 func (s *fileSender) compareGroup(ctx context.Context, parcels []*parcel) error {
 	ignore := func(int, *api.Reply) {}
 	err := s.c.doAllAttached(ctx, s.calls, parcels, ignore)
-	if !s.spec.KeepFiles || !errors.Is(err, ErrConflict) {
+	if !s.spec.KeepFiles || s.spec.Supplied != nil || !errors.Is(err, ErrConflict) {
 		return err
 	}
 	for i := range s.calls {

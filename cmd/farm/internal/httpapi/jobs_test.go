@@ -192,6 +192,14 @@ func testFilesOfTheNode(t *testing.T, u user) {
 		u.send("POST jobs", fmt.Sprintf(`{"command":["cat","{}"],"files":[%q]}`, path), 400)
 		u.send("POST jobs", fmt.Sprintf(`{"command":["cat","{f}"],"attach":["f"],"inputs":[{"f":%q}]}`, path), 400)
 	}
+	// The command could take a changed input for the file that its job has written over it.
+	own := string(must(os.ReadFile("log.go"))(t))
+	edit := func(input string) string {
+		return pack(t, "log.go", input, "own", own, startName, `{"id":"edit","command":["cp","own","{}"],"files":["log.go"],"keep_files":true}`)
+	}
+	u.archives().send("POST jobs?wait=2m", edit("first"), 201, `"state":"succeeded"`)
+	u.archives().send("POST jobs", edit("second"), 409)
+
 	u.send("POST jobs", fmt.Sprintf(`{"command":[%q],"inputs":[1]}`, climbing), 400, "not among the supplied files")
 	job := decode[view.JobJSON](t, u.send("POST jobs?wait=2m", fmt.Sprintf(`{"command":["true; %s {}"],"shell":true,"inputs":[1]}`, climbing), 201))
 	if job.SharedBytes != 0 {

@@ -123,6 +123,9 @@ func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *task
 	if existing == nil {
 		return err
 	}
+	if spec.Chunk > 1 { // the priority of a task rises each time that farm divides it
+		existing.Priority = min(existing.Priority, spec.Priority)
+	}
 	return compareOptions("job "+run.ID, existing, taskopts.Of(spec), len(spec.Command) > 0)
 }
 
