@@ -41,7 +41,7 @@ func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src w
 	if o.KeepFiles {
 		a.tellKept(job.ID)
 	} else if kind := o.kind(); kind == kinds.Command && !o.Here || kind == kinds.Program {
-		a.io.Message("farm discards any files that the inputs create in their private folders; --keep-files keeps them")
+		a.io.Message("the job discards any files that its inputs create in their private folders; --keep-files keeps them")
 	}
 	a.tellIfStuck(ctx, conn, job.ID)
 	a.farm.WarnLocalFarmStops(conn)
@@ -109,7 +109,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 		bar.End()
 		return results.failedInputsError(run.ID, failed, !o.Here && (o.InputFiles != nil || len(o.Shared) > 0))
 	}
-	if o.FoldCall == "" {
+	if o.FoldCall == "" || results.side.failedJoined > 0 { // the value of the fold would be incomplete
 		return nil
 	}
 	info, err := run.Fold(ctx)
@@ -161,7 +161,11 @@ func discardedText(j *tasks.Job) string {
 
 // tellDiscarded warns if a job has discarded files.
 func (a *actions) tellDiscarded(j *tasks.Job) {
-	if files := discardedText(j); files != "" {
+	switch files := discardedText(j); {
+	case files == "":
+	case j.KeepFiles:
+		a.io.Message("warning: job %s has discarded %s in the private HOME; %s", j.ID, files, work.HomeAdvice)
+	default:
 		a.io.Message("warning: job %s has discarded %s; to get the files, run the work again with --out-dir FOLDER or --keep-files", j.ID, files)
 	}
 }
