@@ -3,6 +3,7 @@ package scheduler
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"farm/internal/chunk"
 )
@@ -107,7 +108,12 @@ func (s *State) liveHolds() holds {
 	for _, t := range s.live.where((*TaskRecord).holds) {
 		h.addTask(t)
 	}
-	for task := range s.checkpoints.byTask { // only counts
+	var saving []string
+	for task := range s.checkpoints.byTask { // sorted below
+		saving = append(saving, task)
+	}
+	slices.Sort(saving)
+	for _, task := range saving {
 		h.add(FilesOfCheckpoints(s, task)...)
 	}
 	for _, j := range s.OpenJobs() {

@@ -106,7 +106,8 @@ func (c *Client) withStderr(source resultSource) resultSource {
 		err := source(ctx, func(x inputEnd) bool {
 			if x.hasStderr && (x.Stderr == "" || x.StderrCut) && x.Task != last && x.Task != lastBatch {
 				var i *Info
-				if i, failure = c.Get(ctx, x.Task); failure != nil {
+				i, failure = c.Get(ctx, x.Task)
+				if failure != nil {
 					return false
 				}
 				x.Stderr, x.StderrCut, x.StderrEnd = i.Stderr, i.StderrCut, i.StderrEnd

@@ -206,7 +206,7 @@ var limitTables = []struct {
 	}},
 	{"Jupyter", []limit{
 		{"printed text that a notebook shows of one cell", "cmd/farm/internal/jupyter.maxPrinted", "bytes"},
-		{"results of one %map", "cmd/farm/internal/jupyter.maxResultBytes", "bytes"},
+		{"results that %partial reads", "cmd/farm/internal/jupyter.maxPartialBytes", "bytes"},
 		{"tables, pictures and other values that it shows of one cell", "cmd/farm/internal/jupyter.maxDisplayed", "bytes"},
 		{"magics and pieces of code in one cell", "cmd/farm/internal/jupyter.maxSteps", "number"},
 		{"namespaces of %%px", "cmd/farm/internal/jupyter.maxTargets", "number"},

@@ -35,15 +35,15 @@ const (
 // paths contains the budgets. docs/performance.md lists them too.
 var paths = []path{
 	// Client, node and worker, without the child process of the cell.
-	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 296, bytes: 20750},
-	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 270, bytes: 19450},
-	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 189, bytes: 11840},
+	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 296, bytes: 21800},
+	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 271, bytes: 20250},
+	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 189, bytes: 12320},
 	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in scheduler.Step.
-	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 3850},
-	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 22, bytes: 2136, exact: true},
-	{name: "step", prepare: step, calls: 60, tasks: 1, objects: 10, bytes: 1136, exact: true},
+	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 3900},
+	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 22, bytes: 2248, exact: true},
+	{name: "step", prepare: step, calls: 60, tasks: 1, objects: 10, bytes: 1184, exact: true},
 	// Reading a finished task from disk.
-	{name: "read", prepare: read, calls: 60, tasks: 1, objects: 8, bytes: 1088, exact: true},
+	{name: "read", prepare: read, calls: 60, tasks: 1, objects: 8, bytes: 1120, exact: true},
 }
 
 func TestBudgets(t *testing.T) {
