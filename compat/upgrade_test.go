@@ -14,8 +14,11 @@ import (
 // needUpgrade and needLeader name tests of package conform for features that a release does not
 // have. The first ones fail while any node runs the release, the second ones while the leader does.
 var (
-	needUpgrade = map[released.Release][]string{released.Level1: {"earlier attempts", "thousand watches", "checkpoint", "checkpoint limits"},
-		released.Level2: {"checkpoint", "checkpoint limits"}}
+	needUpgrade = map[released.Release][]string{
+		released.Level1: {"earlier attempts", "thousand watches", "checkpoint", "checkpoint limits", "inspected and removed job"},
+		released.Level2: {"checkpoint", "checkpoint limits", "inspected and removed job"},
+		released.Level3: {"inspected and removed job"},
+	}
 	needLeader = map[released.Release][]string{released.Level1: {"content", "states", "any bytes", "context", "last failure"}}
 )
 

@@ -77,7 +77,7 @@ func TestDownloadOfResults(t *testing.T) {
 	must(f.WaitJob(t.Context(), id))(t)
 	token, _ := f.newToken(t, tasks.TokenOptions{Role: tasks.RoleRead})
 	u := f.signIn(t, token)
-	r := u.send(http.MethodGet, "job-results?id="+id, nil) //nolint:bodyclose // read closes it
+	r := u.send(http.MethodGet, "job-results?id="+id, nil)
 	const want = `{"input":"a","result":"<b>a","error":null}` + "\n" + `{"input":"b","result":"<b>b","error":null}` + "\n"
 	if _, got := u.read(r); got != want || r.Header.Get("Content-Disposition") != "attachment; filename="+id+".jsonl" {
 		t.Errorf("the download is %q with %v", got, r.Header)

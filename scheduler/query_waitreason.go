@@ -10,8 +10,10 @@ import (
 // WaitReason is the reason why a task waits. Unlike the result of WaitsFor it has no details that
 // differ from task to task, so it can name a group.
 type WaitReason struct {
-	waiting.Reason      // zero if the task is not queued
-	Stuck          bool // the task does not start until somebody acts
+	Text   string // empty if the task is not queued
+	Code   waiting.Cause
+	Remedy string
+	Stuck  bool // the task does not start until somebody acts
 	// Delayed and Limited report whether the task counts in the field of QueueInfo with that name.
 	Delayed, Limited bool
 	Blocked          bool // the task waits for the condition of farm.Wait
@@ -34,19 +36,19 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 	case t.State != Queued:
 		return WaitReason{}
 	case t.Blocked() && s.findCycle(t, shortCycleSteps) != nil:
-		return WaitReason{Reason: waiting.Reason{Code: waiting.Deadlock, Text: "each other (farm.Wait)", Remedy: "cancel one of these tasks"}, Blocked: true, Delayed: true, Stuck: true}
+		return WaitReason{Code: waiting.Deadlock, Text: "each other (farm.Wait)", Remedy: "cancel one of these tasks", Blocked: true, Delayed: true, Stuck: true}
 	case t.Blocked():
-		return WaitReason{Reason: because(waiting.Condition, "a change of a namespace (farm.Wait)"), Blocked: true, Delayed: true}
+		return WaitReason{Code: waiting.Condition, Text: "a change of a namespace (farm.Wait)", Blocked: true, Delayed: true}
 	case t.awaiting:
-		return WaitReason{Reason: because(waiting.Dependency, "other tasks"), Delayed: true}
+		return WaitReason{Code: waiting.Dependency, Text: "other tasks", Delayed: true}
 	case t.inBackoff(s.Clock):
-		return WaitReason{Reason: because(waiting.Backoff, "its next attempt, after a failure"), Delayed: true}
+		return WaitReason{Code: waiting.Backoff, Text: "its next attempt, after a failure", Delayed: true}
 	case t.NotBefore > s.Clock:
-		return WaitReason{Reason: because(waiting.StartTime, "its start time"), Delayed: true}
+		return WaitReason{Code: waiting.StartTime, Text: "its start time", Delayed: true}
 	case s.full != "" && t.Kind == Run:
-		return WaitReason{Reason: waiting.Reason{Code: waiting.Disk, Text: "free disk space", Remedy: `enlarge the disks, or free space with "farm job remove"`}, Stuck: true}
+		return WaitReason{Code: waiting.Disk, Text: "free disk space", Remedy: `enlarge the disks, or free space with "farm job remove"`, Stuck: true}
 	case !t.placing.Joined(), n != nil && len(n.tasks) > 0 && n.tasks[0] != t:
-		return WaitReason{Reason: because(waiting.Turn, "its turn in its namespace")}
+		return WaitReason{Code: waiting.Turn, Text: "its turn in its namespace"}
 	}
 	return w.ofPlacement(&t.placing, t.Options.queue())
 }
@@ -55,17 +57,14 @@ func (w WaitReasons) ofPlacement(t *placement.Task, queue string) WaitReason {
 	switch t.Obstacle() {
 	case placement.Paused:
 		remedy := `continue with "farm queue resume ` + queue + `"`
-		return WaitReason{Reason: waiting.Reason{Code: waiting.Paused, Text: "its queue, which is paused", Remedy: remedy}, Limited: true, Stuck: true}
+		return WaitReason{Code: waiting.Paused, Text: "its queue, which is paused", Remedy: remedy, Limited: true, Stuck: true}
 	case placement.KeyLimit:
-		return WaitReason{Reason: because(waiting.KeyLimit, "a limit of its key"), Limited: true}
+		return WaitReason{Code: waiting.KeyLimit, Text: "a limit of its key", Limited: true}
 	case placement.QueueLimit:
-		return WaitReason{Reason: because(waiting.QueueLimit, "a limit of its queue"), Limited: true}
+		return WaitReason{Code: waiting.QueueLimit, Text: "a limit of its queue", Limited: true}
 	case placement.JobAtLimit:
-		return WaitReason{Reason: because(waiting.JobLimit, "the limit of its job (-j)"), Limited: true}
+		return WaitReason{Code: waiting.JobLimit, Text: "the limit of its job (-j)", Limited: true}
 	}
-	return WaitReason{Reason: w.describer.Shortage(t), Stuck: !t.Served()}
-}
-
-func because(cause waiting.Cause, text string) waiting.Reason {
-	return waiting.Reason{Code: cause, Text: text}
+	r := w.describer.Shortage(t)
+	return WaitReason{Code: r.Code, Text: r.Text, Remedy: r.Remedy, Stuck: !t.Served()}
 }

@@ -125,33 +125,7 @@ type State struct {
 // Load builds the state from its records. Errors: *VersionError or wire.ErrCorrupt, wrapped
 // with the key of the record.
 func Load(rec Records) (*State, error) {
-	p := placement.New(queueRecords{rec})
-	blobs := newBlobStore(rec)
-	s := &State{
-		rec:          rec,
-		uniqueKeys:   uniqueKeys{rec: rec},
-		blobs:        blobs,
-		namespaces:   newNamespaceStore(rec, blobs.chunks),
-		access:       newAccessControl(rec),
-		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
-		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
-		dependencies: newDependencies(),
-		blocked:      blockedTasks{byNamespace: map[string][]*TaskRecord{}},
-		finished:     finishedList{rec: rec},
-		kept:         keptTasks{rec: rec, byID: map[string]*kept{}},
-		parked:       parkedTasks{rec: rec, byQueue: map[string]uint64{}},
-		unfinished:   unfinishedTasks{rec},
-		workers:      workerList{rec: rec, placement: p, orders: map[string]standingOrder{}},
-		health:       workerHealth{rec: rec, placement: p, byWorker: map[*Worker][]*doubt{}},
-		queues:       queueList{p},
-		placement:    p,
-		tasks:        map[string]*TaskRecord{},
-		jobs:         map[string]*Job{},
-		unfolded:     map[string]bool{},
-		folding:      map[string]bool{},
-	}
-	s.checkpoints.files = &s.blobs.files
-	s.Level = FirstLevel
+	s := emptyState(rec)
 	var err error
 	each := func(prefix string, fn func([]byte) error) {
 		if err != nil {
@@ -229,6 +203,38 @@ func Load(rec Records) (*State, error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// emptyState returns a state that has loaded none of its records.
+func emptyState(rec Records) *State {
+	p := placement.New(queueRecords{rec})
+	blobs := newBlobStore(rec)
+	s := &State{
+		rec:          rec,
+		uniqueKeys:   uniqueKeys{rec: rec},
+		blobs:        blobs,
+		namespaces:   newNamespaceStore(rec, blobs.chunks),
+		access:       newAccessControl(rec),
+		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
+		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
+		dependencies: newDependencies(),
+		blocked:      blockedTasks{byNamespace: map[string][]*TaskRecord{}},
+		finished:     finishedList{rec: rec},
+		kept:         keptTasks{rec: rec, byID: map[string]*kept{}},
+		parked:       parkedTasks{rec: rec, byQueue: map[string]uint64{}},
+		unfinished:   unfinishedTasks{rec},
+		workers:      workerList{rec: rec, placement: p, orders: map[string]standingOrder{}},
+		health:       workerHealth{rec: rec, placement: p, byWorker: map[*Worker][]*doubt{}},
+		queues:       queueList{p},
+		placement:    p,
+		tasks:        map[string]*TaskRecord{},
+		jobs:         map[string]*Job{},
+		unfolded:     map[string]bool{},
+		folding:      map[string]bool{},
+	}
+	s.checkpoints.files = &s.blobs.files
+	s.Level = FirstLevel
+	return s
 }
 
 // loadTotals loads the numbers of parked tasks and unique keys, and the size of the files.

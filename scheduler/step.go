@@ -185,18 +185,8 @@ func (s *State) Step(c Command) Result {
 		r = s.returnAttempts(c)
 	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *WorkerOffers, *DrainWorker, *OrderWorker, *WorkerSlots:
 		r = s.stepWorker(c)
-	case *OpenJob:
-		r = s.openJob(c)
-	case *SealJob:
-		r = s.sealJob(c)
-	case *CancelJob:
-		r = s.cancelJob(c)
-	case *LimitJob:
-		r = limitJob(s, c)
-	case *LimitFailures:
-		r = limitFailures(s, c)
-	case *RemoveJob:
-		r = removeJob(s, c)
+	case *OpenJob, *SealJob, *CancelJob, *LimitJob, *LimitFailures, *RemoveJob:
+		r = stepJob(s, c)
 	case *Replace:
 		r = s.replace(c)
 	case *Tick:
@@ -292,4 +282,23 @@ func validID(id string, level uint64) bool {
 		return ValidName(id)
 	}
 	return names.ID.Valid(id)
+}
+
+// stepJob applies a command that concerns a whole job.
+func stepJob(s *State, c Command) (r Result) {
+	switch c := c.(type) {
+	case *OpenJob:
+		r = s.openJob(c)
+	case *SealJob:
+		r = s.sealJob(c)
+	case *CancelJob:
+		r = s.cancelJob(c)
+	case *LimitJob:
+		r = limitJob(s, c)
+	case *LimitFailures:
+		r = limitFailures(s, c)
+	case *RemoveJob:
+		r = removeJob(s, c)
+	}
+	return r
 }

@@ -29,14 +29,8 @@ func (s *State) complete(c *Complete) Result {
 		if r.Code == OK && c.Status == Success && !rerun {
 			rerun, rerunBy, r = s.keepChannelOrder(t, c.Condition)
 		}
-		if r.Code == OK && c.Status == Success && !rerun {
-			r = s.blobs.outputFilesAllowed(t, c.Files)
-			if r.Code == OK {
-				children, r = s.submitsAllowed(t, c.Submits)
-			}
-		}
-		if r.Code == OK && keepsFailedFiles(t, c, s.Level) {
-			r = s.blobs.outputFilesAllowed(t, c.Files)
+		if r.Code == OK {
+			children, r = outputsAllowed(s, t, c, rerun)
 		}
 		if r.Code != OK {
 			cause = r.Code.String() + refusalMark + r.Detail
@@ -71,6 +65,19 @@ func (s *State) complete(c *Complete) Result {
 		s.endAttempt(t, c, children)
 	}
 	return Result{Code: OK, Order: t.Order}
+}
+
+// outputsAllowed checks the files and tasks that a report leaves behind, and returns these tasks.
+func outputsAllowed(s *State, t *TaskRecord, c *Complete, rerun bool) (children []*Submit, r Result) {
+	succeeds := c.Status == Success && !rerun
+	if !succeeds && !keepsFailedFiles(t, c, s.Level) {
+		return nil, Result{Code: OK}
+	}
+	r = s.blobs.outputFilesAllowed(t, c.Files)
+	if r.Code != OK || !succeeds {
+		return nil, r
+	}
+	return s.submitsAllowed(t, c.Submits)
 }
 
 // endAttempt finishes a task after its report was accepted, or lets it try again.

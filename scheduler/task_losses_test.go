@@ -156,7 +156,7 @@ func TestLoneTaskIsExplained(t *testing.T) {
 	}
 	const want = "a worker; the free slots are on one whose task runs alone after lost workers"
 	for _, id := range []string{"b", "new"} {
-		if got, reason := s.WaitsFor(s.Task(id)), s.WaitReasons().Of(s.Task(id)); !strings.HasPrefix(got, want) || reason != (WaitReason{Reason: because(waiting.Busy, want)}) {
+		if got, reason := s.WaitsFor(s.Task(id)), s.WaitReasons().Of(s.Task(id)); !strings.HasPrefix(got, want) || reason != (WaitReason{Code: waiting.Busy, Text: want}) {
 			t.Errorf("%s waits for %q, %+v", id, got, reason)
 		}
 	}

@@ -23,7 +23,7 @@ var (
 // machine also sees each kind of event.
 func TestSearch(t *testing.T) {
 	t.Logf("seed %d", *seed)
-	f := sim.Search{Seed: *seed, Limit: cmp.Or(*histories, seeds.Count(10, 80)), For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
+	f := sim.Search{Seed: *seed, Limit: cmp.Or(*histories, seeds.Count(10, 110)), For: 24 * time.Hour, Shrink: 30 * time.Second}.Run()
 	var b strings.Builder
 	f.Report(&b)
 	t.Log(b.String())

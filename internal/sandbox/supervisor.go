@@ -289,7 +289,7 @@ func (s *supervisor) measure(r *running, n *news) {
 func (r *running) live() {
 	defer close(r.gone)
 	if r.HasLock {
-		defer unix.Close(r.lock)
+		defer func() { _ = unix.Close(r.lock) }()
 	}
 	first, err := 0, r.err
 	if err == nil {

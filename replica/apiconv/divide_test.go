@@ -19,7 +19,7 @@ func newTrial(t *testing.T, inputs int) (w *jobWorld, fail func(scheduler.Status
 		work.Inputs = append(work.Inputs, []byte(strconv.Itoa(i)))
 	}
 	s, _ := Submit(&api.Submit{Id: "j.0", Job: "j", Work: work})
-	AddSpan(w.State, s, work)
+	AddMapSpan(w.State, s, work)
 	w.do(s)
 	return w, func(status scheduler.Status, o *api.Outcome) {
 		c := &scheduler.Complete{Task: "j.0", Attempt: w.Task("j.0").Attempt, Worker: "w", Incarnation: 1, Status: status}

@@ -112,7 +112,7 @@ func (w *jobWorld) submit() {
 		w.sent++
 	}
 	c, _ := Submit(&api.Submit{Id: mapTaskID("j", work.First), Job: "j", Work: work})
-	AddSpan(w.State, c, work)
+	AddMapSpan(w.State, c, work)
 	if r := w.do(c); r.Code != scheduler.OK {
 		w.Fatal(r)
 	}

@@ -15,7 +15,7 @@ import (
 // Tasks end between the pages of a list, and between the steps of one page.
 func TestEachTaskIsOnOnePage(t *testing.T) {
 	for seed := range seeds.Range(1, 300) {
-		r := rand.New(rand.NewPCG(uint64(seed), 0))
+		r := rand.New(rand.NewPCG(seed, 0))
 		f := newIndexedState(t, scheduler.QueueLimits)
 		var want []string
 		for i := range 1 + r.IntN(40) {

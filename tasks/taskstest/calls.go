@@ -198,7 +198,7 @@ func (n *fakeNode) submit(s *api.Submit, reply func(*api.Reply)) {
 		reply(apiconv.Failure(api.Code_INVALID, "%v", err))
 		return
 	}
-	apiconv.AddSpan(n.state, c, s.Work)
+	apiconv.AddMapSpan(n.state, c, s.Work)
 	r := n.step(c)
 	other := ""
 	if r.Code == scheduler.Duplicate && r.Detail == "" {

@@ -23,7 +23,7 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 	}
 	if s.Job != "" || s.Reuse {
 		n.store.FSM.View(func(state *scheduler.State) {
-			apiconv.AddSpan(state, cmd, s.Work)
+			apiconv.AddMapSpan(state, cmd, s.Work)
 			err = apiconv.AddFingerprint(state, cmd, s)
 		})
 	}
