@@ -108,21 +108,28 @@ const (
 	// With LIMIT: chunks that nothing uses yet fill the room for uploads. Repeat the upload later.
 	Reason_UPLOADS_FULL Reason = 2
 	Reason_UNKNOWN_CALL Reason = 3 // with INVALID: the node does not know the operation, so it is older than the client
+	// With LIMIT: other work has reached the limit, so the same request can succeed later.
+	Reason_NO_ROOM     Reason = 10
+	Reason_JOB_STOPPED Reason = 700 // with CONFLICT: the farm has stopped the job, which does not take the inputs of this task
 )
 
 // Enum value maps for Reason.
 var (
 	Reason_name = map[int32]string{
-		0: "REASON_UNSPECIFIED",
-		1: "MISSING_CHUNKS",
-		2: "UPLOADS_FULL",
-		3: "UNKNOWN_CALL",
+		0:   "REASON_UNSPECIFIED",
+		1:   "MISSING_CHUNKS",
+		2:   "UPLOADS_FULL",
+		3:   "UNKNOWN_CALL",
+		10:  "NO_ROOM",
+		700: "JOB_STOPPED",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED": 0,
 		"MISSING_CHUNKS":     1,
 		"UPLOADS_FULL":       2,
 		"UNKNOWN_CALL":       3,
+		"NO_ROOM":            10,
+		"JOB_STOPPED":        700,
 	}
 )
 
@@ -168,6 +175,7 @@ const (
 	// The worker cannot start or store this task, and a further try would not change that. The outcome has the error.
 	Ending_UNFIT     Ending = 33
 	Ending_DISTURBED Ending = 34 // a signal or a passing shortage on the worker has ended the attempt
+	Ending_ELSEWHERE Ending = 35 // the worker does not see the folder of Assign.folder; it uses no retry either
 )
 
 // Enum value maps for Ending.
@@ -183,6 +191,7 @@ var (
 		32: "INCOMPLETE",
 		33: "UNFIT",
 		34: "DISTURBED",
+		35: "ELSEWHERE",
 	}
 	Ending_value = map[string]int32{
 		"ENDING_UNSPECIFIED": 0,
@@ -195,6 +204,7 @@ var (
 		"INCOMPLETE":         32,
 		"UNFIT":              33,
 		"DISTURBED":          34,
+		"ELSEWHERE":          35,
 	}
 )
 
@@ -352,6 +362,7 @@ type Call struct {
 	//	*Call_GetJob
 	//	*Call_CancelJob
 	//	*Call_LimitJob
+	//	*Call_RemoveJob
 	//	*Call_ListJobs
 	//	*Call_ListFailures
 	//	*Call_RetryJob
@@ -706,6 +717,15 @@ func (x *Call) GetLimitJob() *LimitJob {
 	return nil
 }
 
+func (x *Call) GetRemoveJob() *RemoveJob {
+	if x != nil {
+		if x, ok := x.Op.(*Call_RemoveJob); ok {
+			return x.RemoveJob
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetListJobs() *ListJobs {
 	if x != nil {
 		if x, ok := x.Op.(*Call_ListJobs); ok {
@@ -1047,6 +1067,10 @@ type Call_LimitJob struct {
 	LimitJob *LimitJob `protobuf:"bytes,650,opt,name=limit_job,json=limitJob,proto3,oneof"`
 }
 
+type Call_RemoveJob struct {
+	RemoveJob *RemoveJob `protobuf:"bytes,910,opt,name=remove_job,json=removeJob,proto3,oneof"`
+}
+
 type Call_ListJobs struct {
 	ListJobs *ListJobs `protobuf:"bytes,34,opt,name=list_jobs,json=listJobs,proto3,oneof"`
 }
@@ -1202,6 +1226,8 @@ func (*Call_GetJob) isCall_Op() {}
 func (*Call_CancelJob) isCall_Op() {}
 
 func (*Call_LimitJob) isCall_Op() {}
+
+func (*Call_RemoveJob) isCall_Op() {}
 
 func (*Call_ListJobs) isCall_Op() {}
 
@@ -1786,11 +1812,16 @@ type Work struct {
 	ReadAt uint64 `protobuf:"varint,262,opt,name=read_at,json=readAt,proto3" json:"read_at,omitempty"`
 	// For a program without call: the arguments of its function main. For a command: its name and its
 	// arguments, which the worker uses as they are.
-	Argv          []string `protobuf:"bytes,500,rep,name=argv,proto3" json:"argv,omitempty"`
-	Env           []string `protobuf:"bytes,501,rep,name=env,proto3" json:"env,omitempty"`                               // further variables of a command, as NAME=VALUE and sorted
-	KeepFiles     bool     `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // the files that the attempt creates belong to its result; the task has at most one input
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Argv            []string `protobuf:"bytes,500,rep,name=argv,proto3" json:"argv,omitempty"`
+	Env             []string `protobuf:"bytes,501,rep,name=env,proto3" json:"env,omitempty"`                                                   // further variables of a command, as NAME=VALUE and sorted
+	KeepFiles       bool     `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"`                     // the files that the attempt creates belong to its result; the task has at most one input
+	KeepFailedFiles bool     `protobuf:"varint,800,opt,name=keep_failed_files,json=keepFailedFiles,proto3" json:"keep_failed_files,omitempty"` // with keep_files: a task that fails keeps the files of its last attempt; needs level:4
+	Declared        []byte   `protobuf:"bytes,940,opt,name=declared,proto3" json:"declared,omitempty"`                                         // with JobSpec.here: hash of the files on which the result depends; Submit.reuse needs it
+	// Bundles can have attributes, in both directions. A task that gets such a bundle must need level:4.
+	FileAttributes bool     `protobuf:"varint,941,opt,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty"`
+	Folders        []string `protobuf:"bytes,942,rep,name=folders,proto3" json:"folders,omitempty"` // for a command: folders to create in its own; the task must need level:4
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Work) Reset() {
@@ -1949,6 +1980,34 @@ func (x *Work) GetKeepFiles() bool {
 	return false
 }
 
+func (x *Work) GetKeepFailedFiles() bool {
+	if x != nil {
+		return x.KeepFailedFiles
+	}
+	return false
+}
+
+func (x *Work) GetDeclared() []byte {
+	if x != nil {
+		return x.Declared
+	}
+	return nil
+}
+
+func (x *Work) GetFileAttributes() bool {
+	if x != nil {
+		return x.FileAttributes
+	}
+	return false
+}
+
+func (x *Work) GetFolders() []string {
+	if x != nil {
+		return x.Folders
+	}
+	return nil
+}
+
 type Submit struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1993,8 +2052,11 @@ type Submit struct {
 	// Number of lost workers that fails the task. 0: the default; -1: no number does. Nodes ignore this field
 	// below feature level 4.
 	FailAfterLosses int32 `protobuf:"varint,630,opt,name=fail_after_losses,json=failAfterLosses,proto3" json:"fail_after_losses,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// For a program or command with one input of a map: take the result of a kept successful task of the same token
+	// with the same work, if there is one. The farm then needs no input files. From feature level 4.
+	Reuse         bool `protobuf:"varint,940,opt,name=reuse,proto3" json:"reuse,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Submit) Reset() {
@@ -2242,6 +2304,13 @@ func (x *Submit) GetFailAfterLosses() int32 {
 		return x.FailAfterLosses
 	}
 	return 0
+}
+
+func (x *Submit) GetReuse() bool {
+	if x != nil {
+		return x.Reuse
+	}
+	return false
 }
 
 // RetryTask makes a failed or cancelled task run again.
@@ -3746,7 +3815,10 @@ type SetKey struct {
 	Strict bool `protobuf:"varint,150,opt,name=strict,proto3" json:"strict,omitempty"`
 	// Json or parts contain a Go value as a unit (docs/develop/format.md) instead of JSON. From
 	// feature level 2.
-	Unit          bool `protobuf:"varint,151,opt,name=unit,proto3" json:"unit,omitempty"`
+	Unit bool `protobuf:"varint,151,opt,name=unit,proto3" json:"unit,omitempty"`
+	// The beginning of id that stands for the caller's request; the rest stands for the content. A task of the
+	// namespace that has this beginning and other content is a conflict. From feature level 4.
+	Request       string `protobuf:"bytes,152,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3828,6 +3900,13 @@ func (x *SetKey) GetUnit() bool {
 		return x.Unit
 	}
 	return false
+}
+
+func (x *SetKey) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
 }
 
 type DeleteKey struct {
@@ -4350,14 +4429,18 @@ type JobSpec struct {
 	Engine string `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"` // as in Work; for a fold it matters only if the namespace is empty
 	// Kind and handler of the job's tasks, as in Submit and Work; from feature level 3. If that kind has
 	// no code, source and files are only for the fold.
-	Kind          string       `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
-	Handler       string       `protobuf:"bytes,341,opt,name=handler,proto3" json:"handler,omitempty"`
-	Attached      *Attachments `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                     // for each task of the job except its folds; without input
-	Argv          []string     `protobuf:"bytes,501,rep,name=argv,proto3" json:"argv,omitempty"`                             // for commands: the line from which those of the tasks are made
-	KeepFiles     bool         `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"` // as in the Work of each task
-	Parameters    []string     `protobuf:"bytes,524,rep,name=parameters,proto3" json:"parameters,omitempty"`                 // for programs: the names of the parameters of call, if it has several
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Kind            string            `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`
+	Handler         string            `protobuf:"bytes,341,opt,name=handler,proto3" json:"handler,omitempty"`
+	Attached        *Attachments      `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                                                           // for each task of the job except its folds; without input
+	Argv            []string          `protobuf:"bytes,501,rep,name=argv,proto3" json:"argv,omitempty"`                                                                                                   // for commands: the line from which those of the tasks are made
+	KeepFiles       bool              `protobuf:"varint,502,opt,name=keep_files,json=keepFiles,proto3" json:"keep_files,omitempty"`                                                                       // as in the Work of each task
+	Parameters      []string          `protobuf:"bytes,524,rep,name=parameters,proto3" json:"parameters,omitempty"`                                                                                       // for programs: the names of the parameters of call, if it has several
+	KeepFailedFiles bool              `protobuf:"varint,800,opt,name=keep_failed_files,json=keepFailedFiles,proto3" json:"keep_failed_files,omitempty"`                                                   // as in the Work of each task
+	FoldArgs        map[string]string `protobuf:"bytes,700,rep,name=fold_args,json=foldArgs,proto3" json:"fold_args,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // Work.args of the tasks of the fold; from feature level 4
+	Here            *Here             `protobuf:"bytes,740,opt,name=here,proto3" json:"here,omitempty"`                                                                                                   // for commands that run in the folder of the client; from feature level 4
+	FileAttributes  bool              `protobuf:"varint,941,opt,name=file_attributes,json=fileAttributes,proto3" json:"file_attributes,omitempty"`                                                        // as in the Work of each task
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JobSpec) Reset() {
@@ -4488,6 +4571,164 @@ func (x *JobSpec) GetParameters() []string {
 	return nil
 }
 
+func (x *JobSpec) GetKeepFailedFiles() bool {
+	if x != nil {
+		return x.KeepFailedFiles
+	}
+	return false
+}
+
+func (x *JobSpec) GetFoldArgs() map[string]string {
+	if x != nil {
+		return x.FoldArgs
+	}
+	return nil
+}
+
+func (x *JobSpec) GetHere() *Here {
+	if x != nil {
+		return x.Here
+	}
+	return nil
+}
+
+func (x *JobSpec) GetFileAttributes() bool {
+	if x != nil {
+		return x.FileAttributes
+	}
+	return false
+}
+
+// Here describes the folder of a client. The tasks that run there have a need that begins with "folder:".
+type Here struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Folder        *FileID                `protobuf:"bytes,1,opt,name=folder,proto3" json:"folder,omitempty"`
+	Mark          *FileID                `protobuf:"bytes,2,opt,name=mark,proto3" json:"mark,omitempty"` // a file that the client has created for the job, and that has the locks of the inputs
+	Host          string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"` // name of the only machine whose workers may run the tasks; empty: all that see the folder
+	Env           []string               `protobuf:"bytes,4,rep,name=env,proto3" json:"env,omitempty"`   // search paths, home and locale of the client, as NAME=VALUE and sorted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Here) Reset() {
+	*x = Here{}
+	mi := &file_farm_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Here) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Here) ProtoMessage() {}
+
+func (x *Here) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Here.ProtoReflect.Descriptor instead.
+func (*Here) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *Here) GetFolder() *FileID {
+	if x != nil {
+		return x.Folder
+	}
+	return nil
+}
+
+func (x *Here) GetMark() *FileID {
+	if x != nil {
+		return x.Mark
+	}
+	return nil
+}
+
+func (x *Here) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *Here) GetEnv() []string {
+	if x != nil {
+		return x.Env
+	}
+	return nil
+}
+
+// FileID tells a file from its copies.
+type FileID struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"` // absolute
+	Inode         uint64                 `protobuf:"varint,2,opt,name=inode,proto3" json:"inode,omitempty"`
+	Created       int64                  `protobuf:"varint,3,opt,name=created,proto3" json:"created,omitempty"` // 0 if the file system does not say
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileID) Reset() {
+	*x = FileID{}
+	mi := &file_farm_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileID) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileID) ProtoMessage() {}
+
+func (x *FileID) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileID.ProtoReflect.Descriptor instead.
+func (*FileID) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *FileID) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *FileID) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
+func (x *FileID) GetCreated() int64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
 type SealJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4499,7 +4740,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4511,7 +4752,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4524,7 +4765,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{41}
+	return file_farm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SealJob) GetId() string {
@@ -4551,14 +4792,15 @@ func (x *SealJob) GetInputs() uint64 {
 type GetJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Wait          bool                   `protobuf:"varint,2,opt,name=wait,proto3" json:"wait,omitempty"` // reply when the job is finished
+	Wait          bool                   `protobuf:"varint,2,opt,name=wait,proto3" json:"wait,omitempty"`         // reply when the job is finished
+	Inspect       bool                   `protobuf:"varint,910,opt,name=inspect,proto3" json:"inspect,omitempty"` // without wait: fill stored_bytes, running and waiting, as in a list
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4570,7 +4812,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4583,7 +4825,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{42}
+	return file_farm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetJob) GetId() string {
@@ -4600,18 +4842,27 @@ func (x *GetJob) GetWait() bool {
 	return false
 }
 
+func (x *GetJob) GetInspect() bool {
+	if x != nil {
+		return x.Inspect
+	}
+	return false
+}
+
 // LimitJob changes the number of a job's attempts that can run at the same time. It needs feature level 4.
 type LimitJob struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Concurrency   uint32                 `protobuf:"varint,2,opt,name=concurrency,proto3" json:"concurrency,omitempty"` // 0: no limit
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Concurrency uint32                 `protobuf:"varint,2,opt,name=concurrency,proto3" json:"concurrency,omitempty"` // 0: no limit
+	// If set, the call changes this instead: the number of failed inputs that stops the job, or 0 for none.
+	StopAfter     *uint32 `protobuf:"varint,700,opt,name=stop_after,json=stopAfter,proto3,oneof" json:"stop_after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4623,7 +4874,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4636,7 +4887,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{43}
+	return file_farm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *LimitJob) GetId() string {
@@ -4653,6 +4904,13 @@ func (x *LimitJob) GetConcurrency() uint32 {
 	return 0
 }
 
+func (x *LimitJob) GetStopAfter() uint32 {
+	if x != nil && x.StopAfter != nil {
+		return *x.StopAfter
+	}
+	return 0
+}
+
 type CancelJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4662,7 +4920,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4674,7 +4932,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4687,7 +4945,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{44}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CancelJob) GetId() string {
@@ -4709,7 +4967,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4721,7 +4979,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4734,7 +4992,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -4762,13 +5020,14 @@ type RetryJob struct {
 	// below feature level 3.
 	Cpus          uint32 `protobuf:"varint,460,opt,name=cpus,proto3" json:"cpus,omitempty"`
 	Memory        int64  `protobuf:"varint,461,opt,name=memory,proto3" json:"memory,omitempty"`
+	Timeout       int64  `protobuf:"varint,800,opt,name=timeout,proto3" json:"timeout,omitempty"` // if not 0, the timeout of the retried tasks; from feature level 4
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4780,7 +5039,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4793,7 +5052,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RetryJob) GetId() string {
@@ -4831,6 +5090,13 @@ func (x *RetryJob) GetMemory() int64 {
 	return 0
 }
 
+func (x *RetryJob) GetTimeout() int64 {
+	if x != nil {
+		return x.Timeout
+	}
+	return 0
+}
+
 // ListJobs returns the open jobs, and the finished ones that the farm still keeps.
 type ListJobs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4842,7 +5108,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4854,7 +5120,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4867,7 +5133,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListJobs) GetState() string {
@@ -4894,7 +5160,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4906,7 +5172,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4919,7 +5185,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -4947,7 +5213,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4959,7 +5225,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4972,7 +5238,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -5000,7 +5266,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5012,7 +5278,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5025,7 +5291,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -5100,18 +5366,23 @@ type Task struct {
 	CheckpointBytes uint64 `protobuf:"varint,440,opt,name=checkpoint_bytes,json=checkpointBytes,proto3" json:"checkpoint_bytes,omitempty"`
 	CheckpointSaved int64  `protobuf:"varint,441,opt,name=checkpoint_saved,json=checkpointSaved,proto3" json:"checkpoint_saved,omitempty"`
 	// As in Usage, for the last attempt after its end. A message would cost each task two allocations.
-	Cpu           int64     `protobuf:"varint,470,opt,name=cpu,proto3" json:"cpu,omitempty"`
-	PeakMemory    int64     `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`
-	Files         *Manifest `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`         // as in Complete. The farm keeps the chunks as long as the task
-	Discarded     string    `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"` // one of the files that the task has created, if it does not keep files
-	Took          int64     `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`          // time on its worker, for a task of a map; 0 if it is not known
+	Cpu        int64     `protobuf:"varint,470,opt,name=cpu,proto3" json:"cpu,omitempty"`
+	PeakMemory int64     `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"`
+	Files      *Manifest `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`         // as in Complete. The farm keeps the chunks as long as the task
+	Discarded  string    `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"` // one of the files that the task has created, if it does not keep files
+	Notice     string    `protobuf:"bytes,740,opt,name=notice,proto3" json:"notice,omitempty"`       // a sentence of the worker that the user should read once for each job
+	Took       int64     `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`          // time on its worker, for a task of a map; 0 if it is not known
+	// If the task has failed, and its output is cut: the last bytes of that output.
+	StdoutEnd     []byte `protobuf:"bytes,800,opt,name=stdout_end,json=stdoutEnd,proto3" json:"stdout_end,omitempty"`
+	StderrEnd     []byte `protobuf:"bytes,801,opt,name=stderr_end,json=stderrEnd,proto3" json:"stderr_end,omitempty"`
+	ReusedFrom    string `protobuf:"bytes,940,opt,name=reused_from,json=reusedFrom,proto3" json:"reused_from,omitempty"` // task that has computed the result, if that is another one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5123,7 +5394,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5136,7 +5407,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Task) GetId() string {
@@ -5531,11 +5802,39 @@ func (x *Task) GetDiscarded() string {
 	return ""
 }
 
+func (x *Task) GetNotice() string {
+	if x != nil {
+		return x.Notice
+	}
+	return ""
+}
+
 func (x *Task) GetTook() int64 {
 	if x != nil {
 		return x.Took
 	}
 	return 0
+}
+
+func (x *Task) GetStdoutEnd() []byte {
+	if x != nil {
+		return x.StdoutEnd
+	}
+	return nil
+}
+
+func (x *Task) GetStderrEnd() []byte {
+	if x != nil {
+		return x.StderrEnd
+	}
+	return nil
+}
+
+func (x *Task) GetReusedFrom() string {
+	if x != nil {
+		return x.ReusedFrom
+	}
+	return ""
 }
 
 // AttemptLog is the output of one attempt.
@@ -5552,7 +5851,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5564,7 +5863,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5577,7 +5876,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -5635,7 +5934,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5647,7 +5946,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5660,7 +5959,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TaskError) GetKind() string {
@@ -5706,23 +6005,27 @@ type Outcome struct {
 	// For a fold: the results as units of one variable each (docs/develop/format.md). An element is
 	// empty if the JSON contains the complete value. result_type is the Go type of all results if it
 	// is a simple type.
-	Encoded       [][]byte      `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"`
-	ResultType    string        `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
-	ValueMissing  string        `protobuf:"bytes,153,opt,name=value_missing,json=valueMissing,proto3" json:"value_missing,omitempty"` // the fields from here on are the same as in Task
-	ValueShown    []byte        `protobuf:"bytes,154,opt,name=value_shown,json=valueShown,proto3" json:"value_shown,omitempty"`
-	StdoutBytes   uint64        `protobuf:"varint,155,opt,name=stdout_bytes,json=stdoutBytes,proto3" json:"stdout_bytes,omitempty"`
-	StderrBytes   uint64        `protobuf:"varint,156,opt,name=stderr_bytes,json=stderrBytes,proto3" json:"stderr_bytes,omitempty"`
-	Missing       []*InputError `protobuf:"bytes,157,rep,name=missing,proto3" json:"missing,omitempty"`
-	Whole         *Manifest     `protobuf:"bytes,158,opt,name=whole,proto3" json:"whole,omitempty"`
-	Discarded     string        `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"`
-	Took          int64         `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Encoded        [][]byte      `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"`
+	ResultType     string        `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
+	ValueMissing   string        `protobuf:"bytes,153,opt,name=value_missing,json=valueMissing,proto3" json:"value_missing,omitempty"` // the fields from here on are the same as in Task
+	ValueShown     []byte        `protobuf:"bytes,154,opt,name=value_shown,json=valueShown,proto3" json:"value_shown,omitempty"`
+	StdoutBytes    uint64        `protobuf:"varint,155,opt,name=stdout_bytes,json=stdoutBytes,proto3" json:"stdout_bytes,omitempty"`
+	StderrBytes    uint64        `protobuf:"varint,156,opt,name=stderr_bytes,json=stderrBytes,proto3" json:"stderr_bytes,omitempty"`
+	Missing        []*InputError `protobuf:"bytes,157,rep,name=missing,proto3" json:"missing,omitempty"`
+	Whole          *Manifest     `protobuf:"bytes,158,opt,name=whole,proto3" json:"whole,omitempty"`
+	Discarded      string        `protobuf:"bytes,525,opt,name=discarded,proto3" json:"discarded,omitempty"`
+	Notice         string        `protobuf:"bytes,740,opt,name=notice,proto3" json:"notice,omitempty"`
+	Took           int64         `protobuf:"varint,528,opt,name=took,proto3" json:"took,omitempty"`
+	StdoutEnd      []byte        `protobuf:"bytes,800,opt,name=stdout_end,json=stdoutEnd,proto3" json:"stdout_end,omitempty"`
+	StderrEnd      []byte        `protobuf:"bytes,801,opt,name=stderr_end,json=stderrEnd,proto3" json:"stderr_end,omitempty"`
+	DiscardedFiles uint64        `protobuf:"varint,802,opt,name=discarded_files,json=discardedFiles,proto3" json:"discarded_files,omitempty"` // number of the files of which discarded names one; 0 if it is unknown
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5734,7 +6037,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5747,7 +6050,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -5876,9 +6179,37 @@ func (x *Outcome) GetDiscarded() string {
 	return ""
 }
 
+func (x *Outcome) GetNotice() string {
+	if x != nil {
+		return x.Notice
+	}
+	return ""
+}
+
 func (x *Outcome) GetTook() int64 {
 	if x != nil {
 		return x.Took
+	}
+	return 0
+}
+
+func (x *Outcome) GetStdoutEnd() []byte {
+	if x != nil {
+		return x.StdoutEnd
+	}
+	return nil
+}
+
+func (x *Outcome) GetStderrEnd() []byte {
+	if x != nil {
+		return x.StderrEnd
+	}
+	return nil
+}
+
+func (x *Outcome) GetDiscardedFiles() uint64 {
+	if x != nil {
+		return x.DiscardedFiles
 	}
 	return 0
 }
@@ -5894,7 +6225,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5906,7 +6237,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5919,7 +6250,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -5947,7 +6278,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5959,7 +6290,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5972,7 +6303,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -6009,7 +6340,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6021,7 +6352,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6034,7 +6365,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Failure) GetTask() string {
@@ -6077,17 +6408,18 @@ type TaskList struct {
 	Tasks []*Task                `protobuf:"bytes,1,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	// Value of from for the next call; empty at the end. A list can continue even if it has fewer than
 	// limit tasks.
-	Next          string `protobuf:"bytes,20,opt,name=next,proto3" json:"next,omitempty"`
-	Count         uint64 `protobuf:"varint,220,opt,name=count,proto3" json:"count,omitempty"`       // with SearchTasks.count: number of matching tasks up to next
-	Examined      uint64 `protobuf:"varint,221,opt,name=examined,proto3" json:"examined,omitempty"` // number of tasks whose errors SearchTasks has read
-	Indexing      bool   `protobuf:"varint,222,opt,name=indexing,proto3" json:"indexing,omitempty"` // the node is still building its index, so older finished tasks are missing
+	Next          string        `protobuf:"bytes,20,opt,name=next,proto3" json:"next,omitempty"`
+	Count         uint64        `protobuf:"varint,220,opt,name=count,proto3" json:"count,omitempty"`       // with SearchTasks.count: number of matching tasks up to next
+	Examined      uint64        `protobuf:"varint,221,opt,name=examined,proto3" json:"examined,omitempty"` // number of tasks whose errors SearchTasks has read
+	Indexing      bool          `protobuf:"varint,222,opt,name=indexing,proto3" json:"indexing,omitempty"` // the node is still building its index, so older finished tasks are missing
+	Received      []*InputRange `protobuf:"bytes,700,rep,name=received,proto3" json:"received,omitempty"`  // with ListMapTasks.check: all inputs that the job has received, in ascending order
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6099,7 +6431,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6112,7 +6444,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -6150,6 +6482,66 @@ func (x *TaskList) GetIndexing() bool {
 	return false
 }
 
+func (x *TaskList) GetReceived() []*InputRange {
+	if x != nil {
+		return x.Received
+	}
+	return nil
+}
+
+// InputRange is a range of the inputs of a job.
+type InputRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InputRange) Reset() {
+	*x = InputRange{}
+	mi := &file_farm_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InputRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InputRange) ProtoMessage() {}
+
+func (x *InputRange) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
+func (*InputRange) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *InputRange) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *InputRange) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // SearchTasks lists or counts tasks with the index of a node. Its positions are valid on each node,
 // but not for ListTasks.
 type SearchTasks struct {
@@ -6170,7 +6562,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6182,7 +6574,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6195,7 +6587,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -6262,7 +6654,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6274,7 +6666,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6287,7 +6679,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 type Overview struct {
@@ -6308,7 +6700,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6320,7 +6712,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6333,7 +6725,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -6424,7 +6816,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6436,7 +6828,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6449,7 +6841,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -6535,7 +6927,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6547,7 +6939,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6560,7 +6952,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -6613,7 +7005,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6625,7 +7017,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6638,7 +7030,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -6705,7 +7097,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6717,7 +7109,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6730,7 +7122,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -6787,7 +7179,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6799,7 +7191,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6812,7 +7204,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -6864,7 +7256,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6876,7 +7268,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6889,7 +7281,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -6992,7 +7384,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7004,7 +7396,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7017,7 +7409,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GetWork) GetTask() string {
@@ -7039,7 +7431,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7051,7 +7443,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7064,7 +7456,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -7104,7 +7496,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7116,7 +7508,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7129,7 +7521,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -7148,7 +7540,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7160,7 +7552,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7173,7 +7565,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -7195,7 +7587,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7207,7 +7599,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7220,7 +7612,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -7262,7 +7654,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7274,7 +7666,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7287,7 +7679,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ItemChange) GetName() string {
@@ -7313,17 +7705,20 @@ func (x *ItemChange) GetChange() string {
 
 // ListMapTasks lists consecutive tasks of a map, with their inputs and without their output.
 type ListMapTasks struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	First         uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`   // position of the first input of the first task
-	Inputs        uint32                 `protobuf:"varint,3,opt,name=inputs,proto3" json:"inputs,omitempty"` // number of inputs after which the list ends
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Job    string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	First  uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`   // position of the first input of the first task
+	Inputs uint32                 `protobuf:"varint,3,opt,name=inputs,proto3" json:"inputs,omitempty"` // number of inputs after which the list ends
+	// Return no tasks, but TaskList.received. The error is CONFLICT if farm no longer has the task of a received input.
+	// Only for a job with knows_inputs.
+	Check         bool `protobuf:"varint,700,opt,name=check,proto3" json:"check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7335,7 +7730,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7348,7 +7743,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -7372,6 +7767,13 @@ func (x *ListMapTasks) GetInputs() uint32 {
 	return 0
 }
 
+func (x *ListMapTasks) GetCheck() bool {
+	if x != nil {
+		return x.Check
+	}
+	return false
+}
+
 type Variable struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Json    []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
@@ -7391,7 +7793,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7403,7 +7805,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7416,7 +7818,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -7485,7 +7887,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7497,7 +7899,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7510,7 +7912,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -7548,7 +7950,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7560,7 +7962,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7573,7 +7975,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Namespace) GetName() string {
@@ -7677,7 +8079,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7689,7 +8091,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7702,7 +8104,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -7725,7 +8127,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7737,7 +8139,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7750,7 +8152,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -7800,7 +8202,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7812,7 +8214,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7825,7 +8227,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -7867,7 +8269,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7879,7 +8281,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7892,7 +8294,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Declaration) GetName() string {
@@ -7939,19 +8341,35 @@ type Job struct {
 	Cancelling bool                   `protobuf:"varint,321,opt,name=cancelling,proto3" json:"cancelling,omitempty"`                   // the job is cancelled, but some of its tasks have not ended
 	CpuMicros  int64                  `protobuf:"varint,470,opt,name=cpu_micros,json=cpuMicros,proto3" json:"cpu_micros,omitempty"`    // processor time of all its attempts, in microseconds; nanoseconds could overflow
 	PeakMemory int64                  `protobuf:"varint,471,opt,name=peak_memory,json=peakMemory,proto3" json:"peak_memory,omitempty"` // greatest peak of its attempts, without those of folds
-	// Only in the replies about one job whose tasks are no cells: its kind, call, handler, argv and keep_files,
-	// and its attachments without hashes.
-	Spec          *JobSpec `protobuf:"bytes,503,opt,name=spec,proto3" json:"spec,omitempty"`
-	Cancelled     uint64   `protobuf:"varint,526,opt,name=cancelled,proto3" json:"cancelled,omitempty"`                              // cancelled tasks among failed; counted from feature level 3
-	FoldCancelled uint64   `protobuf:"varint,527,opt,name=fold_cancelled,json=foldCancelled,proto3" json:"fold_cancelled,omitempty"` // the same for fold_failed
-	Concurrency   uint32   `protobuf:"varint,650,opt,name=concurrency,proto3" json:"concurrency,omitempty"`                          // see LimitJob
+	// Its kind, call, handler, argv and keep_files, and its attachments without hashes. A job of cells has it only in lists
+	// and with GetJob.inspect. Lists have only the beginning of a long argv.
+	Spec           *JobSpec `protobuf:"bytes,503,opt,name=spec,proto3" json:"spec,omitempty"`
+	Cancelled      uint64   `protobuf:"varint,526,opt,name=cancelled,proto3" json:"cancelled,omitempty"`                                 // cancelled tasks among failed; counted from feature level 3
+	FoldCancelled  uint64   `protobuf:"varint,527,opt,name=fold_cancelled,json=foldCancelled,proto3" json:"fold_cancelled,omitempty"`    // the same for fold_failed
+	Concurrency    uint32   `protobuf:"varint,650,opt,name=concurrency,proto3" json:"concurrency,omitempty"`                             // see LimitJob
+	DiscardedFiles uint64   `protobuf:"varint,800,opt,name=discarded_files,json=discardedFiles,proto3" json:"discarded_files,omitempty"` // created files that its tasks have not kept; counted from feature level 4
+	MoreDiscarded  bool     `protobuf:"varint,801,opt,name=more_discarded,json=moreDiscarded,proto3" json:"more_discarded,omitempty"`    // there are further ones, whose number is unknown
+	StopAfter      uint32   `protobuf:"varint,700,opt,name=stop_after,json=stopAfter,proto3" json:"stop_after,omitempty"`                // see LimitJob
+	Stopped        string   `protobuf:"bytes,701,opt,name=stopped,proto3" json:"stopped,omitempty"`                                      // if the farm has stopped the job: a sentence with the reason
+	StoppedAt      *uint64  `protobuf:"varint,702,opt,name=stopped_at,json=stoppedAt,proto3,oneof" json:"stopped_at,omitempty"`          // if the job has reached stop_after: position of the last input that it runs
+	BeginFailed    bool     `protobuf:"varint,703,opt,name=begin_failed,json=beginFailed,proto3" json:"begin_failed,omitempty"`          // the task that begins the fold has failed, which has stopped the job
+	KnowsInputs    bool     `protobuf:"varint,704,opt,name=knows_inputs,json=knowsInputs,proto3" json:"knows_inputs,omitempty"`          // the job has inputs, and knows their positions. See ListMapTasks.check
+	Unseen         string   `protobuf:"bytes,740,opt,name=unseen,proto3" json:"unseen,omitempty"`                                        // with spec.here: names the workers that have lately not seen its folder, and says why
+	Reuses         bool     `protobuf:"varint,940,opt,name=reuses,proto3" json:"reuses,omitempty"`                                       // its tasks ask for earlier results
+	Reused         uint64   `protobuf:"varint,941,opt,name=reused,proto3" json:"reused,omitempty"`                                       // inputs among done that have got one
+	Rate           float64  `protobuf:"fixed64,910,opt,name=rate,proto3" json:"rate,omitempty"`                                          // recent inputs per second of the time in which attempts ran; from feature level 4
+	Resuming       bool     `protobuf:"varint,911,opt,name=resuming,proto3" json:"resuming,omitempty"`                                   // a retry has not handled all its cancelled tasks yet
+	// Only in lists and with GetJob.inspect:
+	StoredBytes   uint64   `protobuf:"varint,912,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"` // of the job and its tasks, with their results and files
+	Running       uint64   `protobuf:"varint,913,opt,name=running,proto3" json:"running,omitempty"`                            // tasks that workers have
+	Waiting       *JobWait `protobuf:"bytes,914,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7963,7 +8381,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7976,7 +8394,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Job) GetId() string {
@@ -8154,6 +8572,258 @@ func (x *Job) GetConcurrency() uint32 {
 	return 0
 }
 
+func (x *Job) GetDiscardedFiles() uint64 {
+	if x != nil {
+		return x.DiscardedFiles
+	}
+	return 0
+}
+
+func (x *Job) GetMoreDiscarded() bool {
+	if x != nil {
+		return x.MoreDiscarded
+	}
+	return false
+}
+
+func (x *Job) GetStopAfter() uint32 {
+	if x != nil {
+		return x.StopAfter
+	}
+	return 0
+}
+
+func (x *Job) GetStopped() string {
+	if x != nil {
+		return x.Stopped
+	}
+	return ""
+}
+
+func (x *Job) GetStoppedAt() uint64 {
+	if x != nil && x.StoppedAt != nil {
+		return *x.StoppedAt
+	}
+	return 0
+}
+
+func (x *Job) GetBeginFailed() bool {
+	if x != nil {
+		return x.BeginFailed
+	}
+	return false
+}
+
+func (x *Job) GetKnowsInputs() bool {
+	if x != nil {
+		return x.KnowsInputs
+	}
+	return false
+}
+
+func (x *Job) GetUnseen() string {
+	if x != nil {
+		return x.Unseen
+	}
+	return ""
+}
+
+func (x *Job) GetReuses() bool {
+	if x != nil {
+		return x.Reuses
+	}
+	return false
+}
+
+func (x *Job) GetReused() uint64 {
+	if x != nil {
+		return x.Reused
+	}
+	return 0
+}
+
+func (x *Job) GetRate() float64 {
+	if x != nil {
+		return x.Rate
+	}
+	return 0
+}
+
+func (x *Job) GetResuming() bool {
+	if x != nil {
+		return x.Resuming
+	}
+	return false
+}
+
+func (x *Job) GetStoredBytes() uint64 {
+	if x != nil {
+		return x.StoredBytes
+	}
+	return 0
+}
+
+func (x *Job) GetRunning() uint64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *Job) GetWaiting() *JobWait {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+// JobWait is the reason why a job waits.
+type JobWait struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cause         string                 `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"` // a code, such as label, cpus or paused
+	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`   // for people; it continues "waits for"
+	Remedy        string                 `protobuf:"bytes,3,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	Stuck         bool                   `protobuf:"varint,4,opt,name=stuck,proto3" json:"stuck,omitempty"` // the tasks do not start until somebody acts
+	Fold          bool                   `protobuf:"varint,5,opt,name=fold,proto3" json:"fold,omitempty"`   // they belong to the fold
+	Tasks         uint64                 `protobuf:"varint,6,opt,name=tasks,proto3" json:"tasks,omitempty"` // their number
+	Task          string                 `protobuf:"bytes,7,opt,name=task,proto3" json:"task,omitempty"`    // the first one
+	Queue         string                 `protobuf:"bytes,8,opt,name=queue,proto3" json:"queue,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobWait) Reset() {
+	*x = JobWait{}
+	mi := &file_farm_proto_msgTypes[86]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobWait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobWait) ProtoMessage() {}
+
+func (x *JobWait) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[86]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
+func (*JobWait) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{86}
+}
+
+func (x *JobWait) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *JobWait) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *JobWait) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *JobWait) GetStuck() bool {
+	if x != nil {
+		return x.Stuck
+	}
+	return false
+}
+
+func (x *JobWait) GetFold() bool {
+	if x != nil {
+		return x.Fold
+	}
+	return false
+}
+
+func (x *JobWait) GetTasks() uint64 {
+	if x != nil {
+		return x.Tasks
+	}
+	return 0
+}
+
+func (x *JobWait) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *JobWait) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+// RemoveJob removes a finished job with its tasks. The reply is a Job with only the ID, and comes when all of it is gone. It needs
+// feature level 4.
+type RemoveJob struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveJob) Reset() {
+	*x = RemoveJob{}
+	mi := &file_farm_proto_msgTypes[87]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveJob) ProtoMessage() {}
+
+func (x *RemoveJob) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[87]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
+func (*RemoveJob) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{87}
+}
+
+func (x *RemoveJob) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 type JobList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // the newest first
@@ -8163,7 +8833,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8175,7 +8845,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8188,7 +8858,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -8227,7 +8897,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8239,7 +8909,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8252,7 +8922,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Status) GetLeader() string {
@@ -8410,7 +9080,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8422,7 +9092,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8435,7 +9105,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Problem) GetKind() string {
@@ -8492,7 +9162,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8504,7 +9174,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8517,7 +9187,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -8558,7 +9228,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8570,7 +9240,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8583,7 +9253,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -8634,7 +9304,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8646,7 +9316,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8659,7 +9329,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -8877,7 +9547,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8889,7 +9559,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8902,7 +9572,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -8947,7 +9617,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8959,7 +9629,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8972,7 +9642,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -9108,7 +9778,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9120,7 +9790,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9133,7 +9803,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SetAside) GetWork() string {
@@ -9182,7 +9852,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9194,7 +9864,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9207,7 +9877,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -9246,7 +9916,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9258,7 +9928,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9271,7 +9941,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -9358,7 +10028,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9370,7 +10040,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9383,7 +10053,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Output) GetTask() string {
@@ -9434,7 +10104,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9446,7 +10116,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9459,7 +10129,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Progress) GetTask() string {
@@ -9520,7 +10190,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9532,7 +10202,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9545,7 +10215,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -9651,15 +10321,17 @@ type CheckpointRequest struct {
 	Base    uint64                 `protobuf:"varint,6,opt,name=base,proto3" json:"base,omitempty"`   // as in Complete
 	// Hash of the stamps of Assign.shared and of the results in Assign.after, or empty if there are none. An
 	// attempt loads only a checkpoint that was saved with the same basis.
-	Basis         []byte `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`
-	Data          []byte `protobuf:"bytes,8,opt,name=data,proto3" json:"data,omitempty"` // the checkpoint to save; empty: load it
+	Basis         []byte    `protobuf:"bytes,7,opt,name=basis,proto3" json:"basis,omitempty"`
+	Data          []byte    `protobuf:"bytes,8,opt,name=data,proto3" json:"data,omitempty"`                                 // the checkpoint to save; empty: load it
+	Files         *Manifest `protobuf:"bytes,9,opt,name=files,proto3" json:"files,omitempty"`                               // bundle of the files that a program saves with it; needs Assign.may_checkpoint_files
+	KnowsFiles    bool      `protobuf:"varint,10,opt,name=knows_files,json=knowsFiles,proto3" json:"knows_files,omitempty"` // the worker saves and restores such files
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9671,7 +10343,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9684,7 +10356,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -9743,20 +10415,36 @@ func (x *CheckpointRequest) GetData() []byte {
 	return nil
 }
 
+func (x *CheckpointRequest) GetFiles() *Manifest {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *CheckpointRequest) GetKnowsFiles() bool {
+	if x != nil {
+		return x.KnowsFiles
+	}
+	return false
+}
+
 // CheckpointReply answers a CheckpointRequest.
 type CheckpointReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Error         *Error                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"` // CONFLICT if the attempt is not the current one
-	Wait          int64                  `protobuf:"varint,3,opt,name=wait,proto3" json:"wait,omitempty"`  // if not 0: nothing has happened; send a new request after this time
-	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`   // the loaded checkpoint; empty if there is none
+	Error         *Error                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`      // CONFLICT if the attempt is not the current one
+	Wait          int64                  `protobuf:"varint,3,opt,name=wait,proto3" json:"wait,omitempty"`       // if not 0: nothing has happened; send a new request after this time
+	Data          []byte                 `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`        // the loaded checkpoint; empty if there is none
+	Files         *Manifest              `protobuf:"bytes,5,opt,name=files,proto3" json:"files,omitempty"`      // those of the loaded checkpoint
+	Missing       bool                   `protobuf:"varint,6,opt,name=missing,proto3" json:"missing,omitempty"` // with error: the farm lacks chunks of the files, so the worker must upload them again
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9768,7 +10456,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9781,7 +10469,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -9812,6 +10500,20 @@ func (x *CheckpointReply) GetData() []byte {
 	return nil
 }
 
+func (x *CheckpointReply) GetFiles() *Manifest {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *CheckpointReply) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
 // Use is what the running attempts of a worker use at present.
 type Use struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -9823,7 +10525,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9835,7 +10537,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9848,7 +10550,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -9874,7 +10576,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9886,7 +10588,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9899,7 +10601,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -9938,7 +10640,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9950,7 +10652,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9963,7 +10665,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Hello) GetWorker() string {
@@ -10083,7 +10785,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10095,7 +10797,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10108,7 +10810,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -10143,7 +10845,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10155,7 +10857,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10168,7 +10870,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -10193,7 +10895,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10205,7 +10907,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10218,7 +10920,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 type Location struct {
@@ -10234,7 +10936,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10246,7 +10948,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10259,7 +10961,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Location) GetCluster() string {
@@ -10307,7 +11009,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10319,7 +11021,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10332,7 +11034,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Piece) GetData() []byte {
@@ -10356,7 +11058,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10368,7 +11070,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10381,7 +11083,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -10427,14 +11129,14 @@ type Complete struct {
 	Condition     *Condition `protobuf:"bytes,261,opt,name=condition,proto3" json:"condition,omitempty"`                        // with BLOCKED or SUCCESS; ignored below feature level 3
 	LargeResult   *Manifest  `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
 	Usage         *Usage     `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"`                                // ignored below feature level 3
-	Files         *Manifest  `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`                                // with SUCCESS and Work.keep_files: bundle of the created files; nil if there are none
+	Files         *Manifest  `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`                                // with SUCCESS and Work.keep_files, or a failure and keep_failed_files: bundle of the created files; nil if there are none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10446,7 +11148,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10459,7 +11161,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Complete) GetTask() string {
@@ -10603,7 +11305,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10615,7 +11317,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10628,7 +11330,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -10685,7 +11387,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10697,7 +11399,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10710,7 +11412,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *Item) GetKey() string {
@@ -10752,7 +11454,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10764,7 +11466,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10777,7 +11479,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -10808,7 +11510,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10820,7 +11522,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10833,7 +11535,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -10868,7 +11570,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10880,7 +11582,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10893,7 +11595,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Executable) GetArch() string {
@@ -10920,7 +11622,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10932,7 +11634,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10945,7 +11647,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -10972,7 +11674,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10984,7 +11686,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10997,7 +11699,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -11025,7 +11727,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11037,7 +11739,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11050,7 +11752,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -11083,7 +11785,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11095,7 +11797,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11108,7 +11810,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -11128,7 +11830,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11140,7 +11842,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11153,7 +11855,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -11180,7 +11882,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11192,7 +11894,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11205,7 +11907,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -11232,7 +11934,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11244,7 +11946,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11257,7 +11959,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -11288,7 +11990,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11300,7 +12002,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11313,7 +12015,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -11489,7 +12191,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11501,7 +12203,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11514,7 +12216,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -11532,43 +12234,45 @@ func (x *Welcome) GetBeat() int64 {
 }
 
 type Assign struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Task           string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
-	Attempt        uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	Namespace      string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Epoch          uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Work           []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
-	Timeout        int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	Job            string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
-	Spec           *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
-	Fold           bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
-	Results        [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
-	Load           *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
-	Shared         *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
-	Order          uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
-	Encoded        [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
-	ResultType     string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
-	LargeResult    *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`             // instead of results, encoded and result_type: as in Complete
-	Last           bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                              // if this attempt fails, the task has failed for good
-	Left           int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                              // time from the assignment to the task's deadline; 0: no deadline
-	After          []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                            // results of the tasks that a cell depends on
-	Trace          string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                            // W3C traceparent of the attempt's span; empty without tracing
-	Kind           string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                              // as in Submit
-	MayCheckpoint  bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`      // the farm has feature level 3, so every leader answers a CheckpointRequest
-	HasCheckpoint  bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`      // the task has a checkpoint
-	Resources      *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                    // what the task has asked for; nil if nothing
-	Duration       int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                     // as in Submit
-	Attached       *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                      // as in Submit
-	By             string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                  // for programs and commands: token whose rights the task has; empty in an open farm
-	Grants         []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                          // those of the task's needs that begin with "grant:"
-	MayBlameWorker bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"` // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Task               string                 `protobuf:"bytes,1,opt,name=task,proto3" json:"task,omitempty"`
+	Attempt            uint32                 `protobuf:"varint,2,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Namespace          string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Epoch              uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Work               []byte                 `protobuf:"bytes,5,opt,name=work,proto3" json:"work,omitempty"` // encoded Work
+	Timeout            int64                  `protobuf:"varint,6,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	Job                string                 `protobuf:"bytes,7,opt,name=job,proto3" json:"job,omitempty"`
+	Spec               *JobSpec               `protobuf:"bytes,8,opt,name=spec,proto3" json:"spec,omitempty"`  // settings of the job; only the first time that the stream mentions the job
+	Fold               bool                   `protobuf:"varint,9,opt,name=fold,proto3" json:"fold,omitempty"` // call the job's fold function with results
+	Results            [][]byte               `protobuf:"bytes,10,rep,name=results,proto3" json:"results,omitempty"`
+	Load               *Load                  `protobuf:"bytes,11,opt,name=load,proto3" json:"load,omitempty"`
+	Shared             *Shared                `protobuf:"bytes,260,opt,name=shared,proto3" json:"shared,omitempty"` // for a cell that imports namespaces, instead of namespace and load
+	Order              uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
+	Encoded            [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
+	ResultType         string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
+	LargeResult        *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`                         // instead of results, encoded and result_type: as in Complete
+	Last               bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                                          // if this attempt fails, the task has failed for good
+	Left               int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                                          // time from the assignment to the task's deadline; 0: no deadline
+	After              []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                                        // results of the tasks that a cell depends on
+	Trace              string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                                        // W3C traceparent of the attempt's span; empty without tracing
+	Kind               string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                                          // as in Submit
+	MayCheckpoint      bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`                  // the farm has feature level 3, so every leader answers a CheckpointRequest
+	HasCheckpoint      bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`                  // the task has a checkpoint
+	Resources          *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                                // what the task has asked for; nil if nothing
+	Duration           int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                                 // as in Submit
+	Attached           *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                  // as in Submit
+	By                 string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                              // for programs and commands: token whose rights the task has; empty in an open farm
+	Grants             []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                                      // those of the task's needs that begin with "grant:"
+	MayBlameWorker     bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"`             // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
+	MayCheckpointFiles bool                   `protobuf:"varint,690,opt,name=may_checkpoint_files,json=mayCheckpointFiles,proto3" json:"may_checkpoint_files,omitempty"` // for programs: the farm has feature level 4, so every leader stores CheckpointRequest.files
+	Folder             string                 `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`                                                      // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11580,7 +12284,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11593,7 +12297,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Assign) GetTask() string {
@@ -11799,6 +12503,20 @@ func (x *Assign) GetMayBlameWorker() bool {
 	return false
 }
 
+func (x *Assign) GetMayCheckpointFiles() bool {
+	if x != nil {
+		return x.MayCheckpointFiles
+	}
+	return false
+}
+
+func (x *Assign) GetFolder() string {
+	if x != nil {
+		return x.Folder
+	}
+	return ""
+}
+
 // Dependency contains the result of a task that another task depends on.
 type Dependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -11813,7 +12531,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11825,7 +12543,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11838,7 +12556,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Dependency) GetTask() string {
@@ -11890,7 +12608,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11902,7 +12620,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11915,7 +12633,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -11955,7 +12673,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11967,7 +12685,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11980,7 +12698,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Shared) GetOwn() string {
@@ -12029,7 +12747,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12041,7 +12759,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12054,7 +12772,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -12083,7 +12801,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12095,7 +12813,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12108,7 +12826,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -12144,7 +12862,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12156,7 +12874,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12169,7 +12887,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -12205,7 +12923,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12217,7 +12935,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12230,7 +12948,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -12270,7 +12988,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12282,7 +13000,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12295,7 +13013,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Commit) GetId() string {
@@ -12336,7 +13054,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12348,7 +13066,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12361,7 +13079,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -12405,7 +13123,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12417,7 +13135,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12430,7 +13148,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -12472,7 +13190,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12484,7 +13202,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12497,7 +13215,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -12525,7 +13243,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12537,7 +13255,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12550,7 +13268,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -12583,7 +13301,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12595,7 +13313,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12608,7 +13326,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -12667,7 +13385,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12679,7 +13397,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12692,7 +13410,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -12746,7 +13464,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12758,7 +13476,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12771,7 +13489,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 type RemoveRequest struct {
@@ -12783,7 +13501,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12795,7 +13513,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12808,7 +13526,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -12829,7 +13547,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12841,7 +13559,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12854,7 +13572,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -12886,7 +13604,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12898,7 +13616,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12911,7 +13629,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 type TrustReply struct {
@@ -12923,7 +13641,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12935,7 +13653,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12948,7 +13666,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -12972,7 +13690,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12984,7 +13702,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12997,7 +13715,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Security) GetMode() string {
@@ -13050,7 +13768,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13062,7 +13780,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13075,7 +13793,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Token) GetId() string {
@@ -13181,7 +13899,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13193,7 +13911,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13206,7 +13924,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -13240,7 +13958,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13252,7 +13970,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13265,7 +13983,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -13284,7 +14002,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13296,7 +14014,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13309,7 +14027,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -13328,7 +14046,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13340,7 +14058,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13353,7 +14071,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -13373,7 +14091,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13385,7 +14103,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13398,7 +14116,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *RenewToken) GetId() string {
@@ -13418,7 +14136,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13430,7 +14148,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13443,7 +14161,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -13462,7 +14180,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13474,7 +14192,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13487,7 +14205,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -13511,7 +14229,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13523,7 +14241,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13536,7 +14254,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -13591,7 +14309,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13603,7 +14321,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13616,7 +14334,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -13635,7 +14353,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13647,7 +14365,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13660,7 +14378,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -13673,7 +14391,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13685,7 +14403,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13698,7 +14416,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -13720,7 +14438,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13732,7 +14450,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13745,7 +14463,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Enroll) GetNode() string {
@@ -13778,7 +14496,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13790,7 +14508,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13803,7 +14521,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -13816,7 +14534,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13828,7 +14546,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13841,7 +14559,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -13860,7 +14578,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xb8\x17\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xee\x17\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -13898,7 +14616,9 @@ const file_farm_proto_rawDesc = "" +
 	"\aget_job\x18  \x01(\v2\x0f.farm.v1.GetJobH\x00R\x06getJob\x123\n" +
 	"\n" +
 	"cancel_job\x18! \x01(\v2\x12.farm.v1.CancelJobH\x00R\tcancelJob\x121\n" +
-	"\tlimit_job\x18\x8a\x05 \x01(\v2\x11.farm.v1.LimitJobH\x00R\blimitJob\x120\n" +
+	"\tlimit_job\x18\x8a\x05 \x01(\v2\x11.farm.v1.LimitJobH\x00R\blimitJob\x124\n" +
+	"\n" +
+	"remove_job\x18\x8e\a \x01(\v2\x12.farm.v1.RemoveJobH\x00R\tremoveJob\x120\n" +
 	"\tlist_jobs\x18\" \x01(\v2\x11.farm.v1.ListJobsH\x00R\blistJobs\x12=\n" +
 	"\rlist_failures\x18\x8c\x01 \x01(\v2\x15.farm.v1.ListFailuresH\x00R\flistFailures\x121\n" +
 	"\tretry_job\x18\x8d\x01 \x01(\v2\x11.farm.v1.RetryJobH\x00R\bretryJob\x12,\n" +
@@ -13965,7 +14685,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xfd\x04\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\x8c\x06\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -13986,14 +14706,18 @@ const file_farm_proto_rawDesc = "" +
 	"\x04argv\x18\xf4\x03 \x03(\tR\x04argv\x12\x11\n" +
 	"\x03env\x18\xf5\x03 \x03(\tR\x03env\x12\x1e\n" +
 	"\n" +
-	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x1a7\n" +
+	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x12+\n" +
+	"\x11keep_failed_files\x18\xa0\x06 \x01(\bR\x0fkeepFailedFiles\x12\x1b\n" +
+	"\bdeclared\x18\xac\a \x01(\fR\bdeclared\x12(\n" +
+	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x12\x19\n" +
+	"\afolders\x18\xae\a \x03(\tR\afolders\x1a7\n" +
 	"\tArgsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xa8\a\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"\xbf\a\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -14029,7 +14753,8 @@ const file_farm_proto_rawDesc = "" +
 	"\tresources\x18\xce\x03 \x03(\v2\x1e.farm.v1.Submit.ResourcesEntryR\tresources\x12\x1b\n" +
 	"\bduration\x18\xcf\x03 \x01(\x03R\bduration\x121\n" +
 	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12+\n" +
-	"\x11fail_after_losses\x18\xf6\x04 \x01(\x05R\x0ffailAfterLosses\x1a<\n" +
+	"\x11fail_after_losses\x18\xf6\x04 \x01(\x05R\x0ffailAfterLosses\x12\x15\n" +
+	"\x05reuse\x18\xac\a \x01(\bR\x05reuse\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"5\n" +
@@ -14143,7 +14868,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xb3\x01\n" +
+	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xce\x01\n" +
 	"\x06SetKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -14151,7 +14876,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04json\x18\x04 \x01(\fR\x04json\x12'\n" +
 	"\x05parts\x18\x05 \x01(\v2\x11.farm.v1.ManifestR\x05parts\x12\x17\n" +
 	"\x06strict\x18\x96\x01 \x01(\bR\x06strict\x12\x13\n" +
-	"\x04unit\x18\x97\x01 \x01(\bR\x04unit\"K\n" +
+	"\x04unit\x18\x97\x01 \x01(\bR\x04unit\x12\x19\n" +
+	"\arequest\x18\x98\x01 \x01(\tR\arequest\"K\n" +
 	"\tDeleteKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -14183,7 +14909,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05items\x18\x03 \x03(\v2\r.farm.v1.ItemR\x05items\"?\n" +
 	"\aOpenJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
-	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xf6\x03\n" +
+	"\x04spec\x18\x02 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\"\xec\x05\n" +
 	"\aJobSpec\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12%\n" +
@@ -14201,32 +14927,53 @@ const file_farm_proto_rawDesc = "" +
 	"keep_files\x18\xf6\x03 \x01(\bR\tkeepFiles\x12\x1f\n" +
 	"\n" +
 	"parameters\x18\x8c\x04 \x03(\tR\n" +
-	"parameters\x1a8\n" +
+	"parameters\x12+\n" +
+	"\x11keep_failed_files\x18\xa0\x06 \x01(\bR\x0fkeepFailedFiles\x12<\n" +
+	"\tfold_args\x18\xbc\x05 \x03(\v2\x1e.farm.v1.JobSpec.FoldArgsEntryR\bfoldArgs\x12\"\n" +
+	"\x04here\x18\xe4\x05 \x01(\v2\r.farm.v1.HereR\x04here\x12(\n" +
+	"\x0ffile_attributes\x18\xad\a \x01(\bR\x0efileAttributes\x1a8\n" +
 	"\n" +
 	"FilesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"H\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\x1a;\n" +
+	"\rFoldArgsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"z\n" +
+	"\x04Here\x12'\n" +
+	"\x06folder\x18\x01 \x01(\v2\x0f.farm.v1.FileIDR\x06folder\x12#\n" +
+	"\x04mark\x18\x02 \x01(\v2\x0f.farm.v1.FileIDR\x04mark\x12\x12\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\x12\x10\n" +
+	"\x03env\x18\x04 \x03(\tR\x03env\"L\n" +
+	"\x06FileID\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
+	"\x05inode\x18\x02 \x01(\x04R\x05inode\x12\x18\n" +
+	"\acreated\x18\x03 \x01(\x03R\acreated\"H\n" +
 	"\aSealJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x17\n" +
-	"\x06inputs\x18\xc0\x02 \x01(\x04R\x06inputs\",\n" +
+	"\x06inputs\x18\xc0\x02 \x01(\x04R\x06inputs\"G\n" +
 	"\x06GetJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
-	"\x04wait\x18\x02 \x01(\bR\x04wait\"<\n" +
+	"\x04wait\x18\x02 \x01(\bR\x04wait\x12\x19\n" +
+	"\ainspect\x18\x8e\a \x01(\bR\ainspect\"p\n" +
 	"\bLimitJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
-	"\vconcurrency\x18\x02 \x01(\rR\vconcurrency\"\x1b\n" +
+	"\vconcurrency\x18\x02 \x01(\rR\vconcurrency\x12#\n" +
+	"\n" +
+	"stop_after\x18\xbc\x05 \x01(\rH\x00R\tstopAfter\x88\x01\x01B\r\n" +
+	"\v_stop_after\"\x1b\n" +
 	"\tCancelJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"4\n" +
 	"\fListFailures\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +
-	"\x04from\x18\x02 \x01(\x04R\x04from\"w\n" +
+	"\x04from\x18\x02 \x01(\x04R\x04from\"\x92\x01\n" +
 	"\bRetryJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05round\x18\x02 \x01(\x04R\x05round\x12\x17\n" +
 	"\x06resume\x18\xc0\x02 \x01(\bR\x06resume\x12\x13\n" +
 	"\x04cpus\x18\xcc\x03 \x01(\rR\x04cpus\x12\x17\n" +
-	"\x06memory\x18\xcd\x03 \x01(\x03R\x06memory\"6\n" +
+	"\x06memory\x18\xcd\x03 \x01(\x03R\x06memory\x12\x19\n" +
+	"\atimeout\x18\xa0\x06 \x01(\x03R\atimeout\"6\n" +
 	"\bListJobs\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"8\n" +
@@ -14238,7 +14985,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x90\r\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x8b\x0e\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -14302,8 +15049,15 @@ const file_farm_proto_rawDesc = "" +
 	"\vpeak_memory\x18\xd7\x03 \x01(\x03R\n" +
 	"peakMemory\x12(\n" +
 	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1d\n" +
-	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x13\n" +
-	"\x04took\x18\x90\x04 \x01(\x03R\x04took\"\xa7\x01\n" +
+	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x17\n" +
+	"\x06notice\x18\xe4\x05 \x01(\tR\x06notice\x12\x13\n" +
+	"\x04took\x18\x90\x04 \x01(\x03R\x04took\x12\x1e\n" +
+	"\n" +
+	"stdout_end\x18\xa0\x06 \x01(\fR\tstdoutEnd\x12\x1e\n" +
+	"\n" +
+	"stderr_end\x18\xa1\x06 \x01(\fR\tstderrEnd\x12 \n" +
+	"\vreused_from\x18\xac\a \x01(\tR\n" +
+	"reusedFrom\"\xa7\x01\n" +
 	"\n" +
 	"AttemptLog\x12\x18\n" +
 	"\aattempt\x18\x01 \x01(\rR\aattempt\x12\x16\n" +
@@ -14315,7 +15069,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x03(\tR\x05stack\x12\x10\n" +
-	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xed\x04\n" +
+	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xf0\x05\n" +
 	"\aOutcome\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -14338,8 +15092,14 @@ const file_farm_proto_rawDesc = "" +
 	"\fstderr_bytes\x18\x9c\x01 \x01(\x04R\vstderrBytes\x12.\n" +
 	"\amissing\x18\x9d\x01 \x03(\v2\x13.farm.v1.InputErrorR\amissing\x12(\n" +
 	"\x05whole\x18\x9e\x01 \x01(\v2\x11.farm.v1.ManifestR\x05whole\x12\x1d\n" +
-	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x13\n" +
-	"\x04took\x18\x90\x04 \x01(\x03R\x04took\"L\n" +
+	"\tdiscarded\x18\x8d\x04 \x01(\tR\tdiscarded\x12\x17\n" +
+	"\x06notice\x18\xe4\x05 \x01(\tR\x06notice\x12\x13\n" +
+	"\x04took\x18\x90\x04 \x01(\x03R\x04took\x12\x1e\n" +
+	"\n" +
+	"stdout_end\x18\xa0\x06 \x01(\fR\tstdoutEnd\x12\x1e\n" +
+	"\n" +
+	"stderr_end\x18\xa1\x06 \x01(\fR\tstderrEnd\x12(\n" +
+	"\x0fdiscarded_files\x18\xa2\x06 \x01(\x04R\x0ediscardedFiles\"L\n" +
 	"\n" +
 	"InputError\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12(\n" +
@@ -14353,13 +15113,18 @@ const file_farm_proto_rawDesc = "" +
 	"\bposition\x18\x02 \x01(\x04R\bposition\x12\x14\n" +
 	"\x05input\x18\x03 \x01(\fR\x05input\x12(\n" +
 	"\x05error\x18\x04 \x01(\v2\x12.farm.v1.TaskErrorR\x05error\x12\x12\n" +
-	"\x04fold\x18\x05 \x01(\bR\x04fold\"\x94\x01\n" +
+	"\x04fold\x18\x05 \x01(\bR\x04fold\"\xc6\x01\n" +
 	"\bTaskList\x12#\n" +
 	"\x05tasks\x18\x01 \x03(\v2\r.farm.v1.TaskR\x05tasks\x12\x12\n" +
 	"\x04next\x18\x14 \x01(\tR\x04next\x12\x15\n" +
 	"\x05count\x18\xdc\x01 \x01(\x04R\x05count\x12\x1b\n" +
 	"\bexamined\x18\xdd\x01 \x01(\x04R\bexamined\x12\x1b\n" +
-	"\bindexing\x18\xde\x01 \x01(\bR\bindexing\"\xd3\x01\n" +
+	"\bindexing\x18\xde\x01 \x01(\bR\bindexing\x120\n" +
+	"\breceived\x18\xbc\x05 \x03(\v2\x13.farm.v1.InputRangeR\breceived\"8\n" +
+	"\n" +
+	"InputRange\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\"\xd3\x01\n" +
 	"\vSearchTasks\x12&\n" +
 	"\x04list\x18\x01 \x01(\v2\x12.farm.v1.ListTasksR\x04list\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
@@ -14466,11 +15231,12 @@ const file_farm_proto_rawDesc = "" +
 	"ItemChange\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bvariable\x18\x02 \x01(\bR\bvariable\x12\x16\n" +
-	"\x06change\x18\x03 \x01(\tR\x06change\"N\n" +
+	"\x06change\x18\x03 \x01(\tR\x06change\"e\n" +
 	"\fListMapTasks\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x16\n" +
-	"\x06inputs\x18\x03 \x01(\rR\x06inputs\"\xd0\x01\n" +
+	"\x06inputs\x18\x03 \x01(\rR\x06inputs\x12\x15\n" +
+	"\x05check\x18\xbc\x05 \x01(\bR\x05check\"\xd0\x01\n" +
 	"\bVariable\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x18\n" +
@@ -14518,7 +15284,7 @@ const file_farm_proto_rawDesc = "" +
 	"\vDeclaration\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06source\x18\x03 \x01(\tR\x06source\"\xc0\x05\n" +
+	"\x06source\x18\x03 \x01(\tR\x06source\"\xb2\t\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -14553,7 +15319,36 @@ const file_farm_proto_rawDesc = "" +
 	"\x04spec\x18\xf7\x03 \x01(\v2\x10.farm.v1.JobSpecR\x04spec\x12\x1d\n" +
 	"\tcancelled\x18\x8e\x04 \x01(\x04R\tcancelled\x12&\n" +
 	"\x0efold_cancelled\x18\x8f\x04 \x01(\x04R\rfoldCancelled\x12!\n" +
-	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\"+\n" +
+	"\vconcurrency\x18\x8a\x05 \x01(\rR\vconcurrency\x12(\n" +
+	"\x0fdiscarded_files\x18\xa0\x06 \x01(\x04R\x0ediscardedFiles\x12&\n" +
+	"\x0emore_discarded\x18\xa1\x06 \x01(\bR\rmoreDiscarded\x12\x1e\n" +
+	"\n" +
+	"stop_after\x18\xbc\x05 \x01(\rR\tstopAfter\x12\x19\n" +
+	"\astopped\x18\xbd\x05 \x01(\tR\astopped\x12#\n" +
+	"\n" +
+	"stopped_at\x18\xbe\x05 \x01(\x04H\x00R\tstoppedAt\x88\x01\x01\x12\"\n" +
+	"\fbegin_failed\x18\xbf\x05 \x01(\bR\vbeginFailed\x12\"\n" +
+	"\fknows_inputs\x18\xc0\x05 \x01(\bR\vknowsInputs\x12\x17\n" +
+	"\x06unseen\x18\xe4\x05 \x01(\tR\x06unseen\x12\x17\n" +
+	"\x06reuses\x18\xac\a \x01(\bR\x06reuses\x12\x17\n" +
+	"\x06reused\x18\xad\a \x01(\x04R\x06reused\x12\x13\n" +
+	"\x04rate\x18\x8e\a \x01(\x01R\x04rate\x12\x1b\n" +
+	"\bresuming\x18\x8f\a \x01(\bR\bresuming\x12\"\n" +
+	"\fstored_bytes\x18\x90\a \x01(\x04R\vstoredBytes\x12\x19\n" +
+	"\arunning\x18\x91\a \x01(\x04R\arunning\x12+\n" +
+	"\awaiting\x18\x92\a \x01(\v2\x10.farm.v1.JobWaitR\awaitingB\r\n" +
+	"\v_stopped_at\"\xb5\x01\n" +
+	"\aJobWait\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\x12\x16\n" +
+	"\x06remedy\x18\x03 \x01(\tR\x06remedy\x12\x14\n" +
+	"\x05stuck\x18\x04 \x01(\bR\x05stuck\x12\x12\n" +
+	"\x04fold\x18\x05 \x01(\bR\x04fold\x12\x14\n" +
+	"\x05tasks\x18\x06 \x01(\x04R\x05tasks\x12\x12\n" +
+	"\x04task\x18\a \x01(\tR\x04task\x12\x14\n" +
+	"\x05queue\x18\b \x01(\tR\x05queue\"\x1b\n" +
+	"\tRemoveJob\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"+\n" +
 	"\aJobList\x12 \n" +
 	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xf2\x04\n" +
 	"\x06Status\x12\x16\n" +
@@ -14697,7 +15492,7 @@ const file_farm_proto_rawDesc = "" +
 	"unanswered\x18\xae\x03 \x01(\bR\n" +
 	"unanswered\x12=\n" +
 	"\vcheckpoints\x18\xb8\x03 \x03(\v2\x1a.farm.v1.CheckpointRequestR\vcheckpoints\x12\x1f\n" +
-	"\x03use\x18\xd6\x03 \x01(\v2\f.farm.v1.UseR\x03use\"\xc3\x01\n" +
+	"\x03use\x18\xd6\x03 \x01(\v2\f.farm.v1.UseR\x03use\"\x8d\x02\n" +
 	"\x11CheckpointRequest\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\tR\x04task\x12\x18\n" +
@@ -14706,12 +15501,18 @@ const file_farm_proto_rawDesc = "" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x12\n" +
 	"\x04base\x18\x06 \x01(\x04R\x04base\x12\x14\n" +
 	"\x05basis\x18\a \x01(\fR\x05basis\x12\x12\n" +
-	"\x04data\x18\b \x01(\fR\x04data\"w\n" +
+	"\x04data\x18\b \x01(\fR\x04data\x12'\n" +
+	"\x05files\x18\t \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x1f\n" +
+	"\vknows_files\x18\n" +
+	" \x01(\bR\n" +
+	"knowsFiles\"\xba\x01\n" +
 	"\x0fCheckpointReply\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12$\n" +
 	"\x05error\x18\x02 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x12\n" +
 	"\x04wait\x18\x03 \x01(\x03R\x04wait\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\";\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\x12'\n" +
+	"\x05files\x18\x05 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x18\n" +
+	"\amissing\x18\x06 \x01(\bR\amissing\";\n" +
 	"\x03Use\x12\x1c\n" +
 	"\tmillicpus\x18\x01 \x01(\rR\tmillicpus\x12\x16\n" +
 	"\x06memory\x18\x02 \x01(\x03R\x06memory\"\x1d\n" +
@@ -14840,7 +15641,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x02do\"3\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xfd\x06\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xc9\a\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -14872,7 +15673,9 @@ const file_farm_proto_rawDesc = "" +
 	"\battached\x18\xf4\x03 \x01(\v2\x14.farm.v1.AttachmentsR\battached\x12\x0f\n" +
 	"\x02by\x18\xf5\x03 \x01(\tR\x02by\x12\x17\n" +
 	"\x06grants\x18\xf6\x03 \x03(\tR\x06grants\x12)\n" +
-	"\x10may_blame_worker\x18\xd8\x04 \x01(\bR\x0emayBlameWorker\"\xa8\x01\n" +
+	"\x10may_blame_worker\x18\xd8\x04 \x01(\bR\x0emayBlameWorker\x121\n" +
+	"\x14may_checkpoint_files\x18\xb2\x05 \x01(\bR\x12mayCheckpointFiles\x12\x17\n" +
+	"\x06folder\x18\xe4\x05 \x01(\tR\x06folder\"\xa8\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -15033,12 +15836,15 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"NOT_LEADER\x10\a\x12\n" +
 	"\n" +
-	"\x06DENIED\x10\b*X\n" +
+	"\x06DENIED\x10\b*w\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eMISSING_CHUNKS\x10\x01\x12\x10\n" +
 	"\fUPLOADS_FULL\x10\x02\x12\x10\n" +
-	"\fUNKNOWN_CALL\x10\x03*\x9a\x01\n" +
+	"\fUNKNOWN_CALL\x10\x03\x12\v\n" +
+	"\aNO_ROOM\x10\n" +
+	"\x12\x10\n" +
+	"\vJOB_STOPPED\x10\xbc\x05*\xa9\x01\n" +
 	"\x06Ending\x12\x16\n" +
 	"\x12ENDING_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aSUCCESS\x10\x01\x12\v\n" +
@@ -15050,7 +15856,8 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"INCOMPLETE\x10 \x12\t\n" +
 	"\x05UNFIT\x10!\x12\r\n" +
-	"\tDISTURBED\x10\"2\xc3\x01\n" +
+	"\tDISTURBED\x10\"\x12\r\n" +
+	"\tELSEWHERE\x10#2\xc3\x01\n" +
 	"\x04Farm\x12*\n" +
 	"\x02Do\x12\x0e.farm.v1.Calls\x1a\x10.farm.v1.Replies(\x010\x01\x12$\n" +
 	"\x03One\x12\r.farm.v1.Call\x1a\x0e.farm.v1.Reply\x120\n" +
@@ -15087,7 +15894,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 166)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 172)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -15133,131 +15940,137 @@ var file_farm_proto_goTypes = []any{
 	(*ImportNamespace)(nil),   // 41: farm.v1.ImportNamespace
 	(*OpenJob)(nil),           // 42: farm.v1.OpenJob
 	(*JobSpec)(nil),           // 43: farm.v1.JobSpec
-	(*SealJob)(nil),           // 44: farm.v1.SealJob
-	(*GetJob)(nil),            // 45: farm.v1.GetJob
-	(*LimitJob)(nil),          // 46: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 47: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 48: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 49: farm.v1.RetryJob
-	(*ListJobs)(nil),          // 50: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 51: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 52: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 53: farm.v1.StopWorker
-	(*Task)(nil),              // 54: farm.v1.Task
-	(*AttemptLog)(nil),        // 55: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 56: farm.v1.TaskError
-	(*Outcome)(nil),           // 57: farm.v1.Outcome
-	(*InputError)(nil),        // 58: farm.v1.InputError
-	(*FailureList)(nil),       // 59: farm.v1.FailureList
-	(*Failure)(nil),           // 60: farm.v1.Failure
-	(*TaskList)(nil),          // 61: farm.v1.TaskList
-	(*SearchTasks)(nil),       // 62: farm.v1.SearchTasks
-	(*GetOverview)(nil),       // 63: farm.v1.GetOverview
-	(*Overview)(nil),          // 64: farm.v1.Overview
-	(*QueueActivity)(nil),     // 65: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 66: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 67: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 68: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 69: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 70: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 71: farm.v1.GetWork
-	(*TaskWork)(nil),          // 72: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 73: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 74: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 75: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 76: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 77: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 78: farm.v1.Variable
-	(*NamespaceList)(nil),     // 79: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 80: farm.v1.Namespace
-	(*History)(nil),           // 81: farm.v1.History
-	(*Version)(nil),           // 82: farm.v1.Version
-	(*VariableInfo)(nil),      // 83: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 84: farm.v1.Declaration
-	(*Job)(nil),               // 85: farm.v1.Job
-	(*JobList)(nil),           // 86: farm.v1.JobList
-	(*Status)(nil),            // 87: farm.v1.Status
-	(*Problem)(nil),           // 88: farm.v1.Problem
-	(*LimitUsage)(nil),        // 89: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 90: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 91: farm.v1.NodeInfo
-	(*Mark)(nil),              // 92: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 93: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 94: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 95: farm.v1.WatchRequest
-	(*Event)(nil),             // 96: farm.v1.Event
-	(*Output)(nil),            // 97: farm.v1.Output
-	(*Progress)(nil),          // 98: farm.v1.Progress
-	(*FromWorker)(nil),        // 99: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 100: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 101: farm.v1.CheckpointReply
-	(*Use)(nil),               // 102: farm.v1.Use
-	(*Slots)(nil),             // 103: farm.v1.Slots
-	(*Hello)(nil),             // 104: farm.v1.Hello
-	(*Resources)(nil),         // 105: farm.v1.Resources
-	(*Usage)(nil),             // 106: farm.v1.Usage
-	(*LocateRequest)(nil),     // 107: farm.v1.LocateRequest
-	(*Location)(nil),          // 108: farm.v1.Location
-	(*Piece)(nil),             // 109: farm.v1.Piece
-	(*AttemptRef)(nil),        // 110: farm.v1.AttemptRef
-	(*Complete)(nil),          // 111: farm.v1.Complete
-	(*Condition)(nil),         // 112: farm.v1.Condition
-	(*Item)(nil),              // 113: farm.v1.Item
-	(*Manifest)(nil),          // 114: farm.v1.Manifest
-	(*Attachments)(nil),       // 115: farm.v1.Attachments
-	(*Executable)(nil),        // 116: farm.v1.Executable
-	(*OfferParts)(nil),        // 117: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 118: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 119: farm.v1.PutParts
-	(*PartsKept)(nil),         // 120: farm.v1.PartsKept
-	(*GetParts)(nil),          // 121: farm.v1.GetParts
-	(*PartsFound)(nil),        // 122: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 123: farm.v1.ToWorker
-	(*Instruction)(nil),       // 124: farm.v1.Instruction
-	(*Welcome)(nil),           // 125: farm.v1.Welcome
-	(*Assign)(nil),            // 126: farm.v1.Assign
-	(*Dependency)(nil),        // 127: farm.v1.Dependency
-	(*Load)(nil),              // 128: farm.v1.Load
-	(*Shared)(nil),            // 129: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 130: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 131: farm.v1.Stamp
-	(*Access)(nil),            // 132: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 133: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 134: farm.v1.Commit
-	(*ReadVariables)(nil),     // 135: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 136: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 137: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 138: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 139: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 140: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 141: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 142: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 143: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 144: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 145: farm.v1.TrustReply
-	(*Security)(nil),          // 146: farm.v1.Security
-	(*Token)(nil),             // 147: farm.v1.Token
-	(*CreateToken)(nil),       // 148: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 149: farm.v1.ListTokens
-	(*TokenList)(nil),         // 150: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 151: farm.v1.RemoveToken
-	(*RenewToken)(nil),        // 152: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 153: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 154: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 155: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 156: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 157: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 158: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 159: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 160: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 161: farm.v1.BackupData
-	nil,                       // 162: farm.v1.Work.ArgsEntry
-	nil,                       // 163: farm.v1.Work.FilesEntry
-	nil,                       // 164: farm.v1.Submit.ResourcesEntry
-	nil,                       // 165: farm.v1.JobSpec.FilesEntry
-	nil,                       // 166: farm.v1.Overview.TasksEntry
-	nil,                       // 167: farm.v1.TaskWork.FilesEntry
-	nil,                       // 168: farm.v1.Resources.CountedEntry
+	(*Here)(nil),              // 44: farm.v1.Here
+	(*FileID)(nil),            // 45: farm.v1.FileID
+	(*SealJob)(nil),           // 46: farm.v1.SealJob
+	(*GetJob)(nil),            // 47: farm.v1.GetJob
+	(*LimitJob)(nil),          // 48: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 49: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 50: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 51: farm.v1.RetryJob
+	(*ListJobs)(nil),          // 52: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 53: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 54: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 55: farm.v1.StopWorker
+	(*Task)(nil),              // 56: farm.v1.Task
+	(*AttemptLog)(nil),        // 57: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 58: farm.v1.TaskError
+	(*Outcome)(nil),           // 59: farm.v1.Outcome
+	(*InputError)(nil),        // 60: farm.v1.InputError
+	(*FailureList)(nil),       // 61: farm.v1.FailureList
+	(*Failure)(nil),           // 62: farm.v1.Failure
+	(*TaskList)(nil),          // 63: farm.v1.TaskList
+	(*InputRange)(nil),        // 64: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 65: farm.v1.SearchTasks
+	(*GetOverview)(nil),       // 66: farm.v1.GetOverview
+	(*Overview)(nil),          // 67: farm.v1.Overview
+	(*QueueActivity)(nil),     // 68: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 69: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 70: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 71: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 72: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 73: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 74: farm.v1.GetWork
+	(*TaskWork)(nil),          // 75: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 76: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 77: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 78: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 79: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 80: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 81: farm.v1.Variable
+	(*NamespaceList)(nil),     // 82: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 83: farm.v1.Namespace
+	(*History)(nil),           // 84: farm.v1.History
+	(*Version)(nil),           // 85: farm.v1.Version
+	(*VariableInfo)(nil),      // 86: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 87: farm.v1.Declaration
+	(*Job)(nil),               // 88: farm.v1.Job
+	(*JobWait)(nil),           // 89: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 90: farm.v1.RemoveJob
+	(*JobList)(nil),           // 91: farm.v1.JobList
+	(*Status)(nil),            // 92: farm.v1.Status
+	(*Problem)(nil),           // 93: farm.v1.Problem
+	(*LimitUsage)(nil),        // 94: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 95: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 96: farm.v1.NodeInfo
+	(*Mark)(nil),              // 97: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 98: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 99: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 100: farm.v1.WatchRequest
+	(*Event)(nil),             // 101: farm.v1.Event
+	(*Output)(nil),            // 102: farm.v1.Output
+	(*Progress)(nil),          // 103: farm.v1.Progress
+	(*FromWorker)(nil),        // 104: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 105: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 106: farm.v1.CheckpointReply
+	(*Use)(nil),               // 107: farm.v1.Use
+	(*Slots)(nil),             // 108: farm.v1.Slots
+	(*Hello)(nil),             // 109: farm.v1.Hello
+	(*Resources)(nil),         // 110: farm.v1.Resources
+	(*Usage)(nil),             // 111: farm.v1.Usage
+	(*LocateRequest)(nil),     // 112: farm.v1.LocateRequest
+	(*Location)(nil),          // 113: farm.v1.Location
+	(*Piece)(nil),             // 114: farm.v1.Piece
+	(*AttemptRef)(nil),        // 115: farm.v1.AttemptRef
+	(*Complete)(nil),          // 116: farm.v1.Complete
+	(*Condition)(nil),         // 117: farm.v1.Condition
+	(*Item)(nil),              // 118: farm.v1.Item
+	(*Manifest)(nil),          // 119: farm.v1.Manifest
+	(*Attachments)(nil),       // 120: farm.v1.Attachments
+	(*Executable)(nil),        // 121: farm.v1.Executable
+	(*OfferParts)(nil),        // 122: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 123: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 124: farm.v1.PutParts
+	(*PartsKept)(nil),         // 125: farm.v1.PartsKept
+	(*GetParts)(nil),          // 126: farm.v1.GetParts
+	(*PartsFound)(nil),        // 127: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 128: farm.v1.ToWorker
+	(*Instruction)(nil),       // 129: farm.v1.Instruction
+	(*Welcome)(nil),           // 130: farm.v1.Welcome
+	(*Assign)(nil),            // 131: farm.v1.Assign
+	(*Dependency)(nil),        // 132: farm.v1.Dependency
+	(*Load)(nil),              // 133: farm.v1.Load
+	(*Shared)(nil),            // 134: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 135: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 136: farm.v1.Stamp
+	(*Access)(nil),            // 137: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 138: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 139: farm.v1.Commit
+	(*ReadVariables)(nil),     // 140: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 141: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 142: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 143: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 144: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 145: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 146: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 147: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 148: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 149: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 150: farm.v1.TrustReply
+	(*Security)(nil),          // 151: farm.v1.Security
+	(*Token)(nil),             // 152: farm.v1.Token
+	(*CreateToken)(nil),       // 153: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 154: farm.v1.ListTokens
+	(*TokenList)(nil),         // 155: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 156: farm.v1.RemoveToken
+	(*RenewToken)(nil),        // 157: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 158: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 159: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 160: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 161: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 162: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 163: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 164: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 165: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 166: farm.v1.BackupData
+	nil,                       // 167: farm.v1.Work.ArgsEntry
+	nil,                       // 168: farm.v1.Work.FilesEntry
+	nil,                       // 169: farm.v1.Submit.ResourcesEntry
+	nil,                       // 170: farm.v1.JobSpec.FilesEntry
+	nil,                       // 171: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 172: farm.v1.Overview.TasksEntry
+	nil,                       // 173: farm.v1.TaskWork.FilesEntry
+	nil,                       // 174: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	5,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -15267,12 +16080,12 @@ var file_farm_proto_depIdxs = []int32{
 	29,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	30,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	31,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	62,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	63,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	68,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	71,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	73,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	77,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	65,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	66,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	71,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	74,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	76,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	80,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	32,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	33,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	34,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -15283,247 +16096,256 @@ var file_farm_proto_depIdxs = []int32{
 	39,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	40,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	41,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	135, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	134, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	140, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	139, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	42,  // 25: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	44,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	45,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	47,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	46,  // 29: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	50,  // 30: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	48,  // 31: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	49,  // 32: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	51,  // 33: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	22,  // 34: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	23,  // 35: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
-	10,  // 36: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
-	11,  // 37: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
-	17,  // 38: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
-	18,  // 39: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
-	19,  // 40: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
-	20,  // 41: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	52,  // 42: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	53,  // 43: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	12,  // 44: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	148, // 45: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	149, // 46: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	151, // 47: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	152, // 48: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	153, // 49: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	156, // 50: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	157, // 51: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	158, // 52: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	159, // 53: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	90,  // 54: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	7,   // 55: farm.v1.Reply.error:type_name -> farm.v1.Error
-	54,  // 56: farm.v1.Reply.task:type_name -> farm.v1.Task
-	61,  // 57: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	64,  // 58: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	69,  // 59: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	72,  // 60: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	74,  // 61: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	78,  // 62: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	136, // 63: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	79,  // 64: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	80,  // 65: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	81,  // 66: farm.v1.Reply.history:type_name -> farm.v1.History
-	85,  // 67: farm.v1.Reply.job:type_name -> farm.v1.Job
-	86,  // 68: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	59,  // 69: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	87,  // 70: farm.v1.Reply.status:type_name -> farm.v1.Status
-	25,  // 71: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	15,  // 72: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	16,  // 73: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	93,  // 74: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	13,  // 75: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	146, // 76: farm.v1.Reply.security:type_name -> farm.v1.Security
-	150, // 77: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	154, // 78: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 79: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 80: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	162, // 81: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	33,  // 82: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	163, // 83: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	8,   // 84: farm.v1.Submit.work:type_name -> farm.v1.Work
-	21,  // 85: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	164, // 86: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	115, // 87: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	14,  // 88: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	7,   // 89: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	9,   // 90: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	15,  // 91: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	15,  // 92: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	24,  // 93: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	24,  // 94: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	26,  // 95: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	24,  // 96: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	24,  // 97: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	27,  // 98: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	114, // 99: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	113, // 100: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	43,  // 101: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	165, // 102: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	115, // 103: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	56,  // 104: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	58,  // 105: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	58,  // 106: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	114, // 107: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	114, // 108: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	98,  // 109: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	55,  // 110: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	9,   // 111: farm.v1.Task.options:type_name -> farm.v1.Submit
-	114, // 112: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	56,  // 113: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	106, // 114: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	56,  // 115: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	58,  // 116: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	58,  // 117: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	114, // 118: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	56,  // 119: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	60,  // 120: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	56,  // 121: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	54,  // 122: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	31,  // 123: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	166, // 124: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	65,  // 125: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	66,  // 126: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	67,  // 127: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	66,  // 128: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	70,  // 129: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	106, // 130: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	8,   // 131: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	167, // 132: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	115, // 133: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	75,  // 134: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	76,  // 135: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	114, // 136: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	80,  // 137: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	83,  // 138: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	84,  // 139: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	113, // 140: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	82,  // 141: farm.v1.History.versions:type_name -> farm.v1.Version
-	43,  // 142: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	85,  // 143: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	91,  // 144: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	93,  // 145: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	26,  // 146: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	146, // 147: farm.v1.Status.security:type_name -> farm.v1.Security
-	88,  // 148: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	92,  // 149: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	138, // 150: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	89,  // 151: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	105, // 152: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	105, // 153: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	94,  // 154: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	97,  // 155: farm.v1.Event.output:type_name -> farm.v1.Output
-	98,  // 156: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	54,  // 157: farm.v1.Event.task:type_name -> farm.v1.Task
-	104, // 158: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	111, // 159: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	110, // 160: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	110, // 161: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	97,  // 162: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	98,  // 163: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	103, // 164: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	100, // 165: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	102, // 166: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	7,   // 167: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	110, // 168: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	110, // 169: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	105, // 170: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	168, // 171: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 172: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	113, // 173: farm.v1.Complete.put:type_name -> farm.v1.Item
-	57,  // 174: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 175: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	132, // 176: farm.v1.Complete.access:type_name -> farm.v1.Access
-	112, // 177: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	114, // 178: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	106, // 179: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	114, // 180: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	114, // 181: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	116, // 182: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	114, // 183: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	114, // 184: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	114, // 185: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 186: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 187: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 188: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	124, // 189: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	125, // 190: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	126, // 191: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	110, // 192: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	110, // 193: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	110, // 194: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	110, // 195: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	101, // 196: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	125, // 197: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 198: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	128, // 199: farm.v1.Assign.load:type_name -> farm.v1.Load
-	129, // 200: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	114, // 201: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	127, // 202: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	105, // 203: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	115, // 204: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	114, // 205: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	113, // 206: farm.v1.Load.items:type_name -> farm.v1.Item
-	130, // 207: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	110, // 208: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	131, // 209: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	113, // 210: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	131, // 211: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	133, // 212: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 213: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	113, // 214: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	132, // 215: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 216: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	131, // 217: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	131, // 218: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	137, // 219: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	78,  // 220: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 221: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	138, // 222: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	138, // 223: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 224: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	147, // 225: farm.v1.Security.token:type_name -> farm.v1.Token
-	147, // 226: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	147, // 227: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	155, // 228: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 229: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 230: farm.v1.Farm.One:input_type -> farm.v1.Call
-	95,  // 231: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	160, // 232: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	99,  // 233: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	107, // 234: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	109, // 235: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	117, // 236: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	119, // 237: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	121, // 238: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	139, // 239: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	140, // 240: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	142, // 241: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	141, // 242: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	144, // 243: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 244: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 245: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	96,  // 246: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	161, // 247: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	123, // 248: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	108, // 249: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	109, // 250: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	118, // 251: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	120, // 252: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	122, // 253: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	91,  // 254: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	143, // 255: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	143, // 256: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	143, // 257: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	145, // 258: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	244, // [244:259] is the sub-list for method output_type
-	229, // [229:244] is the sub-list for method input_type
-	229, // [229:229] is the sub-list for extension type_name
-	229, // [229:229] is the sub-list for extension extendee
-	0,   // [0:229] is the sub-list for field type_name
+	46,  // 26: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	47,  // 27: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	49,  // 28: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	48,  // 29: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	90,  // 30: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	52,  // 31: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	50,  // 32: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	51,  // 33: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	53,  // 34: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	22,  // 35: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	23,  // 36: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	10,  // 37: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
+	11,  // 38: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
+	17,  // 39: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
+	18,  // 40: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
+	19,  // 41: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
+	20,  // 42: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
+	54,  // 43: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	55,  // 44: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	12,  // 45: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	153, // 46: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	154, // 47: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	156, // 48: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	157, // 49: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	158, // 50: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	161, // 51: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	162, // 52: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	163, // 53: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	164, // 54: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	95,  // 55: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	7,   // 56: farm.v1.Reply.error:type_name -> farm.v1.Error
+	56,  // 57: farm.v1.Reply.task:type_name -> farm.v1.Task
+	63,  // 58: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	67,  // 59: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	72,  // 60: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	75,  // 61: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	77,  // 62: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	81,  // 63: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	141, // 64: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	82,  // 65: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	83,  // 66: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	84,  // 67: farm.v1.Reply.history:type_name -> farm.v1.History
+	88,  // 68: farm.v1.Reply.job:type_name -> farm.v1.Job
+	91,  // 69: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	61,  // 70: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	92,  // 71: farm.v1.Reply.status:type_name -> farm.v1.Status
+	25,  // 72: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	15,  // 73: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	16,  // 74: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	98,  // 75: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	13,  // 76: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	151, // 77: farm.v1.Reply.security:type_name -> farm.v1.Security
+	155, // 78: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	159, // 79: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 80: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 81: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	167, // 82: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	33,  // 83: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	168, // 84: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	8,   // 85: farm.v1.Submit.work:type_name -> farm.v1.Work
+	21,  // 86: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	169, // 87: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	120, // 88: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	14,  // 89: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	7,   // 90: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	9,   // 91: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	15,  // 92: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	15,  // 93: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	24,  // 94: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	24,  // 95: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	26,  // 96: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	24,  // 97: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	24,  // 98: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	27,  // 99: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	119, // 100: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	118, // 101: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	43,  // 102: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	170, // 103: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	120, // 104: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	171, // 105: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	44,  // 106: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	45,  // 107: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	45,  // 108: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	58,  // 109: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	60,  // 110: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	60,  // 111: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	119, // 112: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	119, // 113: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	103, // 114: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	57,  // 115: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	9,   // 116: farm.v1.Task.options:type_name -> farm.v1.Submit
+	119, // 117: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	58,  // 118: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	111, // 119: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	58,  // 120: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	60,  // 121: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	60,  // 122: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	119, // 123: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	58,  // 124: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	62,  // 125: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	58,  // 126: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	56,  // 127: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	64,  // 128: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	31,  // 129: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	172, // 130: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	68,  // 131: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	69,  // 132: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	70,  // 133: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	69,  // 134: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	73,  // 135: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	111, // 136: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	8,   // 137: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	173, // 138: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	120, // 139: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	78,  // 140: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	79,  // 141: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	119, // 142: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	83,  // 143: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	86,  // 144: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	87,  // 145: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	118, // 146: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	85,  // 147: farm.v1.History.versions:type_name -> farm.v1.Version
+	43,  // 148: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	89,  // 149: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	88,  // 150: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	96,  // 151: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	98,  // 152: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	26,  // 153: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	151, // 154: farm.v1.Status.security:type_name -> farm.v1.Security
+	93,  // 155: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	97,  // 156: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	143, // 157: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	94,  // 158: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	110, // 159: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	110, // 160: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	99,  // 161: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	102, // 162: farm.v1.Event.output:type_name -> farm.v1.Output
+	103, // 163: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	56,  // 164: farm.v1.Event.task:type_name -> farm.v1.Task
+	109, // 165: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	116, // 166: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	115, // 167: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	115, // 168: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	102, // 169: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	103, // 170: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	108, // 171: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	105, // 172: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	107, // 173: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	119, // 174: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	7,   // 175: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	119, // 176: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	115, // 177: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	115, // 178: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	110, // 179: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	174, // 180: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 181: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	118, // 182: farm.v1.Complete.put:type_name -> farm.v1.Item
+	59,  // 183: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 184: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	137, // 185: farm.v1.Complete.access:type_name -> farm.v1.Access
+	117, // 186: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	119, // 187: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	111, // 188: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	119, // 189: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	119, // 190: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	121, // 191: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	119, // 192: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	119, // 193: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	119, // 194: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 195: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 196: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 197: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	129, // 198: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	130, // 199: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	131, // 200: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	115, // 201: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	115, // 202: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	115, // 203: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	115, // 204: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	106, // 205: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	130, // 206: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 207: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	133, // 208: farm.v1.Assign.load:type_name -> farm.v1.Load
+	134, // 209: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	119, // 210: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	132, // 211: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	110, // 212: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	120, // 213: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	119, // 214: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	118, // 215: farm.v1.Load.items:type_name -> farm.v1.Item
+	135, // 216: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	115, // 217: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	136, // 218: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	118, // 219: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	136, // 220: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	138, // 221: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 222: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	118, // 223: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	137, // 224: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 225: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	136, // 226: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	136, // 227: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	142, // 228: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	81,  // 229: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 230: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	143, // 231: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	143, // 232: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 233: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	152, // 234: farm.v1.Security.token:type_name -> farm.v1.Token
+	152, // 235: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	152, // 236: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	160, // 237: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 238: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 239: farm.v1.Farm.One:input_type -> farm.v1.Call
+	100, // 240: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	165, // 241: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	104, // 242: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	112, // 243: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	114, // 244: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	122, // 245: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	124, // 246: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	126, // 247: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	144, // 248: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	145, // 249: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	147, // 250: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	146, // 251: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	149, // 252: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 253: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 254: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	101, // 255: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	166, // 256: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	128, // 257: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	113, // 258: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	114, // 259: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	123, // 260: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	125, // 261: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	127, // 262: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	96,  // 263: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	148, // 264: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	148, // 265: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	148, // 266: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	150, // 267: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	253, // [253:268] is the sub-list for method output_type
+	238, // [238:253] is the sub-list for method input_type
+	238, // [238:238] is the sub-list for extension type_name
+	238, // [238:238] is the sub-list for extension extendee
+	0,   // [0:238] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -15560,6 +16382,7 @@ func file_farm_proto_init() {
 		(*Call_GetJob)(nil),
 		(*Call_CancelJob)(nil),
 		(*Call_LimitJob)(nil),
+		(*Call_RemoveJob)(nil),
 		(*Call_ListJobs)(nil),
 		(*Call_ListFailures)(nil),
 		(*Call_RetryJob)(nil),
@@ -15613,13 +16436,15 @@ func file_farm_proto_init() {
 	}
 	file_farm_proto_msgTypes[20].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[23].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[93].OneofWrappers = []any{
+	file_farm_proto_msgTypes[45].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[85].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[98].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[121].OneofWrappers = []any{
+	file_farm_proto_msgTypes[126].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -15631,14 +16456,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[136].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[141].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   166,
+			NumMessages:   172,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

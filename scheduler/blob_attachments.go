@@ -276,6 +276,37 @@ func (b *blobStore) dropRepeatedInput(t *TaskRecord, c *Submit) {
 	}
 }
 
+// size returns the bytes of all values. a can be nil.
+func (a *Attachments) size() (bytes uint64) {
+	for _, m := range a.Manifests() {
+		bytes += m.Size
+	}
+	return bytes
+}
+
+// StoredBytes returns the size of the job's body, and of the attachments that it still holds.
+func (j *Job) StoredBytes() uint64 {
+	if j.released {
+		return uint64(len(j.Body))
+	}
+	return uint64(len(j.Body)) + j.Attached.size()
+}
+
+// StoredBytes returns the size of the task's body, outcomes, result and files. Tasks can share the chunks of the last two.
+func (t *TaskRecord) StoredBytes() uint64 {
+	bytes := t.retainedBytes(len(t.Body) + len(t.Outcome))
+	for i := range t.Earlier {
+		bytes += uint64(len(t.Earlier[i].Outcome))
+	}
+	if t.holds() {
+		bytes += t.Options.Attached.size()
+	}
+	if m := t.OutputFiles(); m != nil {
+		bytes += m.Size
+	}
+	return bytes
+}
+
 // ---- output files ----
 
 // OutputFiles returns the bundle of the files that a task has created, or nil.
@@ -286,7 +317,7 @@ func (t *TaskRecord) OutputFiles() *chunk.Manifest {
 	return t.Options.files
 }
 
-// outputFilesAllowed checks the files in the report of a successful attempt.
+// outputFilesAllowed checks the files in a report.
 func (b *blobStore) outputFilesAllowed(t *TaskRecord, m *chunk.Manifest) Result {
 	if m != nil && !t.Options.workKind().Has(kinds.KeptFiles) {
 		return refuse(Invalid, "a task of this kind cannot have output files")
@@ -296,11 +327,24 @@ func (b *blobStore) outputFilesAllowed(t *TaskRecord, m *chunk.Manifest) Result 
 
 // keepOutputFiles gives a task that succeeds its files, and releases its attachments.
 func (b *blobStore) keepOutputFiles(t *TaskRecord, m *chunk.Manifest, now int64) {
+	b.holdOutputFiles(t, m)
+	b.releaseTask(t, now)
+}
+
+// holdOutputFiles gives a task its files. m can be nil.
+func (b *blobStore) holdOutputFiles(t *TaskRecord, m *chunk.Manifest) {
 	if m != nil {
 		b.files.hold(m)
 		t.Options.files = m
 	}
-	b.releaseTask(t, now)
+}
+
+// keepsFailedFiles reports whether a report has files, and a failure that ends its running task.
+func keepsFailedFiles(t *TaskRecord, c *Complete, level uint64) bool {
+	if c.Files == nil || level < AccountedFiles {
+		return false
+	}
+	return c.Status == Permanent || c.Status == Failure && (t.Failures >= t.Retries || t.Cancelling)
 }
 
 // decodeJobWork decodes the kind and the attachments of a job, and the OpenJob to which they belong.

@@ -78,6 +78,10 @@ func (g *fileTraffic) report() Command {
 		return &Tick{}
 	}
 	t := running[g.rnd.IntN(len(running))]
+	if g.rnd.IntN(4) == 0 {
+		access := CheckpointAccess{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: t.Incarnation, Input: g.rnd.Uint32N(2)}
+		return &SaveCheckpoint{CheckpointAccess: access, Number: uint64(g.s.Clock), Data: []byte("data"), Files: g.value()}
+	}
 	c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: "w", Incarnation: t.Incarnation, Epoch: t.Epoch, Status: Success, InputsDone: 1}
 	if t.FoldOf == "" {
 		c.Files = g.value()
@@ -124,7 +128,12 @@ func (g *fileTraffic) command() Command {
 	case n < 17:
 		return &Submit{ID: task, Kind: Run, Retries: 1, Options: g.options()}
 	case n < 24:
-		return &Submit{ID: task, Kind: Run, Job: job, Inputs: 1, Options: g.options()}
+		c := &Submit{ID: task, Kind: Run, Job: job, Inputs: 1, Options: g.options()}
+		if n < 20 { // few fingerprints, so that they meet
+			c.Options = workOptions(kinds.Program, nil)
+			c.Options.Fingerprint = &WorkFingerprint{KeepsFiles: n == 17, Reuse: true}
+		}
+		return c
 	case n < 40:
 		return g.report()
 	case n < 42:
@@ -221,7 +230,7 @@ func TestFilesAreReleased(t *testing.T) {
 		start.want(OK, "", &WorkerUp{Worker: "w", Incarnation: 1, Slots: 3, Has: runsEverything})
 		s, twin := start.State, mustLoad(start.settled())
 		g := &fileTraffic{rand.New(rand.NewPCG(seed, 27)), s}
-		for step := range 600 {
+		for step := range 800 {
 			now := s.Clock + g.rnd.Int64N(second)
 			if g.rnd.IntN(80) == 0 {
 				now += Retention / 2
@@ -255,13 +264,13 @@ func TestFilesAreReleased(t *testing.T) {
 		}
 		endEverything(s)
 		for key := range s.settled() {
-			if key == fileBytesKey || slices.Contains([]string{holdPrefix, sparePrefix, "p/", "c/"}, key[:min(2, len(key))]) {
+			if key == fileBytesKey || slices.Contains([]string{holdPrefix, sparePrefix, reusablePrefix, "p/", "c/"}, key[:min(2, len(key))]) {
 				t.Fatalf("seed %d: the record %q remains", seed, key)
 			}
 		}
 	}
 	for _, want := range []string{"Submit ok", "Submit missing", "Submit duplicate", "Complete ok", "Complete missing", "Complete stale", "Retry ok",
-		"RemoveTask ok", "Replace ok", "SealJob ok", "CancelJob ok", "PutSchedule ok", "ChangeSchedule ok"} {
+		"RemoveTask ok", "Replace ok", "SealJob ok", "CancelJob ok", "PutSchedule ok", "ChangeSchedule ok", "SaveCheckpoint ok"} {
 		if accepted["*scheduler."+want] < seeds.Count(2, 5) {
 			t.Errorf("%s has occurred %d times", want, accepted["*scheduler."+want])
 		}

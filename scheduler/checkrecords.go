@@ -3,6 +3,7 @@ package scheduler
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"farm/internal/chunk"
 )
@@ -43,6 +44,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		held.addTask(t)
 		return s.blobs.chunks.checkComplete(t.LargeResult)
 	})
+	each(reusablePrefix, reusableTasks{s.rec}.check)
 	each(checkpointPrefix, s.checkpoints.checkData)
 	each("h/", func(_ string, b []byte) error {
 		j, err := decodeJob(b)
@@ -100,11 +102,19 @@ func (h holds) addJob(j *Job) {
 	}
 }
 
-// liveHolds returns the values of live tasks, open jobs and schedules.
+// liveHolds returns the values of live tasks, checkpoints, open jobs and schedules.
 func (s *State) liveHolds() holds {
 	h := holds{}
 	for _, t := range s.live.where((*TaskRecord).holds) {
 		h.addTask(t)
+	}
+	var saving []string
+	for task := range s.checkpoints.byTask { // sorted below
+		saving = append(saving, task)
+	}
+	slices.Sort(saving)
+	for _, task := range saving {
+		h.add(FilesOfCheckpoints(s, task)...)
 	}
 	for _, j := range s.OpenJobs() {
 		h.addJob(j)

@@ -73,7 +73,13 @@ const (
 	cmdOrderWorker     = 84
 	cmdLimitJob        = 85
 	cmdRenewToken      = 86
-	cmdNewest          = cmdRenewToken
+	cmdLimitFailures   = 87
+	cmdFailedInputs    = 88 // indexes, then a Complete of the type 3, 15, 30, 35, 78, 81 or 89
+	cmdDiscarded       = 89 // DiscardedFiles, then a Complete of the type 3, 15, 30, 35, 78 or 81
+	cmdContinued       = 90 // timeout and checkpoints, then the Replace to which they belong
+	cmdRemoveJob       = 91
+	cmdSaveWithFiles   = 96 // SaveCheckpoint with Files
+	cmdNewest          = cmdSaveWithFiles
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -119,9 +125,14 @@ const (
 	// worker has ended the attempt. Both need the level SickWorkers, see task_fault.go.
 	Unfit     Status = 33
 	Disturbed Status = 34
+	// Elsewhere means that the worker does not see the folder that the task needs, see worker_folder.go.
+	Elsewhere Status = 35
 )
 
 func (s Status) known(level uint64) bool {
+	if s == Elsewhere {
+		return level >= ClientFolders
+	}
 	return s >= Success && s <= Stopped || s == Snoozed || level >= Transactions && (s == Blocked || s == Incomplete) || level >= SickWorkers && s.faulted()
 }
 
@@ -131,11 +142,11 @@ func (s Status) known(level uint64) bool {
 type Complete struct {
 	Task        string
 	Attempt     uint32
+	Status      Status
 	Worker      string
 	Incarnation uint64
 	Epoch       uint64
 	BaseVersion uint64 // version of the namespace from which the attempt started
-	Status      Status
 	Cause       string // short reason of a failure; the task keeps it
 	Delta       Delta  // delta of the namespace; only with Success
 	Outcome     []byte
@@ -146,6 +157,8 @@ type Complete struct {
 	// too. They count, and are folded, if the task does not run again.
 	// For a fold task it is 1 if the task had results to fold.
 	InputsDone uint64
+	// FailedInputs has the indexes of the task's inputs that have failed while others have a result. It needs the level JobRules.
+	FailedInputs []uint32
 	// LargeResult is the manifest of the result if the result is too large for Outcome. It
 	// needs the level LargeResults.
 	LargeResult *chunk.Manifest
@@ -157,9 +170,11 @@ type Complete struct {
 	Condition Condition
 	// Usage needs the level RecordedUsage, unless it is zero.
 	Usage AttemptUsage
-	// Files is the bundle of the files that the attempt has created. It counts only with Success, and needs
-	// the level StatedKinds.
+	// Files is the bundle of the files that the attempt has created. It needs the level StatedKinds. It counts
+	// with Success, and from the level AccountedFiles also with a failure that ends the task.
 	Files *chunk.Manifest
+	// Discarded needs the level AccountedFiles, unless it is zero.
+	Discarded DiscardedFiles
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -312,6 +327,8 @@ func (c *Complete) AppendTo(b []byte) []byte {
 	if c.Access != nil {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
 	}
+	b = appendFailedInputs(b, c.FailedInputs)
+	b = c.Discarded.append(b, cmdDiscarded)
 	if c.Files != nil {
 		b = c.Files.AppendTo(append(b, cmdOutputFiles))
 	}
@@ -450,6 +467,20 @@ func (c *Tick) AppendTo(b []byte) []byte { return append(b, cmdTick) }
 
 // readComplete reads a Complete of any type after its type byte.
 func readComplete(t byte, r *wire.Reader) (*Complete, error) {
+	var failed []uint32
+	if t == cmdFailedInputs {
+		failed, t = readFailedInputs(r), r.Byte()
+		if len(failed) == 0 {
+			return nil, wire.ErrCorrupt
+		}
+	}
+	var discarded DiscardedFiles
+	if t == cmdDiscarded {
+		discarded, t = readDiscarded(r), r.Byte()
+		if discarded == (DiscardedFiles{}) {
+			return nil, wire.ErrCorrupt
+		}
+	}
 	var files *chunk.Manifest
 	if t == cmdOutputFiles {
 		files = new(chunk.ReadManifest(r))
@@ -466,7 +497,7 @@ func readComplete(t byte, r *wire.Reader) (*Complete, error) {
 		return nil, wire.ErrCorrupt
 	}
 	x := &Complete{Task: r.String(), Attempt: uint32(r.Uint()), Worker: r.String(), Incarnation: r.Uint(), Epoch: r.Uint(), BaseVersion: r.Uint(),
-		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage, Files: files}
+		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage, Files: files, FailedInputs: failed, Discarded: discarded}
 	if t == cmdCompleteIn || t == cmdCompleteSubmits {
 		x.Delta.readParts(r)
 	}
@@ -503,7 +534,7 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 			}
 		}
 		c = x
-	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles:
+	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles, cmdFailedInputs, cmdDiscarded:
 		x, err := readComplete(t, r)
 		if err != nil {
 			return nil, err
@@ -530,6 +561,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeParts(r)
 	case cmdResized:
 		return decodeResized(r)
+	case cmdContinued:
+		return decodeContinued(r)
 	case cmdJobWork:
 		return decodeJobWork(r)
 	case cmdOffering:
@@ -586,6 +619,10 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &CancelJob{ID: r.String()}
 	case cmdLimitJob:
 		return &LimitJob{ID: r.String(), Concurrency: uint32(r.Uint())}
+	case cmdLimitFailures:
+		return &LimitFailures{ID: r.String(), StopAfter: uint32(r.Uint())}
+	case cmdRemoveJob:
+		return &RemoveJob{ID: r.String()}
 	case cmdTick:
 		return &Tick{}
 	case cmdUpload:
@@ -606,8 +643,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &ConfirmBackup{Taken: r.Int()}
 	case cmdNodeStarted:
 		return readNodeStarted(r)
-	case cmdSaveCheckpoint:
-		return readSaveCheckpoint(r)
+	case cmdSaveCheckpoint, cmdSaveWithFiles:
+		return readSaveCheckpoint(r, t)
 	}
 	return readSecurity(t, r)
 }

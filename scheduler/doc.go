@@ -34,12 +34,14 @@
 //	uniqueKeys       the holders of unique keys
 //	checkpointList   the progress that attempts have saved for later ones
 //	unfinishedTasks  the tasks that a retry of their job must handle
+//	removalList      the removed jobs of which tasks may remain
 //	workerList       the workers with their tasks
 //	workerHealth     the failures of each work on each worker
 //	queueList        the settings and limits of queues
 //	scheduleList     the schedules and their next times
 //	finishedList     finished tasks and jobs, in pages
 //	keptTasks        finished tasks with their own retention period
+//	reusableTasks    the successful tasks of each fingerprint
 //	parkedTasks      the number of failed tasks of each queue
 //
 // Package internal/placement chooses the next task and its worker. workerList and queueList pass their
@@ -78,11 +80,13 @@
 //	t/<task>                  a finished task
 //	j/<job>                   an open job
 //	h/<job>                   a finished job
+//	R/<job>                   a removed job of which tasks may remain
 //	e/<job>/<order>           a task that a retry of the job replaces
 //	o/<job>/<position>        a finished task of an ordered job that waits to be folded
 //	F                         marks a farm whose list of finished tasks is in pages
 //	F/<page>                  64 entries of the list of finished tasks and jobs, oldest first
 //	k/<task>                  a finished task with its own retention period
+//	r/<hash>                  the newest successful tasks with a fingerprint
 //	C/<task>/<input>          a checkpoint: its attempt, time, size and basis
 //	d/<task>/<input>          the data of a checkpoint
 //	P                         marks a farm that counts parked tasks
@@ -100,8 +104,10 @@
 //	w/<worker>                a worker
 //	H/<worker>                the failures on a worker since its last success, for each work
 //	H                         the works for which workers have been set aside
+//	W/<worker>                the folders of clients that a worker has lately not seen
 //	Q/<queue>                 a queue that is paused or has limits
 //	K/<queue>/<key>           a key of a queue: its rate and its last attempt
+//	Y/<hash>                  the last turn of the jobs of a token
 //	U                         the number of unique keys that tasks hold
 //	U/<key>                   the task that holds a unique key
 //	V/<time><key>             the time at which a unique key expires

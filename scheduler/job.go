@@ -54,6 +54,17 @@ type Job struct {
 	// Concurrency is the number of its attempts that can run at the same time, or 0 for any number. See LimitJob.
 	Concurrency uint32
 
+	// These fields need the level JobRules.
+	Received Spans // see KnowsInputs
+	Stop     Stop
+	Begin    BeginState
+
+	// Discarded counts the created files that its tasks have not kept.
+	Discarded DiscardedFiles
+
+	Pace  Pace
+	Reuse JobReuse
+
 	// Attached has the attachments that its tasks inherit, or is nil.
 	Attached *Attachments
 
@@ -86,6 +97,24 @@ func decodeJob(b []byte) (*Job, error) {
 	if v == limitedVersion {
 		concurrency, v = uint32(r.Uint()), r.Byte()
 	}
+	var received Spans
+	var stop Stop
+	var begin BeginState
+	if v == ruledVersion {
+		received, stop, begin, v = readSpans(r), readStop(r), BeginState(r.Byte()), r.Byte()
+	}
+	var discarded DiscardedFiles
+	if v == discardedVersion {
+		discarded, v = readDiscarded(r), r.Byte()
+	}
+	var pace Pace
+	if v == pacedVersion {
+		pace, v = readPace(r), r.Byte()
+	}
+	var reuse JobReuse
+	if v == reusingVersion {
+		reuse, v = JobReuse{Asked: true, Inputs: r.Uint()}, r.Byte()
+	}
 	if v != recordVersion && (v < countedVersion || v > cancelledVersion) || v == 3 {
 		return nil, &VersionError{"job record", v, cancelledVersion}
 	}
@@ -94,6 +123,10 @@ func decodeJob(b []byte) (*Job, error) {
 	j.CPUMicros, j.PeakKiB = usage.CPUMicros, usage.PeakKiB
 	j.Attached, j.released = attached, released
 	j.Concurrency = concurrency
+	j.Received, j.Stop, j.Begin = received, stop, begin
+	j.Discarded = discarded
+	j.Pace = pace
+	j.Reuse = reuse
 	j.CancelledTasks, j.CancelledFolds = cancelledTasks, cancelledFolds
 	if v >= spawnedVersion {
 		j.Spawned = r.Uint()
@@ -127,6 +160,9 @@ const cancelledVersion = 7
 // cancelledTasksVersion is the mark before the format of a job's record that counts cancelled tasks.
 const cancelledTasksVersion = 35
 
+// ruledVersion is the mark before the rest of the record of a job with Received, Stop or Begin.
+const ruledVersion = 37
+
 // counted reports whether the job counts its inputs. Such a job also records its failed tasks
 // for a retry.
 func (j *Job) counted() bool { return j.Inputs > 0 }
@@ -135,7 +171,7 @@ func (j *Job) counted() bool { return j.Inputs > 0 }
 func (j *Job) format() byte {
 	counts := j.counted() || j.Round > 0 // a job can be cancelled and resumed before its first input
 	switch {
-	case j.AtCancel != EndUnknown || j.Resuming:
+	case j.AtCancel != EndUnknown || j.Resuming || j.Waiting > 0 && !j.Ordered:
 		return cancelledVersion
 	case j.Ordered:
 		return orderedVersion
@@ -163,6 +199,16 @@ func (j *Job) append(b []byte) []byte {
 	}
 	if j.Concurrency > 0 {
 		b = wire.AppendUint(append(b, limitedVersion), uint64(j.Concurrency))
+	}
+	if len(j.Received) > 0 || j.Stop != (Stop{}) || j.Begin != BeginDone {
+		b = append(j.Stop.append(j.Received.append(append(b, ruledVersion))), byte(j.Begin))
+	}
+	b = j.Discarded.append(b, discardedVersion)
+	if j.Pace != (Pace{}) {
+		b = j.Pace.append(append(b, pacedVersion))
+	}
+	if j.Reuse.Asked {
+		b = wire.AppendUint(append(b, reusingVersion), j.Reuse.Inputs)
 	}
 	b = append(b, format)
 	b = wire.AppendString(b, j.ID)
@@ -210,8 +256,10 @@ func (s *State) openJob(c *OpenJob) Result {
 		return refuse(Invalid, "a job id or namespace is not a name: %q, %q", c.ID, c.Fold)
 	case len(c.Body) > MaxBodyBytes:
 		return refuse(Limit, "the job's body has %d bytes, the limit is %d", len(c.Body), MaxBodyBytes)
+	case BeingRemoved(s, c.ID):
+		return refuse(Conflict, "an earlier job %s is being removed: try again when that has ended", c.ID)
 	case len(s.jobs) >= MaxJobs:
-		return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
+		return crowded("%d jobs are open, which is the limit", len(s.jobs))
 	}
 	if r := s.jobWorkAllowed(c); r.Code != OK {
 		return r
@@ -220,6 +268,7 @@ func (s *State) openJob(c *OpenJob) Result {
 	j := &Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.access.actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
 	s.jobs[c.ID] = j
 	s.touchJob(j)
+	awaitBegin(s, j)
 	return Result{Code: OK}
 }
 
@@ -227,6 +276,7 @@ func (s *State) sealJob(c *SealJob) Result {
 	j := s.jobs[c.ID]
 	switch {
 	case j == nil && s.rec.Get("h/"+c.ID) != nil:
+		sealStopped(s, c)
 		return Result{Code: Duplicate}
 	case j == nil:
 		return refuse(NotFound, "there is no job %s", c.ID)
@@ -253,6 +303,18 @@ func (s *State) cancelJob(c *CancelJob) Result {
 		}
 		return refuse(NotFound, "there is no job %s", c.ID)
 	}
+	markCancelled(s, j)
+	forgetFailures(s.rec, j) // the limit is no longer the reason for the end
+	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Job == c.ID }) {
+		s.cancelTask(t)
+	}
+	cancelBegin(s, j)
+	s.endJob(j)
+	return Result{Code: OK}
+}
+
+// markCancelled lets an open job end as cancelled. The caller cancels its tasks.
+func markCancelled(s *State, j *Job) {
 	if s.Level >= WholeJobs && !j.Cancelled {
 		j.AtCancel = EndMissing
 		if j.Sealed {
@@ -262,11 +324,6 @@ func (s *State) cancelJob(c *CancelJob) Result {
 	j.Sealed, j.Cancelled, j.Resuming = true, true, false
 	s.touchJob(j)
 	s.stopFolding(j)
-	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Job == c.ID }) {
-		s.cancelTask(t)
-	}
-	s.endJob(j)
-	return Result{Code: OK}
 }
 
 // countJob updates a job when one of its tasks has ended.
@@ -275,6 +332,10 @@ func (s *State) countJob(j *Job, t *TaskRecord) {
 		return // the job is already finished
 	}
 	s.touchJob(j)
+	countForStop(s, j, t)
+	if s.Level >= pacedJobs {
+		j.Pace.add(t)
+	}
 	owed := false
 	switch {
 	case t.FoldOf != "" && t.State == Succeeded:
@@ -291,7 +352,7 @@ func (s *State) countJob(j *Job, t *TaskRecord) {
 		j.Failed++
 		if t.inputsDone > 0 {
 			owed = !s.foldResults(j, t)
-		} else if j.Ordered && !j.Cancelled {
+		} else if j.Ordered && !j.cutsOff(t) {
 			s.foldInTurn(j, t, false)
 		}
 	}
@@ -330,7 +391,7 @@ func (s *State) foldResults(j *Job, t *TaskRecord) bool {
 		return true
 	case j.Cancelled:
 		return false
-	case j.Ordered:
+	case j.foldsInTurn():
 		s.foldInTurn(j, t, true)
 		return true
 	}
@@ -355,13 +416,16 @@ func (s *State) endJob(j *Job) {
 	if j.Resuming {
 		return
 	}
-	if j.Ordered && j.Finished == 0 {
+	if j.foldsInTurn() && j.Finished == 0 {
 		s.foldNext(j)
 	}
-	if !j.Sealed || j.Finished != 0 || j.Succeeded+j.Failed < j.Total || j.Folded+j.FoldFailed < j.Folds {
+	endStopped(s, j)
+	if !j.Sealed || j.Begin == BeginLive || j.Finished != 0 || j.Succeeded+j.Failed < j.Total || j.Folded+j.FoldFailed < j.Folds {
 		return
 	}
 	s.countLostResults(j)
+	endFailures(s.rec, j)
+	delete(s.folding, j.ID)
 	if !j.Cancelled && j.Failed+j.FoldFailed == 0 { // no retry can open it again
 		s.blobs.releaseJob(j, s.Clock)
 	}

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"strings"
@@ -28,6 +29,10 @@ type Replace struct {
 	// level Resources.
 	CPUs   uint32
 	Memory int64
+	// Timeout, unless it is 0, replaces the timeout of the task in its Items. Checkpoints is empty, or has for each item
+	// the index of the task's input whose checkpoint it takes over. Both need the level ContinuedRetries.
+	Timeout     int64
+	Checkpoints []uint32
 }
 
 // Replacement is a task that replaces another one. It has the same options.
@@ -41,6 +46,7 @@ const MaxReplacements = 1024
 
 // AppendTo implements Command.
 func (c *Replace) AppendTo(b []byte) []byte {
+	b = c.appendContinued(b)
 	if c.resizes() {
 		b = wire.AppendInt(wire.AppendUint(append(b, cmdResized), uint64(c.CPUs)), c.Memory)
 	}
@@ -234,7 +240,7 @@ func (s *State) replace(c *Replace) Result {
 	if j.Resuming && c.Round == j.Round && t.State == Cancelled && len(c.Items) == 0 {
 		return s.resumeTask(j, t)
 	}
-	if r := s.replaceAllowed(c, t); r.Code != OK {
+	if r := firstRefusal(s.replaceAllowed(c, t), c.continuedAllowed(s.Level)); r.Code != OK {
 		return r
 	}
 	requires, r := s.resized(c, t)
@@ -242,13 +248,14 @@ func (s *State) replace(c *Replace) Result {
 		return r
 	}
 	if c.Round != j.Round {
+		forgetFailures(s.rec, j)
 		j.beginRound(c.Round, s.Order, s.Level)
 	}
 	s.reopenJob(j)
 	sealed := j.Sealed
 	j.Sealed = false // so that the job cannot finish before all new tasks are counted
 	for i := range c.Items {
-		s.createReplacement(j, t, &c.Items[i], requires)
+		s.createReplacement(j, t, c, i, requires)
 	}
 	if c.Last {
 		s.uncountReplaced(j, t)
@@ -265,6 +272,10 @@ func (s *State) roundAllowed(c *Replace, j *Job, t *TaskRecord) Result {
 		return refuse(Conflict, "job %s is cancelled, and lacks the end of its input", j.ID)
 	case s.Level >= WholeJobs && j.Cancelled && c.Round == j.Round:
 		return refuse(Conflict, "job %s was cancelled during its retry", j.ID)
+	case j.lacksBegin():
+		return refuse(Conflict, "the fold of job %s has not begun", j.ID)
+	case j.Stop.Reached && !j.Resuming && j.Finished == 0:
+		return stillStopping(j)
 	case c.Round == j.Round && c.Round > 0 && t.Order <= j.Mark:
 		return Result{Code: OK}
 	case c.Round != j.Round+1:
@@ -281,7 +292,7 @@ func (s *State) nextRoundAllowed(j *Job) Result {
 	case j.Cancelled && j.Finished == 0:
 		return refuse(Conflict, "job %s is being cancelled", j.ID)
 	case j.Finished != 0 && len(s.jobs) >= MaxJobs:
-		return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
+		return crowded("%d jobs are open, which is the limit", len(s.jobs))
 	}
 	return Result{Code: OK}
 }
@@ -303,7 +314,7 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 		return refuse(Invalid, "task %s is a change of a namespace: it cannot be replaced", t.ID)
 	}
 	if len(s.tasks)+len(c.Items)+1 > maxLive(s.Level) { // 1 for a fold task
-		return refuse(Limit, "%d tasks are waiting or running, the limit is %d", len(s.tasks), maxLive(s.Level))
+		return crowded("%d tasks are waiting or running, the limit is %d", len(s.tasks), maxLive(s.Level))
 	}
 	if t.Options != nil {
 		if r := s.queues.hasRoomFor(t.Options, s.Level); r.Code != OK {
@@ -311,7 +322,7 @@ func (s *State) replaceAllowed(c *Replace, t *TaskRecord) Result {
 		}
 	}
 	if n := s.namespaces.get(t.Namespace); n != nil && len(n.tasks)+len(c.Items) > MaxNamespaceQueue {
-		return refuse(Limit, "%d tasks wait in namespace %s, the limit is %d", len(n.tasks), n.Name, MaxNamespaceQueue)
+		return crowded("%d tasks wait in namespace %s, the limit is %d", len(n.tasks), n.Name, MaxNamespaceQueue)
 	}
 	for _, it := range c.Items {
 		if len(it.Body) > MaxBodyBytes {
@@ -335,9 +346,10 @@ func (s *State) reopenJob(j *Job) {
 	s.jobs[j.ID] = j
 }
 
-// createReplacement creates a task that replaces t, unless it exists. If requires is nil, it has the
+// createReplacement creates item i of a command that replaces t, unless it exists. If requires is nil, it has the
 // requirements of t.
-func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement, requires *Requirements) {
+func (s *State) createReplacement(j *Job, t *TaskRecord, c *Replace, i int, requires *Requirements) {
+	it := &c.Items[i]
 	if s.Task(it.ID) != nil {
 		return
 	}
@@ -352,9 +364,14 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, it *Replacement, requir
 	}
 	n := s.copyTask(t, it.ID, it.Body)
 	if requires != nil {
-		n.options().Requires = requires
+		n.options().setRequirements(requires)
+	}
+	n.Timeout = cmp.Or(c.Timeout, n.Timeout)
+	if len(c.Checkpoints) > 0 {
+		s.checkpoints.handOver(t.ID, c.Checkpoints[i], n.ID)
 	}
 	n.inheritSetback(t, s.Level)
+	j.noteRetried(n, s.Level)
 	s.setInputs(n, 1) // each input is tried again in a task of its own
 	s.addTask(n)
 }
@@ -365,7 +382,7 @@ func (s *State) copyTask(t *TaskRecord, id string, body []byte) *TaskRecord {
 		Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Parent: t.Parent, Depth: t.Depth}
 	if t.Options != nil {
 		n.Options = t.Options.clone()
-		n.Options.request, n.Options.Unique, n.Options.Span = "", nil, Span{} // these belong only to the old task
+		n.Options.request, n.Options.Unique, n.Options.Span = nil, nil, Span{} // these belong only to the old task
 		s.noteEndStates(n)
 		n.renewDeadline(s.Clock)
 	}

@@ -94,12 +94,14 @@ type State struct {
 	workerless []*NamespaceRecord // namespaces whose first task needs no worker
 	commits    []*TaskRecord      // tasks of the kind Commit that are first in their lines
 	extensible []*NamespaceRecord // namespaces whose series may get more transactions
+	stopping   []*Job             // jobs that may have to cancel tasks, see sweep
 
 	// Jobs.
 	jobs       map[string]*Job // open ones
 	unfinished unfinishedTasks
+	removals   removalList
 	unfolded   map[string]bool // finished tasks whose results wait to be folded in order
-	folding    map[string]bool // ordered jobs that can create more fold tasks with the next entry
+	folding    map[string]bool // jobs that can create more fold tasks, or cancel more tasks, with the next entry
 
 	// Finished tasks and jobs.
 	finished finishedList
@@ -123,32 +125,7 @@ type State struct {
 // Load builds the state from its records. Errors: *VersionError or wire.ErrCorrupt, wrapped
 // with the key of the record.
 func Load(rec Records) (*State, error) {
-	p := placement.New(queueRecords{rec})
-	blobs := newBlobStore(rec)
-	s := &State{
-		rec:          rec,
-		uniqueKeys:   uniqueKeys{rec: rec},
-		blobs:        blobs,
-		namespaces:   newNamespaceStore(rec, blobs.chunks),
-		access:       newAccessControl(rec),
-		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
-		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
-		dependencies: newDependencies(),
-		blocked:      blockedTasks{byNamespace: map[string][]*TaskRecord{}},
-		finished:     finishedList{rec: rec},
-		kept:         keptTasks{rec: rec, byID: map[string]*kept{}},
-		parked:       parkedTasks{rec: rec, byQueue: map[string]uint64{}},
-		unfinished:   unfinishedTasks{rec},
-		workers:      workerList{rec: rec, placement: p, orders: map[string]standingOrder{}},
-		health:       workerHealth{rec: rec, placement: p, byWorker: map[*Worker][]*doubt{}},
-		queues:       queueList{p},
-		placement:    p,
-		tasks:        map[string]*TaskRecord{},
-		jobs:         map[string]*Job{},
-		unfolded:     map[string]bool{},
-		folding:      map[string]bool{},
-	}
-	s.Level = FirstLevel
+	s := emptyState(rec)
 	var err error
 	each := func(prefix string, fn func([]byte) error) {
 		if err != nil {
@@ -184,14 +161,17 @@ func Load(rec Records) (*State, error) {
 	s.access.tokens.findNextExpiry(s.Clock)
 	each("Q/", s.queues.loadQueue)
 	each("K/", s.queues.loadKey)
+	each(sharePrefix, s.queues.loadShare)
 	each("w/", s.workers.load)
 	each(standingPrefix, s.workers.loadOrder)
 	s.access.tokens.equip(s.workers.list)
-	s.workers.loaded()
+	each(unseenPrefix, s.workers.loadUnseen)
+	s.workers.loaded(s.Level)
 	each(doubtsPrefix, func(b []byte) error { return s.health.loadDoubts(b, &s.workers) })
 	each("n/", s.namespaces.load)
 	each(droppedKey, s.namespaces.loadDropped)
 	each("j/", s.loadJob)
+	each(removalPrefix, s.removals.load)
 	each("l/", s.blobs.chunks.load)
 	each(sparePrefix, s.blobs.files.loadSpare)
 	each("k/", s.kept.load)
@@ -223,6 +203,38 @@ func Load(rec Records) (*State, error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// emptyState returns a state that has loaded none of its records.
+func emptyState(rec Records) *State {
+	p := placement.New(queueRecords{rec})
+	blobs := newBlobStore(rec)
+	s := &State{
+		rec:          rec,
+		uniqueKeys:   uniqueKeys{rec: rec},
+		blobs:        blobs,
+		namespaces:   newNamespaceStore(rec, blobs.chunks),
+		access:       newAccessControl(rec),
+		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
+		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
+		dependencies: newDependencies(),
+		blocked:      blockedTasks{byNamespace: map[string][]*TaskRecord{}},
+		finished:     finishedList{rec: rec},
+		kept:         keptTasks{rec: rec, byID: map[string]*kept{}},
+		parked:       parkedTasks{rec: rec, byQueue: map[string]uint64{}},
+		unfinished:   unfinishedTasks{rec},
+		workers:      workerList{rec: rec, placement: p, orders: map[string]standingOrder{}},
+		health:       workerHealth{rec: rec, placement: p, byWorker: map[*Worker][]*doubt{}},
+		queues:       queueList{p},
+		placement:    p,
+		tasks:        map[string]*TaskRecord{},
+		jobs:         map[string]*Job{},
+		unfolded:     map[string]bool{},
+		folding:      map[string]bool{},
+	}
+	s.checkpoints.files = &s.blobs.files
+	s.Level = FirstLevel
+	return s
 }
 
 // loadTotals loads the numbers of parked tasks and unique keys, and the size of the files.

@@ -39,6 +39,10 @@ type Result struct {
 	Detail string // explanation for people, if Code is neither OK nor Duplicate
 	Order  uint64 // TaskRecord.Order of the task
 	Full   bool   // with Limit: the submission or upload can succeed after others have ended
+	// Passing is set with Limit if the state is the reason, and not the command itself. Full implies it.
+	Passing bool
+	// JobStopped is set with Conflict if the job takes no more inputs, because too many have failed or its fold could not begin.
+	JobStopped bool
 }
 
 // EffectKind is a kind of action that the leader must take after a command.
@@ -86,7 +90,9 @@ func (s *State) Advance(now int64) {
 		s.dismissWorkers()
 	}
 	s.health.review(s.workers.list, s.Clock)
+	s.workers.expireUnseen(s.Clock)
 	s.failOverdue()
+	removeMore(s)
 	s.expireKept()
 	s.expireFiles()
 	s.blobs.chunks.expire(s.Clock)
@@ -143,13 +149,16 @@ func (s *State) NextDeadline() (at int64) {
 	if due := s.health.nextReview(); due != 0 {
 		next(due)
 	}
+	if s.workers.unseenEnd != 0 {
+		next(s.workers.unseenEnd)
+	}
 	if s.access.tokens.nextExpiry != 0 {
 		next(s.access.tokens.nextExpiry)
 	}
 	if due := s.nextFileExpiry(); due != 0 {
 		next(due)
 	}
-	if len(s.folding) > 0 {
+	if len(s.folding) > 0 || len(s.removals) > 0 {
 		next(s.Clock)
 	}
 	return at
@@ -176,14 +185,8 @@ func (s *State) Step(c Command) Result {
 		r = s.returnAttempts(c)
 	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *WorkerOffers, *DrainWorker, *OrderWorker, *WorkerSlots:
 		r = s.stepWorker(c)
-	case *OpenJob:
-		r = s.openJob(c)
-	case *SealJob:
-		r = s.sealJob(c)
-	case *CancelJob:
-		r = s.cancelJob(c)
-	case *LimitJob:
-		r = limitJob(s, c)
+	case *OpenJob, *SealJob, *CancelJob, *LimitJob, *LimitFailures, *RemoveJob:
+		r = stepJob(s, c)
 	case *Replace:
 		r = s.replace(c)
 	case *Tick:
@@ -240,8 +243,15 @@ func (s *State) emit(e Effect) { s.effects = append(s.effects, e) }
 
 // noRoom refuses a submission or an upload that can succeed after others have ended.
 func noRoom(format string, args ...any) Result {
-	r := refuse(Limit, format, args...)
+	r := crowded(format, args...)
 	r.Full = true
+	return r
+}
+
+// crowded refuses a command because of a limit that other work has reached. Unlike with noRoom, no node waits for a change.
+func crowded(format string, args ...any) Result {
+	r := refuse(Limit, format, args...)
+	r.Passing = true
 	return r
 }
 
@@ -272,4 +282,23 @@ func validID(id string, level uint64) bool {
 		return ValidName(id)
 	}
 	return names.ID.Valid(id)
+}
+
+// stepJob applies a command that concerns a whole job.
+func stepJob(s *State, c Command) (r Result) {
+	switch c := c.(type) {
+	case *OpenJob:
+		r = s.openJob(c)
+	case *SealJob:
+		r = s.sealJob(c)
+	case *CancelJob:
+		r = s.cancelJob(c)
+	case *LimitJob:
+		r = limitJob(s, c)
+	case *LimitFailures:
+		r = limitFailures(s, c)
+	case *RemoveJob:
+		r = removeJob(s, c)
+	}
+	return r
 }

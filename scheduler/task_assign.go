@@ -34,7 +34,8 @@ func (s *State) joinPlacement(t *TaskRecord) {
 	if t.Kind != Run {
 		return
 	}
-	d := placement.Demand{Needs: s.access.tokens.needsOf(t), Avoid: s.health.avoided(t), JobLimit: s.jobs[t.Job].limitOf(t)}
+	j := s.jobs[t.Job]
+	d := placement.Demand{Needs: s.access.tokens.needsOf(t), Avoid: s.health.avoided(t), JobLimit: j.limitOf(t), Share: j.shareOf(t, s.Level)}
 	if o := t.Options; o != nil {
 		d.Queue, d.Key, d.Request = o.Queue, o.Key, o.Requires.request()
 	}
@@ -86,6 +87,8 @@ func (s *State) assignCandidates() (barred bool) {
 // followUp takes one step that needs no worker, and returns false if there is none.
 func (s *State) followUp() bool {
 	switch {
+	case len(s.stopping) > 0:
+		sweep(s, takeFirst(&s.stopping))
 	case len(s.blocked.changed) > 0:
 		s.wake(takeFirst(&s.blocked.changed))
 	case len(s.blocked.handOvers) > 0:

@@ -29,11 +29,8 @@ func (s *State) complete(c *Complete) Result {
 		if r.Code == OK && c.Status == Success && !rerun {
 			rerun, rerunBy, r = s.keepChannelOrder(t, c.Condition)
 		}
-		if r.Code == OK && c.Status == Success && !rerun {
-			r = s.blobs.outputFilesAllowed(t, c.Files)
-			if r.Code == OK {
-				children, r = s.submitsAllowed(t, c.Submits)
-			}
+		if r.Code == OK {
+			children, r = outputsAllowed(s, t, c, rerun)
 		}
 		if r.Code != OK {
 			cause = r.Code.String() + refusalMark + r.Detail
@@ -70,11 +67,27 @@ func (s *State) complete(c *Complete) Result {
 	return Result{Code: OK, Order: t.Order}
 }
 
+// outputsAllowed checks the files and tasks that a report leaves behind, and returns these tasks.
+func outputsAllowed(s *State, t *TaskRecord, c *Complete, rerun bool) (children []*Submit, r Result) {
+	succeeds := c.Status == Success && !rerun
+	if !succeeds && !keepsFailedFiles(t, c, s.Level) {
+		return nil, Result{Code: OK}
+	}
+	r = s.blobs.outputFilesAllowed(t, c.Files)
+	if r.Code != OK || !succeeds {
+		return nil, r
+	}
+	return s.submitsAllowed(t, c.Submits)
+}
+
 // endAttempt finishes a task after its report was accepted, or lets it try again.
 func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 	s.finished.observe().Reported(t, c)
 	s.blocked.dropCondition(t)
 	t.inputsDone = c.InputsDone
+	if keepsFailedFiles(t, c, s.Level) {
+		s.blobs.holdOutputFiles(t, c.Files)
+	}
 	switch c.Status {
 	case Success:
 		if c.Access != nil {
@@ -83,8 +96,12 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		for _, child := range children { // before the task, and perhaps its job, becomes final
 			s.createTask(child, t, t.By)
 		}
+		if len(c.Submits) > 0 && t.Options != nil { // a task that reuses the result would not submit them
+			t.Options.Fingerprint = nil
+		}
 		t.LargeResult = c.LargeResult
 		s.blobs.keepOutputFiles(t, c.Files, s.Clock)
+		countDiscarded(s, t, c.Discarded)
 		s.finish(t, Succeeded, c.Outcome)
 	case Stopped:
 		s.finish(t, Cancelled, c.Outcome)
@@ -94,6 +111,9 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 	case Unfit, Disturbed:
 		t.inputsDone = 0
 		returnFaulted(s, t, c)
+	case Elsewhere:
+		t.inputsDone = 0
+		returnElsewhere(s, t, c.Cause)
 	default:
 		t.Failures++
 		t.addCause(c.Cause)
@@ -103,6 +123,10 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 			s.retryAfterBackoff(t)
 		} else {
 			t.LargeResult = c.LargeResult // results of the inputs that did not fail
+			if c.InputsDone > 0 {
+				countDiscarded(s, t, c.Discarded)
+			}
+			countFailedInputs(s, t, c.FailedInputs)
 			s.finish(t, Failed, c.Outcome)
 		}
 	}
@@ -114,6 +138,8 @@ func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
 	switch {
 	case !c.Status.known(s.Level):
 		return refuse(Invalid, "the worker reported an unknown status")
+	case c.Status == Elsewhere && s.tasks[c.Task].Options.folder() == "":
+		return refuse(Invalid, "the worker reported a missing folder, but the task needs none")
 	case c.Status == Snoozed && n != nil:
 		return refuse(Invalid, "a task in a namespace cannot be put off")
 	case c.Status == Snoozed && (c.Wait < 0 || c.Wait > maxDelay || !c.Delta.Empty() || len(c.Submits) > 0):

@@ -31,7 +31,7 @@ func (s *State) retry(c *Retry) Result {
 		return refuse(Invalid, "the ID of a request has %d bytes, the limit is %d", len(c.Request), MaxIDBytes)
 	case t == nil:
 		return refuse(NotFound, "there is no task %s", c.ID)
-	case !t.State.Final() || c.Request != "" && t.timing().request == c.Request:
+	case !t.State.Final() || t.timing().retriedBy(c.Request):
 		return Result{Code: Duplicate, Order: t.Order}
 	case t.State == Succeeded:
 		return refuse(Conflict, "task %s succeeded: only failed and cancelled tasks can be retried", c.ID)
@@ -47,13 +47,15 @@ func (s *State) retry(c *Retry) Result {
 	t.LargeResult = nil
 	if t.Options != nil {
 		t.Options.cutShort = cutShort{}
+		s.blobs.files.release(t.Options.files, 0)
+		t.Options.files = nil
 	}
 	t.renewDeadline(s.Clock)
 	if t.Kind == PatchChunks {
 		s.blobs.chunks.pinBody(t.Body)
 	}
 	if c.Request != "" {
-		t.options().request = c.Request
+		t.options().request = new(c.Request)
 	}
 	s.uniqueKeys.holdAgain(t, s.Clock, s.Level)
 	s.makeLive(t)
@@ -95,8 +97,10 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 			return refuse(Conflict, "job %s of the task is no longer kept", t.Job)
 		case j.Cancelled:
 			return refuse(Conflict, "job %s of the task was cancelled", t.Job)
+		case j.Stop.Reached && !j.Resuming:
+			return stillStopping(j)
 		case j.Finished != 0 && len(s.jobs) >= MaxJobs:
-			return refuse(Limit, "%d jobs are open, which is the limit", len(s.jobs))
+			return crowded("%d jobs are open, which is the limit", len(s.jobs))
 		default:
 			if r := s.unfinished.retryAloneAllowed(j, t); r.Code != OK {
 				return r
@@ -139,6 +143,10 @@ func (s *State) reopenJobOf(t *TaskRecord) {
 		s.unfinished.remove(j.ID, t.Order)
 	}
 	j.uncountCancelled(t)
+	j.noteRetried(t, s.Level)
+	if !j.Stop.Reached {
+		uncountFailedTask(s, j, t)
+	}
 	if t.FoldOf != "" {
 		j.FoldFailed--
 	} else {

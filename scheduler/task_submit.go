@@ -11,7 +11,18 @@ func (s *State) submit(c *Submit, by string) Result {
 		s.blobs.dropRepeatedInput(t, c)
 		return Result{Code: Duplicate, Order: t.Order}
 	}
+	if c.Job != "" {
+		if r := s.Job(c.Job).inputsAllowed(c); r.Code != OK {
+			return r
+		}
+	}
 	c = s.withProgram(c, nil)
+	if c.Options.fingerprint() != nil && c.fingerprintAllowed(s.Level).Code == OK {
+		c = c.withWholeFingerprint(s.jobs[c.Job], by)
+		if earlier := reusableFor(s, c); earlier != nil {
+			return submitReusing(s, c, earlier, by)
+		}
+	}
 	if r := s.submitAllowed(c, nil, nil); r.Code != OK {
 		return r
 	}
@@ -20,7 +31,9 @@ func (s *State) submit(c *Submit, by string) Result {
 			return r
 		}
 	}
-	return Result{Code: OK, Order: s.createTask(c, nil, by).Order}
+	t := s.createTask(c, nil, by)
+	noteFingerprint(s, t)
+	return Result{Code: OK, Order: t.Order}
 }
 
 // submitAllowed checks a submission. For a submission by a task, parent is that task, and b has
@@ -79,7 +92,7 @@ func (s *State) uniqueAllowed(u *UniqueKey) Result {
 		return r
 	}
 	if s.uniqueKeys.held >= maxUniques(s.Level) {
-		return refuse(Limit, "%d unique keys are held, which is the limit", s.uniqueKeys.held)
+		return crowded("%d unique keys are held, which is the limit", s.uniqueKeys.held)
 	}
 	return Result{Code: OK}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk/bundle"
 	"farm/internal/work/kinds"
+	"farm/internal/work/venv"
 )
 
 // MaxBundle is the greatest size in bytes of the shared files of a program or command together, of the
@@ -22,17 +24,23 @@ const MaxBundle = bundle.MaxBytes
 
 // folderContent has the fields of a task or map that decide what travels to its workers.
 type folderContent struct {
-	program *Program
-	command string // first word of the command line
-	shared  map[string]string
-	files   map[string][]byte
-	grants  []string
-	stored  *api.Manifest // see Task.shared
+	program  *Program
+	command  string   // first word of the command line
+	scripted []string // see scriptPrograms
+	shared   map[string]string
+	files    map[string][]byte
+	grants   []string
+	stored   *api.Manifest // see Task.shared
+	store    fileStore
+
+	attributes bool // the files keep their modes and the order of their times
 }
 
 func (t *Task) content() folderContent {
 	f := folderContent{program: t.Program, shared: t.Shared, files: t.Files, grants: t.Grants, stored: t.shared}
-	if len(t.Command) > 0 && travels(t.Command[0]) {
+	if t.Shell || t.Bash {
+		f.scripted, _ = scriptPrograms(t.Command)
+	} else if len(t.Command) > 0 && travels(t.Command[0]) {
 		f.command = t.Command[0]
 	}
 	return f
@@ -43,10 +51,13 @@ type attachments struct {
 	message *api.Attachments // nil if there are none
 	parcels []*parcel        // the values to which message refers
 	shared  []bundle.Entry
+
+	attributes bool // as in folderContent
 }
 
 // attachments lists and hashes the files. It sends nothing.
 func (f folderContent) attachments(ctx context.Context) (a attachments, err error) {
+	a.attributes = f.attributes
 	message := &api.Attachments{}
 	if f.program != nil {
 		for _, e := range f.program.executables {
@@ -80,7 +91,7 @@ func (f folderContent) sharedParcel(ctx context.Context) (*parcel, error) {
 	if err != nil || len(sources) == 0 {
 		return nil, err
 	}
-	p, err := scanParcel(what, sources)
+	p, err := scanParcel(what, sources, f.attributes)
 	if err != nil {
 		return nil, err
 	}
@@ -90,32 +101,56 @@ func (f folderContent) sharedParcel(ctx context.Context) (*parcel, error) {
 	return p, p.describeBundle(ctx)
 }
 
-// sources returns the shared files, with the executable of a command if that must travel.
+// sources returns the shared files, with the programs of a command that must travel.
 func (f folderContent) sources() ([]bundle.Source, error) {
 	var sources []bundle.Source
 	for _, name := range slices.Sorted(maps.Keys(f.shared)) {
 		if f.shared[name] == "" {
 			return nil, fmt.Errorf("%w: the shared file %q has no path", ErrInvalid, name)
 		}
-		sources = append(sources, bundle.Source{Name: path.Clean(name), Path: f.shared[name]})
+		source, err := f.store.source(path.Clean(name), f.shared[name])
+		if err != nil {
+			return nil, err
+		}
+		source.Project = true
+		sources = append(sources, source)
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.files)) {
 		sources = append(sources, bundle.Source{Name: path.Clean(name), Content: f.files[name]})
 	}
-	executable, name := f.command, nameInFolder(f.command)
-	inside := func(folder string) bool { return name == folder || strings.HasPrefix(name, folder+"/") }
-	if !travels(executable) || slices.ContainsFunc(f.grantedFolders(), inside) {
-		return sources, nil
+	if f.store != nil {
+		return sources, f.store.checkProgram(f, sources)
 	}
-	for _, s := range sources {
-		if name == path.Clean(executable) && (inside(s.Name) || s.Name == "." && checkExecutable(path.Join(s.Path, name)) == nil) {
-			return sources, nil
+	for _, program := range append([]string{f.command}, f.scripted...) {
+		if !travels(program) || f.provides(sources, program) {
+			continue
 		}
+		err := checkEnvironment(program)
+		if err == nil && program == f.command {
+			err = checkExecutable(program)
+		}
+		if err != nil {
+			return nil, invalid(err)
+		}
+		sources = append(sources, bundle.Source{Name: nameInFolder(program), Path: program})
 	}
-	if err := checkExecutable(executable); err != nil {
-		return nil, invalid(err)
+	return sources, nil
+}
+
+// provides reports whether a granted folder or one of the sources contains a program.
+func (f folderContent) provides(sources []bundle.Source, program string) bool {
+	name := nameInFolder(program)
+	inside := func(folder string) bool { return name == folder || strings.HasPrefix(name, folder+"/") }
+	if slices.ContainsFunc(f.grantedFolders(), inside) {
+		return true
 	}
-	return append(sources, bundle.Source{Name: name, Path: executable}), nil
+	return name == path.Clean(program) && slices.ContainsFunc(sources, func(s bundle.Source) bool {
+		if s.Name == "." {
+			_, err := os.Stat(path.Join(s.Path, name))
+			return err == nil
+		}
+		return inside(s.Name) && (s.Name != name || s.Path == "" || venv.Of(s.Path) == "")
+	})
 }
 
 func (f folderContent) grantedFolders() (names []string) {
@@ -141,7 +176,7 @@ func (f folderContent) checkGrants(entries []bundle.Entry) error {
 
 // same reports whether two tasks have the same attachments, without a look at the files.
 func (f folderContent) same(g folderContent) bool {
-	return f.program == g.program && f.command == g.command && f.stored == g.stored &&
+	return f.program == g.program && f.command == g.command && slices.Equal(f.scripted, g.scripted) && f.stored == g.stored &&
 		maps.Equal(f.shared, g.shared) && maps.EqualFunc(f.files, g.files, bytes.Equal) && slices.Equal(f.grants, g.grants)
 }
 
@@ -153,13 +188,21 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (attachme
 	if err := t.Program.checkCall(ctx, t.Call); err != nil {
 		return attachments{}, err
 	}
-	a, err := t.content().attachments(ctx)
+	content := t.content()
+	if msg.Id != "" { // a schedule has none. It must stay the same after a checkout of its files, and outlasts its workers
+		var err error
+		if content.attributes, err = c.keepsAttributes(ctx); err != nil {
+			return attachments{}, err
+		}
+	}
+	a, err := content.attachments(ctx)
 	a.addTo(msg)
 	return a, err
 }
 
 func (a attachments) addTo(msg *api.Submit) {
 	msg.Attached = a.message
+	a.askForAttributes(msg)
 	if msg.Kind == string(kinds.Command) {
 		msg.Work.Argv = commandLine(msg.Work.Argv, msg.Work.Argv[0])
 	}

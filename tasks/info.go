@@ -67,18 +67,24 @@ type Task struct {
 	// a task has no namespace. Programs and commands need feature level 3.
 	Program *Program
 	Argv    []string
-	// Command is the name of an executable and its arguments, instead of Source. No shell is involved. If
+	// Command is the name of an executable and its arguments, instead of Source. If
 	// the name is a relative path, such as ./simulate, that file travels with the task. Env has further
 	// environment variables. The result is the standard output: see CommandOutput.
 	Command []string
 	Env     map[string]string
+	// With Shell or Bash, Command is a script for /bin/sh or bash, whose programs with relative paths travel too.
+	// Bash stops at the first command or stage of a pipe that fails; docs/commands.md has the rules.
+	Shell, Bash bool
 	// Shared names files and folders of this machine that a program or command finds in its private
 	// folder, beside Files. Each key is a relative path there, and its value is the path here. The
-	// limit is MaxBundle bytes together.
+	// limit is MaxBundle bytes together. A folder travels without .farm, and without the .git at its top.
 	Shared map[string]string
 	// KeepFiles makes the files that a program or command creates in its folder a part of the result. See
 	// Client.SaveFiles. The task can then have at most one of Inputs.
 	KeepFiles bool
+	// KeepFailedFiles is KeepFiles, but a task that fails also keeps the files of its last attempt, which can be
+	// incomplete. It needs feature level 4.
+	KeepFailedFiles bool
 	// Grants are what a program or command needs outside its folder: "network", "read:NAME" or
 	// "write:NAME". The task waits while no worker's operator has granted all of them.
 	Grants []string
@@ -186,8 +192,8 @@ func (t *Task) parts(k *kinds.Kind) kinds.Parts {
 	}
 	return kinds.Code.If(t.Source != "") | kinds.Function.If(t.Call != "") | kinds.Namespace.If(t.Namespace != "") |
 		files.If(len(t.Files) > 0) | kinds.Batch.If(len(t.Inputs) > 0) | kinds.HandlerName.If(t.Handler != "") | kinds.Input.If(t.Input != nil) |
-		kinds.Executables.If(t.Program != nil) | kinds.Argv.If(len(t.Argv)+len(t.Command) > 0) | kinds.Env.If(len(t.Env) > 0) |
-		kinds.Bundles.If(len(t.Shared) > 0) | kinds.KeptFiles.If(t.KeepFiles) | kinds.Grants.If(len(t.Grants) > 0)
+		kinds.Executables.If(t.Program != nil) | kinds.Argv.If(len(t.Argv)+len(t.Command) > 0 || t.Shell || t.Bash) | kinds.Env.If(len(t.Env) > 0) |
+		kinds.Bundles.If(len(t.Shared) > 0) | kinds.KeptFiles.If(t.KeepFiles || t.KeepFailedFiles) | kinds.Grants.If(len(t.Grants) > 0)
 }
 
 // checkWork returns an error if the parts of the task do not suit its kind of work.
@@ -302,8 +308,10 @@ type Info struct {
 	// StdoutBytes and StderrBytes are the numbers of bytes that the attempt printed. 0: none, or
 	// not known.
 	StdoutBytes, StderrBytes int64
-	Error                    *TaskError // reason of the failure; nil in other states
-	Causes                   []string   // reason of each attempt that did not succeed
+	// StdoutEnd and StderrEnd are the last bytes of a stream that is cut, if a cell, program or command has failed.
+	StdoutEnd, StderrEnd string
+	Error                *TaskError // reason of the failure; nil in other states
+	Causes               []string   // reason of each attempt that did not succeed
 	// Earlier lists the attempts before the last one, the oldest first. Only Client.Get returns it.
 	// farm keeps 256 KiB of their output. Attempts that were lost with their worker or postponed
 	// are missing.
@@ -345,7 +353,9 @@ type Info struct {
 
 	Grants       []string // as in Task
 	CreatedBytes int64    // size of the created files with their names; 0 if it has kept none. See Client.SaveFiles
+	ReusedFrom   string   // task that has computed its result, if that is another one. See Map.Reuse
 	Discarded    string   // name of one file that it has created and lost, because it lacks KeepFiles; usually empty
+	Notice       string   // a sentence of the worker that the user should read once for each job; usually empty
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.
@@ -395,14 +405,16 @@ func newInfo(t *api.Task) *Info {
 		i.Missing = fmt.Sprintf("it is too large for a list: farm task show %s prints it", i.ID)
 	}
 	i.StdoutBytes, i.StderrBytes = int64(t.GetStdoutBytes()), int64(t.GetStderrBytes())
+	i.StdoutEnd, i.StderrEnd = endAfter(t.GetStdout(), t.GetStdoutEnd(), t.GetStdoutBytes()), endAfter(t.GetStderr(), t.GetStderrEnd(), t.GetStderrBytes())
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
 	i.Alone = t.GetAlone()
 	i.readTimes(t)
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())
+	i.ReusedFrom = t.GetReusedFrom()
 	i.Grants, i.created, i.CreatedBytes = grantsIn(t.GetNeeds()), t.GetFiles(), int64(t.GetFiles().GetSize())
-	i.Discarded = t.GetDiscarded()
+	i.Discarded, i.Notice = t.GetDiscarded(), t.GetNotice()
 	i.Labels, _ = label.SplitCapabilities(t.GetNeeds())
 	i.Handler = kinds.HandlerIn(t.GetNeeds())
 	if i.Queue != "" {
@@ -434,6 +446,12 @@ func newInfo(t *api.Task) *Info {
 		i.Earlier = append(i.Earlier, EarlierAttempt{int(e.GetAttempt()), string(e.GetStdout()), string(e.GetStderr()), newTaskError(i.ID, e.GetError()), newUsage(e.GetUsage())})
 	}
 	return i
+}
+
+// endAfter returns the end of a stream with total bytes, without those that its beginning has.
+func endAfter(beginning, end []byte, total uint64) string {
+	rest := total - min(uint64(len(beginning)), total)
+	return string(end[uint64(len(end))-min(uint64(len(end)), rest):])
 }
 
 func newTaskError(task string, e *api.TaskError) *TaskError {
@@ -482,17 +500,53 @@ type Job struct {
 	PeakMemory int64
 	// Kind is the kind of work of its tasks, as in Info. Call is their function or handler, and Command their
 	// command line with its placeholders, as a shell would read it. KeepFiles is as in Map. ProgramBytes and
-	// SharedBytes are the sizes of the executables and the shared files. These fields are empty for a
-	// job of cells, and in the list of Client.Jobs.
+	// SharedBytes are the sizes of the executables and the shared files. A job of cells has Kind and Call only
+	// after Client.InspectJob and Client.Jobs. The latter shortens a long Command.
 	Kind, Call, Command       string
 	Parameters                string // for a program: the names of Call's parameters with commas, if it has several
 	KeepFiles                 bool
 	ProgramBytes, SharedBytes int64
 	// Concurrency is the number of its tasks that can run at the same time, or 0 for any number. See Client.LimitJob.
 	Concurrency int
+	// Rate is the number of inputs that have lately ended in each second in which tasks of the job ran. It is 0 below feature level 4.
+	Rate float64
+	// Only Client.InspectJob and Client.Jobs fill the next three fields, and only with nodes that support feature level 4.
+	// StoredBytes is the size of its code and files, and of the inputs, results and files of its tasks. Equal data counts each
+	// time, although farm stores it once. Running is the number of its tasks that workers have.
+	StoredBytes int64
+	Running     uint64
+	Waiting     JobWait
+	// Folder is the folder in which the commands of a map with Here run. Unseen names the workers that have lately not
+	// seen it, and says why. Client.Jobs and Client.WaitJob can lack Unseen.
+	Folder, Unseen string
+	// StopAfter is as in Map, with 0 for no limit. Stopped is empty unless the farm has stopped the job, at this limit or
+	// because its fold could not begin. It is then a sentence with the reason. At the limit, StoppedAt is the position of
+	// the last failed input that counts. It can fall until the job has ended.
+	StopAfter int
+	Stopped   string
+	StoppedAt uint64
 
-	cancelling bool // the job is cancelled, but some of its tasks have not ended
+	// KeepFailedFiles is as in Map. Like KeepFiles, it is not set in the list of Client.Jobs.
+	KeepFailedFiles bool
+	// DiscardedFiles is the number of files that its inputs with a result have created and lost, because it lacks KeepFiles.
+	// MoreDiscarded means that there are others whose number is unknown. A farm counts them from feature level 4.
+	DiscardedFiles uint64
+	MoreDiscarded  bool
+
+	// Reuse is as in Map. Reused is the number of inputs among Done that have got the result of an earlier task.
+	Reuse  bool
+	Reused uint64
+
+	cancelling   bool // the job is cancelled, but some of its tasks have not ended
+	limitReached bool // StoppedAt is valid
+	beginFailed  bool // the task that begins the fold has failed
+	knowsInputs  bool // the job knows the positions of its inputs, and has some
+	here         *api.Here
+	attributes   bool // its files keep their modes and the order of their times
 }
+
+// Computed returns the number of inputs that have got their result by running.
+func (j *Job) Computed() uint64 { return j.Done - j.Reused }
 
 func newJob(j *api.Job) *Job {
 	job := &Job{ID: j.GetId(), By: j.GetBy(), State: j.GetState(), Total: j.GetTotal(), Spawned: j.GetSpawned(), Succeeded: j.GetSucceeded(), Failed: j.GetFailed(),
@@ -501,8 +555,16 @@ func newJob(j *api.Job) *Job {
 		CPUSeconds: float64(j.GetCpuMicros()) / 1e6, PeakMemory: j.GetPeakMemory(), Created: unixTime(j.GetCreated()), Finished: unixTime(j.GetFinished())}
 	job.Cancelled, job.FoldCancelled = j.GetCancelled(), j.GetFoldCancelled()
 	job.Concurrency = int(j.GetConcurrency())
+	job.DiscardedFiles, job.MoreDiscarded = j.GetDiscardedFiles(), j.GetMoreDiscarded()
+	job.StopAfter, job.Stopped, job.StoppedAt = int(j.GetStopAfter()), j.GetStopped(), j.GetStoppedAt()
+	job.limitReached, job.beginFailed, job.knowsInputs = j != nil && j.StoppedAt != nil, j.GetBeginFailed(), j.GetKnowsInputs()
+	job.Rate, job.StoredBytes, job.Running, job.Waiting = j.GetRate(), int64(j.GetStoredBytes()), j.GetRunning(), newJobWait(j.GetWaiting())
+	job.Reuse, job.Reused = j.GetReuses(), j.GetReused()
 	if s := j.GetSpec(); s != nil {
+		job.KeepFailedFiles = s.KeepFailedFiles
 		job.Kind, job.Call, job.Command = string(kinds.Of(s.Kind, s.Handler).Name), cmp.Or(s.Call, s.Handler), argv.Quote(s.Argv)
+		job.here, job.Folder, job.Unseen = s.Here, s.Here.GetFolder().GetPath(), j.GetUnseen()
+		job.attributes = s.FileAttributes
 		job.Parameters, job.KeepFiles = strings.Join(s.Parameters, ","), s.KeepFiles
 		job.ProgramBytes, job.SharedBytes = storedProgram(s.Attached.GetProgram()).Size(), int64(s.Attached.GetShared().GetSize())
 	}

@@ -39,16 +39,23 @@ type Map struct {
 	Program *Program
 	// Command, instead of Call, is a command line to run for each input, each time in a task of its own. {} stands
 	// for the input, and {NAME} for a member of an input that is an object; docs/commands.md lists all
-	// placeholders. With Shell, a shell runs the line, and inputs still stay text. Source and Strict are only
+	// placeholders. With Shell or Bash, a shell runs the line, and inputs still stay text. Source and Strict are only
 	// for the fold; without Source, FoldNamespace must have the function. Task describes Env and the results.
 	Command []string
 	Shell   bool
+	Bash    bool
 	Env     map[string]string
+	// Here runs each Command in the current folder of this process, with its search paths, home and locale. Only workers
+	// that see the same folder get the tasks. No file travels, so Shared and InputFiles only declare files. It needs
+	// feature level 4, and a file in the folder .farm-here until all inputs have succeeded. See docs/here.md.
+	Here bool
 	// Shared, KeepFiles and Grants are as in Task. The job stores the shared files once for all tasks. See
 	// ResultOptions for the kept files.
 	Shared    map[string]string
 	KeepFiles bool
 	Grants    []string
+	// KeepFailedFiles is as in Task, for each input.
+	KeepFailedFiles bool
 	// InputFiles, if not nil, returns the files that travel with an input of a program or command. Their paths
 	// are relative to InputDir, or to the current folder, and they have the same paths in the task's
 	// folder. Use InputIsPath if each input is the path of its file. Such a map reads all its inputs at the
@@ -57,6 +64,13 @@ type Map struct {
 	// With InputFiles or KeepFiles, each input has a task of its own.
 	InputFiles func(input json.RawMessage) ([]string, error) `json:"-"`
 	InputDir   string
+	// Supplied, if not nil, takes the place of this machine's files: the paths in Shared and of InputFiles must be
+	// its keys, and a program with a relative path must be in Shared. A server uses it for the files of its callers.
+	Supplied map[string]SuppliedFile `json:"-"`
+	// Reuse gives an input of a program or command the result and the files of a kept successful task of the same token
+	// that had the same work. Each input then has a task of its own. It needs feature level 4. See docs/jobs.md for
+	// what farm compares, and Job.Reused.
+	Reuse bool
 	// FoldNamespace and FoldCall, if set, name a namespace and a function of Source. farm calls the
 	// function in the namespace with each result, exactly once.
 	FoldNamespace string
@@ -72,7 +86,7 @@ type Map struct {
 	Continue bool
 	// Engine executes the code. See Task.Engine. An existing FoldNamespace keeps its own engine.
 	Engine string
-	// Args are named texts that the code can read.
+	// Args are named texts that the code can read, from feature level 4 on also that of the fold.
 	Args map[string]string
 	// Files are the files that the code of each task can read by name, with farm.ReadFile. The
 	// limit is MaxFiles bytes together. The job stores them once for all tasks. For a program or
@@ -86,6 +100,11 @@ type Map struct {
 	// it with the job, see Client.LimitJob. With 0, a new job has no limit and a continued one keeps its limit;
 	// NoLimit removes that. A limit needs feature level 4.
 	Concurrency int
+	// StopAfter stops the job when this many inputs have failed after their retries. The farm then cancels all inputs
+	// behind the last of them, lets the earlier ones finish, and ends the job as cancelled. With 0, a new job never
+	// stops and a continued one keeps its limit; NoLimit removes that. The map ends with ErrStopped. For
+	// MapRun.Submit, a limit needs feature level 4 and is at most MaxStopAfter.
+	StopAfter int
 	// Timeout and Retries apply to each input.
 	Timeout  time.Duration
 	Retries  int
@@ -127,7 +146,9 @@ type MapRun struct {
 	spec      Map
 	inputs    iter.Seq2[json.RawMessage, error]
 	submitted atomic.Int64
-	completed atomic.Int64
+	completed atomic.Int64 // inputs whose results have arrived
+
+	doneInFarm atomic.Int64 // inputs with a result, by the job's record
 }
 
 // Map prepares a map over inputs. Range over Results to execute it:
@@ -144,12 +165,19 @@ func (c *Client) Map(spec Map, inputs iter.Seq2[json.RawMessage, error]) *MapRun
 	if spec.ID == "" {
 		spec.ID = NewID()
 	}
+	spec.KeepFiles = spec.KeepFiles || spec.KeepFailedFiles
 	return &MapRun{ID: spec.ID, c: c, spec: spec, inputs: inputs}
 }
 
 // Progress returns the number of submitted inputs, and how many of them are done. After Submit,
 // done counts the inputs that the farm has accepted. Progress is safe for concurrent use.
-func (r *MapRun) Progress() (submitted, done int64) { return r.submitted.Load(), r.completed.Load() }
+func (r *MapRun) Progress() (submitted, done int64) {
+	done = r.done()
+	submitted = r.submitted.Load()
+	return submitted, min(done, submitted)
+}
+
+func (r *MapRun) done() int64 { return max(r.completed.Load(), r.doneInFarm.Load()) }
 
 // Fold waits until farm has folded every result, and returns the last task of the fold. Its value
 // is the result of the fold, which skips failed inputs. Call Fold after Results has ended without an
@@ -161,6 +189,8 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 		return nil, err
 	}
 	switch {
+	case job.Stopped != "":
+		return nil, r.c.whyStopped(ctx, job)
 	case job.State == "cancelled":
 		return nil, job.explain(fmt.Errorf("the fold of job %s lacks results: %w", r.ID, ErrCancelled))
 	case job.FoldFailed > 0 && job.FirstError != "":
@@ -182,7 +212,7 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 //
 // Results submits inputs ahead of the results that the loop has taken, but keeps few results in
 // memory. If the loop ends early, because of an error, the context or a break, Results cancels the
-// job. If this program dies, the job continues with the submitted inputs, but does not end. In both
+// job. If the context ends with ErrDetached or this program dies, the job continues with the submitted inputs. In all
 // cases a Map with the same ID and inputs continues it.
 func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 	return func(yield func(json.RawMessage, error) bool) {
@@ -197,8 +227,17 @@ func (r *MapRun) Results(ctx context.Context) iter.Seq2[json.RawMessage, error] 
 func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[InputResult, error] {
 	return func(yield func(InputResult, error) bool) {
 		m := newMapper(r)
-		m.keepInputs = true
-		if err := r.c.deliver(ctx, o, r.spec.KeepFiles, yield, m.execute); err != nil {
+		m.keepInputs, m.out = true, outFolders{dir: o.OutDir, exists: map[string]bool{}}
+		inputsEnded := false
+		err := r.c.deliver(ctx, r.ID, o, r.spec.KeepFiles, yield, func(ctx context.Context, yield func(inputEnd) bool) error {
+			err := m.execute(ctx, yield)
+			inputsEnded = err == nil
+			return err
+		})
+		if err != nil && inputsEnded && ctx.Err() != nil { // joined tasks can still run
+			err = m.abandon(ctx, err)
+		}
+		if err != nil {
 			yield(InputResult{}, &MapError{Job: r.ID, Err: err})
 		}
 	}
@@ -223,7 +262,8 @@ func (r *MapRun) Check(ctx context.Context) error {
 
 // Submit hands the whole map over to the farm. After a nil error every input is in a durable task,
 // and the job no longer needs this program. Follow it with Client.WaitJob, and read its results
-// with Client.JobResults. If Submit fails, it cancels the job.
+// with Client.JobResults. If Submit fails, it cancels the job, except as Results describes. It never waits
+// for a worker, from feature level 4 on. The error is ErrStopped if the job stops before it has all inputs.
 //
 // Submit does not see results, so Chunk 0 begins with small batches and lets them grow. While the
 // queue is full, Submit waits.
@@ -231,8 +271,7 @@ func (r *MapRun) Submit(ctx context.Context) (*Job, error) {
 	m := newMapper(r)
 	job, err := m.handOver(ctx)
 	if err != nil {
-		m.cancel(err)
-		return nil, &MapError{Job: r.ID, Err: err}
+		return nil, &MapError{Job: r.ID, Err: m.abandon(ctx, err)}
 	}
 	return job, nil
 }

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"farm/internal/work/argv"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
+	"farm/internal/work/shell"
 )
 
 // kind returns the kind of work of the map's tasks.
@@ -18,7 +20,7 @@ func (s *Map) kind() *kinds.Kind { return kindOf(s.Handler, s.Program, s.Command
 
 // singleInputs reports whether each input has a task of its own.
 func (s *Map) singleInputs() bool {
-	return !s.kind().Has(kinds.Batch) || s.KeepFiles || s.InputFiles != nil
+	return !s.kind().Has(kinds.Batch) || s.KeepFiles || s.InputFiles != nil || s.Reuse
 }
 
 // cellFiles returns the files that the cells of the map can read.
@@ -32,14 +34,18 @@ func (s *Map) cellFiles() map[string][]byte {
 // check returns an error if the fields contradict each other.
 func (s *Map) check() error {
 	k := s.kind()
-	parts := kinds.HandlerName.If(s.Handler != "") | kinds.Executables.If(s.Program != nil) | kinds.Argv.If(len(s.Command) > 0 || s.Shell) |
+	parts := kinds.HandlerName.If(s.Handler != "") | kinds.Executables.If(s.Program != nil) | kinds.Argv.If(len(s.Command) > 0 || s.Shell || s.Bash) |
 		kinds.Env.If(len(s.Env) > 0) | kinds.Bundles.If(len(s.Shared) > 0 || s.InputFiles != nil) | kinds.KeptFiles.If(s.KeepFiles) | kinds.Grants.If(len(s.Grants) > 0)
-	if err := k.Check(parts); err != nil {
+	if err := cmp.Or(k.Check(parts), checkShell(s.Command, s.Shell, s.Bash), s.checkHere()); err != nil {
 		return err
 	}
 	switch {
 	case s.Chunk < 0 || s.Chunk > MaxChunk:
 		return fmt.Errorf("it has the Chunk %d: use 0 to %d", s.Chunk, MaxChunk)
+	case s.Here && s.Supplied != nil:
+		return errors.New("a map with Here uses the files of this machine, so it cannot have Supplied")
+	case s.StopAfter < NoLimit:
+		return fmt.Errorf("it has the StopAfter %d: use a number of inputs, 0 or NoLimit", s.StopAfter)
 	case k.Has(kinds.Code):
 		return nil
 	case s.Program != nil:
@@ -56,14 +62,14 @@ func (s *Map) check() error {
 
 func (s *Map) checkProgram() error {
 	switch {
-	case len(s.Command) > 0 || s.Shell:
+	case len(s.Command) > 0:
 		return errors.New("a map has either a Program or a Command")
 	case s.Call == "":
 		return errors.New("a map of a program needs Call, the function to call for each input")
 	case s.FoldCall == "" && s.Source != "":
 		return errors.New("a map of a program has Source only for a fold")
 	case s.Chunk > 1 && s.singleInputs():
-		return fmt.Errorf("it has the Chunk %d, but each input with files has a task of its own: leave Chunk out", s.Chunk)
+		return fmt.Errorf("it has the Chunk %d, but each input with files or Reuse has a task of its own: leave Chunk out", s.Chunk)
 	}
 	return nil
 }
@@ -90,15 +96,34 @@ func (m *mapper) check(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := m.checkReuse(ctx); err != nil {
+		return err
+	}
 	if n := m.spec.Concurrency; n != 0 && n != NoLimit {
 		if err := m.c.checkConcurrency(ctx, n); err != nil {
 			return err
 		}
 	}
+	if m.spec.KeepFailedFiles {
+		if err := m.c.conn.CheckFailedFiles(ctx); err != nil {
+			return err
+		}
+	}
+	if err := m.askForRules(ctx); err != nil {
+		return err
+	}
 	if k := m.spec.kind(); k.Name != kinds.Cell {
 		return m.c.conn.CheckKind(ctx, k)
 	}
 	return nil
+}
+
+// askForRules sets farmHasRules, if that matters for the map.
+func (m *mapper) askForRules(ctx context.Context) (err error) {
+	if m.spec.StopAfter > 0 || m.spec.FoldCall != "" {
+		m.farmHasRules, err = m.c.conn.AtLevel(ctx, taskopts.JobRulesLevel)
+	}
+	return err
 }
 
 // load checks the map, and reads what it needs from this machine.
@@ -113,6 +138,9 @@ func (m *mapper) load(ctx context.Context) error {
 	if _, err := environment(s.Env); err != nil {
 		return err
 	}
+	if s.Here {
+		return m.loadHere(ctx)
+	}
 	err := s.Program.checkCall(ctx, s.Call)
 	if err != nil {
 		return err
@@ -122,9 +150,12 @@ func (m *mapper) load(ctx context.Context) error {
 			return err
 		}
 	}
-	content := folderContent{program: s.Program, shared: s.Shared, files: s.Files, grants: s.Grants}
+	if err := m.chooseAttributes(ctx); err != nil {
+		return err
+	}
+	content := folderContent{program: s.Program, shared: s.Shared, files: s.Files, grants: s.Grants, attributes: m.attributes, store: s.Supplied}
 	if s.Program == nil {
-		if m.template, content.command, err = parseTemplate(s.Command, s.Shell); err != nil {
+		if m.template, err = s.parseTemplate(&content); err != nil {
 			return err
 		}
 	}
@@ -154,10 +185,18 @@ func (m *mapper) jobSpec() *api.JobSpec {
 	spec := JobSpec{Source: m.source, Call: s.Call, FoldNamespace: s.FoldNamespace, FoldCall: s.FoldCall, FoldAnyOrder: s.FoldAnyOrder, Strict: s.Strict,
 		Files: s.cellFiles(), Engine: s.Engine}.message()
 	spec.Kind, spec.Handler, spec.Attached, spec.KeepFiles = s.kind().Stated(), s.Handler, m.attachments.message, s.KeepFiles
+	spec.KeepFailedFiles = s.KeepFailedFiles
 	spec.Parameters = s.Program.parameters(s.Call)
+	if s.FoldCall != "" && m.farmHasRules {
+		spec.FoldArgs = s.Args
+	}
+	spec.FileAttributes = m.attributes
 	spec.Argv = s.Command
 	if s.Shell {
 		spec.Argv = []string{argv.Shell, "-c", strings.Join(s.Command, " ")}
+	}
+	if s.Bash {
+		spec.Argv = shell.BashLine(strings.Join(s.Command, " "))
 	}
 	return spec
 }

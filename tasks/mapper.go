@@ -32,9 +32,10 @@ import (
 //	    cuts the other inputs into batches of batchSize, and submits them while flow has room. After the last
 //	    one it seals the job, which then needs no client.
 //	  - The receiver (mapresults.go) is the caller's goroutine. It awaits the oldest maxAwaited tasks, and
-//	    yields the results of the oldest one. It then makes room in flow, and adjusts batchSize (mapgrowth.go).
+//	    yields the results of the oldest one. It then makes room in flow.
 //
-// A fourth goroutine widens flow when workers join (mapslots.go). These rules always hold:
+// Each result that arrives adjusts batchSize and flow (mapgrowth.go). Two further goroutines do that when workers join
+// (mapslots.go), and when tasks end that the receiver does not await yet (mapfollow.go). These rules always hold:
 //
 //   - The tasks in awaited and sent are in the order of their inputs, and have no gaps. If farm divides a
 //     task, its rest becomes the first element of awaited.
@@ -42,7 +43,8 @@ import (
 //     submitter never waits for the receiver anywhere else.
 //   - The results of at most maxAwaited tasks are requested at once. The others stay in the farm, so a slow
 //     consumer costs the client little memory.
-//   - A map that ends early cancels its job, unless the job belongs to another map.
+//   - A map that ends early cancels its job, unless the job belongs to another map, the farm has stopped it, or
+//     the map was detached (mapstop.go).
 //
 // MapRun.Submit has no receiver and no flow (handOver). MapRun.Check only compares the inputs with those
 // of the job (compareWithJob). Inputs with files have a submitter of their own (mapfiles.go).
@@ -54,12 +56,24 @@ type mapper struct {
 	chunk      int          // fixed number of inputs in a batch, or 0
 	maxAwaited int          // number of tasks whose results may be awaited at once
 	keepInputs bool         // each result has its input
+	out        outFolders   // has no dir unless the map writes the created files
+
+	newFold  bool              // the map has a fold, and its job did not exist
+	received []*api.InputRange // inputs of the job when it was opened, if it knows them
+	refused  atomic.Bool       // the job has stopped, and takes no more inputs
 
 	// check and load set these fields.
-	source      string         // cell of the job, or of its fold
-	template    *argv.Template // of a command
-	attachments attachments    // of the job
-	files       *inputFiles    // nil without Map.InputFiles
+	farmHasRules bool           // the farm has taskopts.JobRulesLevel; it is only asked for maps that need that
+	source       string         // cell of the job, or of its fold
+	template     *argv.Template // of a command
+	attachments  attachments    // of the job
+	files        *inputFiles    // nil without Map.InputFiles
+	declared     []byte         // with Here and Reuse: hash of the files of all inputs
+	attributes   bool           // the files keep their modes and the order of their times
+
+	// openJob sets these fields with Map.Here.
+	here       *api.Here
+	folderNeed string
 
 	batchSize atomic.Int64 // intended number of inputs in a batch
 
@@ -77,18 +91,8 @@ type mapper struct {
 	found       bool      // the job already has the task of the current batch
 	pages       *mapPages // finds these tasks if there are many; can be nil
 
-	// Only the goroutine that yields results uses these fields.
-	awaited        []*mapTask
-	trials         bool // the map can choose large batches, see package batches
-	adaptedAt      time.Time
-	adaptedCount   int64         // completed inputs at the time adaptedAt
-	consumerTime   time.Duration // time that the consumer has used since adaptedAt
-	roundTasks     int           // tasks whose results were yielded since adaptedAt
-	roundInputs    int           // number of inputs that roundTook covers
-	roundTook      time.Duration // time that workers have reported for the tasks since adaptedAt
-	rightRounds    int           // how often in a row the batch size was right
-	yieldedResults int64         // number of yielded results, and in yieldedBytes their size
-	yieldedBytes   int64
+	awaited []*mapTask // only the goroutine that yields results uses it
+	growth  growth
 
 	flow     *flow
 	sent     chan *mapTask // submitted tasks in the order of their inputs
@@ -96,7 +100,7 @@ type mapper struct {
 }
 
 func newMapper(r *MapRun) *mapper {
-	m := &mapper{MapRun: r, source: r.spec.Source, sent: make(chan *mapTask, maxAhead), allTaken: make(chan struct{})}
+	m := &mapper{MapRun: r, source: r.spec.Source, allTaken: make(chan struct{})}
 	m.chunk = r.spec.Chunk
 	if r.spec.singleInputs() {
 		m.chunk = 1
@@ -132,9 +136,17 @@ func mapTaskID(job string, first uint64) string { return fmt.Sprintf("%s.%d", jo
 
 // execute runs the map, and cancels its job if that does not end on its own.
 func (m *mapper) execute(ctx context.Context, yield func(inputEnd) bool) error {
-	finished, err := m.run(ctx, yield)
-	if !finished {
-		m.cancel(err)
+	count := &failureCount{mapper: m, yield: yield}
+	finished, err := m.run(ctx, func(x inputEnd) bool { return count.pass(ctx, x) })
+	if finished {
+		m.removeMarks(ctx)
+		return err
+	}
+	if !count.byFarm {
+		err = m.abandon(ctx, err)
+	}
+	if count.stopped != nil && !count.left {
+		return count.stopped
 	}
 	return err
 }
@@ -145,15 +157,17 @@ func (m *mapper) run(ctx context.Context, yield func(inputEnd) bool) (finished b
 	if err := m.prepare(ctx); err != nil {
 		return true, err // the job does not exist yet
 	}
-	if err := m.openOrResume(ctx); err != nil {
+	if err := m.openOrResume(ctx, true); err != nil {
 		return false, err
 	}
-	m.flow, m.trials = newFlow(m.maxAwaited), m.suitsTrials(ctx)
+	m.flow, m.sent = newFlow(m.maxAwaited), make(chan *mapTask, maxUnread)
+	m.growth.trials, m.growth.round.begun = m.suitsTrials(ctx), time.Now()
 	ctx, cancel := context.WithCancel(ctx)
 	var sender sync.WaitGroup
 	var sendErr error
 	var counter sync.WaitGroup
 	counter.Go(func() { m.followSlots(ctx) })
+	counter.Go(func() { m.followJob(ctx) })
 	sender.Go(func() {
 		sendErr = m.submitAll(ctx)
 		close(m.sent)
@@ -187,10 +201,15 @@ func (m *mapper) run(ctx context.Context, yield func(inputEnd) bool) (finished b
 
 // handOver submits all inputs without a look at results, and seals the job.
 func (m *mapper) handOver(ctx context.Context) (*Job, error) {
+	if m.spec.StopAfter > 0 {
+		if err := m.c.checkStopAfter(ctx, m.spec.StopAfter); err != nil {
+			return nil, err
+		}
+	}
 	if err := m.prepare(ctx); err != nil {
 		return nil, err
 	}
-	if err := m.openOrResume(ctx); err != nil {
+	if err := m.openOrResume(ctx, false); err != nil {
 		return nil, err
 	}
 	if err := m.handOverAll(ctx); err != nil {
@@ -199,17 +218,24 @@ func (m *mapper) handOver(ctx context.Context) (*Job, error) {
 	return m.sealJob(ctx)
 }
 
-// initFold executes the program in the fold's namespace, so that its variables have their initial
+// initFold lets the farm execute the program in the fold's namespace, so that its variables have their initial
 // values. If the map continues an earlier one with the same ID, initFold changes nothing.
 func (m *mapper) initFold(ctx context.Context) error {
-	if m.spec.FoldNamespace == "" || m.spec.Continue || m.source == "" && m.template != nil {
+	resets := !m.spec.Continue && (m.source != "" || m.template == nil)
+	if m.spec.FoldNamespace == "" || !resets && !m.farmHasRules {
 		return nil
 	}
 	switch job, err := m.c.Job(ctx, m.ID); {
-	case err == nil && job.Total > 0: // the ID of the task below protects the variables only as long as farm keeps that task
-		return m.c.checkFoldAlone(ctx, job, job.Incomplete != "" || job.resumable())
-	case err != nil && !errors.Is(err, ErrNotFound):
+	case errors.Is(err, ErrNotFound):
+		m.newFold = true
+		m.dropFailedBegin(ctx)
+	case err != nil:
 		return err
+	case resets && job.Total > 0: // the ID of the task below protects the variables only as long as farm keeps that task
+		return m.c.checkFoldAlone(ctx, job, job.Incomplete != "" || job.resumable())
+	}
+	if !resets {
+		return nil
 	}
 	engine := m.spec.Engine
 	if engine != "" { // a namespace with content keeps its own engine
@@ -221,33 +247,59 @@ func (m *mapper) initFold(ctx context.Context) error {
 			engine = ""
 		}
 	}
-	begin := beginID(m.ID)
-	_, err := m.c.Run(ctx, Task{ID: begin, Namespace: m.spec.FoldNamespace, Source: m.source, Engine: engine, Args: m.spec.Args, Files: m.spec.cellFiles(), Timeout: m.spec.Timeout})
+	begin := Task{ID: beginID(m.ID), Namespace: m.spec.FoldNamespace, Source: m.source, Engine: engine, Args: m.spec.Args, Files: m.spec.cellFiles(), Timeout: m.spec.Timeout}
+	if m.farmHasRules { // the job waits for the task
+		_, err := m.c.Submit(ctx, begin)
+		return err
+	}
+	_, err := m.c.Run(ctx, begin)
 	if failed := (*TaskError)(nil); errors.As(err, &failed) {
-		_ = m.c.Drop(ctx, begin) // so that a map with the same ID can start with corrected code
+		_ = m.c.Drop(ctx, begin.ID) // so that a map with the same ID can start with corrected code
 	}
 	return err
 }
 
+// dropFailedBegin removes an unsuccessful task that was to begin the fold of an earlier job with the map's ID. It would stop the new job.
+func (m *mapper) dropFailedBegin(ctx context.Context) {
+	if !m.farmHasRules {
+		return
+	}
+	if i, err := m.c.Get(ctx, beginID(m.ID)); err == nil && (i.State == Failed || i.State == Cancelled) {
+		_ = m.c.Drop(ctx, i.ID) // otherwise the job reports the failure
+	}
+}
+
 // openJob creates the job, or finds the existing one to continue.
-func (m *mapper) openJob(ctx context.Context) error {
-	job, err := m.c.openJob(ctx, m.ID, m.jobSpec(), m.attachments.parcels)
+func (m *mapper) openJob(ctx context.Context) (err error) {
+	if m.spec.Here {
+		m.job, err = m.openJobHere(ctx)
+	} else {
+		m.job, err = m.c.openJob(ctx, m.ID, m.jobSpec(), m.attachments.parcels)
+	}
 	if err != nil {
 		return err
 	}
-	m.job = job
+	if err := m.checkReceived(ctx); err != nil {
+		return err
+	}
 	if _, err := m.countSlots(ctx); err != nil {
 		return err
 	}
 	m.maxAwaited = min(max(windowPerSlot*int(m.slots.Load()), minWindow), maxWindow)
-	m.adaptedAt = time.Now()
 	return nil
 }
 
-// openOrResume is like openJob, but it also sets the limit, and resumes a cancelled job if the farm can do that.
-func (m *mapper) openOrResume(ctx context.Context) error {
+// openOrResume is like openJob, but it also sets the limits, and resumes a cancelled job if the farm can do that. yields
+// reports whether the map yields the results.
+func (m *mapper) openOrResume(ctx context.Context, yields bool) error {
 	if err := m.openJob(ctx); err != nil {
 		return err
+	}
+	if err := m.limitFailures(ctx, yields); err != nil {
+		return err
+	}
+	if m.job.beginFailed && m.newFold { // the task of this map has failed, so there is nothing to resume
+		return ErrCancelled
 	}
 	if err := m.limitJob(ctx); err != nil || !m.job.resumable() {
 		return err

@@ -36,6 +36,15 @@ func (c *allowance) chooseSandbox(a Allowance) error {
 	return c.grants.CheckPlain()
 }
 
+// hereOwner returns the token whose commands may leave the sandbox if they could not create files in the folder of their
+// client, or nil. There is none if the operator has asked for protection that only the sandbox gives.
+func (c *allowance) hereOwner(a Allowance) *runner.Plain {
+	if a.SandboxOptionalFor == "" || c.plain != nil || a.conceals() || c.grants.CheckPlain() != nil {
+		return nil
+	}
+	return &runner.Plain{Owner: a.SandboxOptionalFor}
+}
+
 // checkKind returns an error if this system cannot run a kind in the chosen way.
 func (c *allowance) checkKind(kind kinds.Name) error {
 	if c.plain != nil {
@@ -60,10 +69,14 @@ func (c *allowance) checkOpen() error {
 
 // capabilities returns those of the grants, and the one that shows a worker without the sandbox.
 func (c *allowance) capabilities() []string {
-	if c.plain == nil {
-		return c.grants.Capabilities()
+	list := c.grants.Capabilities()
+	if len(c.kinds) > 0 { // the leader adds this only for worker machines, but the worker of a node needs it too
+		list = append(list, kinds.LevelCapability(kinds.AttributesLevel))
 	}
-	return append(c.grants.Capabilities(), kinds.NoSandboxCapability(c.plain.Owner))
+	if c.plain != nil {
+		list = append(list, kinds.NoSandboxCapability(c.plain.Owner))
+	}
+	return list
 }
 
 // warnOfPlain logs one line if the work runs without the sandbox.

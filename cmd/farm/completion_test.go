@@ -25,7 +25,7 @@ func TestCommandLineCompletions(t *testing.T) {
 		"su":                        "submit",
 		"jo":                        "job",
 		"__":                        "",
-		"job ":                      "list show wait results failures retry cancel",
+		"job ":                      "list show wait results failures retry cancel remove",
 		"job w":                     "wait",
 		"job wait ":                 "j2 j1",
 		"task wait --t":             "--timeout",

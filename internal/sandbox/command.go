@@ -23,10 +23,25 @@ type Command struct {
 	// Argv is the command line. A name without a slash is searched in the PATH of Env, and a relative
 	// path begins at the working directory.
 	Argv, Env []string
-	// Folders are the command's own. The first one is its working directory.
-	Folders        []string
+	// Folders are the command's own. The first one is its working directory, unless Dir names another one.
+	Folders []string
+	Dir     string
+	// MustCreate makes Start return a *ClosedError if the command could not create files directly in Dir.
+	MustCreate bool
+	// Lock, unless it is nil, stays open until the last process has ended. The command inherits it as descriptor 3,
+	// unless the file is read-only for commands.
+	Lock *os.File
+
 	Grants         Grants        // those that the task has asked for
 	Stdout, Stderr *os.File      // nil discards the output; standard input is empty
 	Memory         int64         // limit of Usage.Memory in bytes; 0: none
 	Grace          time.Duration // time between SIGTERM and SIGKILL
+	Linger         Linger
+}
+
+// Linger is the time that the other processes of a command get when the first one has ended. They can still be writing its
+// output, as a compressor does. The zero value stops them at once.
+type Linger struct {
+	Idle time.Duration // they are stopped after this time without much use of the processor
+	Most time.Duration // and at the latest after this one
 }

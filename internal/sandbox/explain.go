@@ -49,6 +49,7 @@ const (
 type confinement struct {
 	protection
 	access confine.Access
+	dir    string // working directory
 }
 
 // Explain returns a sentence for each way in which the sandbox has, or may have, changed what the command does.
@@ -113,8 +114,11 @@ func (c confinement) ruleFor(line string) string {
 	words := strings.FieldsFunc(line, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("'\"`‘’:,()", r) })
 	words = words[1:min(len(words), maxSuspects)] // the first one names the tool
 	for _, path := range slices.Backward(words) {
+		if slices.ContainsFunc(denials, func(d string) bool { return slices.Contains(strings.Fields(d), strings.ToLower(path)) }) {
+			continue // as a path, it would be a new entry of the working directory
+		}
 		if !filepath.IsAbs(path) {
-			path = filepath.Join(c.access.Own[0], path)
+			path = filepath.Join(c.dir, path)
 		}
 		if rule := c.ruleAt(realPath(path)); rule != "" {
 			return rule

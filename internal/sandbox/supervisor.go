@@ -19,17 +19,21 @@ import (
 
 // order is a message to a supervisor. It ignores Stop and Kill if no command runs.
 type order struct {
-	Run        *run // comes with the descriptors of standard output and standard error
+	Run        *run // comes with the descriptors of standard output, standard error and any lock
 	Stop, Kill bool
 
 	output [2]int
+	lock   int
 }
 
 // run is a Command without its files.
 type run struct {
 	Argv, Env, Folders []string
+	Dir                string // working directory
+	HasLock, PassLock  bool   // there is a Command.Lock, and the command inherits it
 	Memory             int64
 	Grace              time.Duration
+	Linger             Linger
 	Access             confine.Access
 }
 
@@ -37,8 +41,10 @@ type run struct {
 type news struct {
 	Usage       Usage
 	HiddenBytes int64
+	Lingers     bool // the first process has ended before the others
 	Ended       bool // no process is left, and the next fields are valid
 	Status      syscall.WaitStatus
+	CutShort    bool
 	Exceeded    limit
 	Fault       fault
 	Effects     confine.Effects
@@ -139,6 +145,9 @@ func (s *supervisor) receiveOrders() {
 		if o.Run != nil {
 			o.output = [2]int{s.link.take(), s.link.take()}
 		}
+		if o.Run != nil && o.Run.HasLock {
+			o.lock = s.link.take()
+		}
 		s.orders <- o
 	}
 }
@@ -148,6 +157,7 @@ type running struct {
 	*run
 	family    family
 	output    [2]int
+	lock      int           // valid with HasLock
 	started   chan struct{} // closed when the first process exists, or cannot start
 	lingering chan struct{} // closed if the first process has ended before the others
 	gone      chan struct{} // closed when all have ended, and the next two fields are valid
@@ -159,13 +169,15 @@ type running struct {
 
 // run runs a command and reports its end. It returns false if the supervisor must end.
 func (s *supervisor) run(o order) (goOn bool) {
-	r := &running{run: o.Run, family: s.family, output: o.output, started: make(chan struct{}), lingering: make(chan struct{}), gone: make(chan struct{})}
+	r := &running{run: o.Run, family: s.family, output: o.output, lock: o.lock, started: make(chan struct{}), lingering: make(chan struct{}), gone: make(chan struct{})}
 	s.begin(r)
 	var last news
-	var grace <-chan time.Time
+	var grace, patience <-chan time.Time
+	var rest remainder
 	stop := func(limit time.Duration) {
 		<-r.started
 		if grace == nil {
+			last.CutShort = last.Lingers
 			s.terminate()
 		} else if limit >= r.Grace {
 			return
@@ -186,8 +198,14 @@ func (s *supervisor) run(o order) (goOn bool) {
 		case <-r.gone:
 			last.Ended = true
 		case <-lingering:
-			lingering = nil
-			stop(r.Grace)
+			lingering, last.Lingers = nil, true
+			rest = remainder{Linger: r.Linger, since: time.Now(), cpu: last.Usage.CPU}
+			patience = time.After(r.Linger.Idle)
+		case <-patience:
+			patience = rest.extend(last.Usage.CPU)
+			if patience == nil {
+				stop(r.Grace)
+			}
 		case <-grace:
 			kill()
 		case <-s.orphaned:
@@ -218,6 +236,24 @@ func (s *supervisor) run(o order) (goOn bool) {
 	last.Status, last.Fault = r.status, faultOf(r.err)
 	s.finish(&last)
 	return goOn && s.link.send(last) == nil
+}
+
+// remainder has the times of the processes that a command has left.
+type remainder struct {
+	Linger
+	since time.Time
+	cpu   time.Duration // of the command, at the start of the present period
+}
+
+// extend returns the end of a further period for processes that have worked in the last one, and otherwise nil.
+func (m *remainder) extend(cpu time.Duration) <-chan time.Time {
+	const workShare = 20 // a server that only polls uses less than this part of the time
+	worked, left := cpu-m.cpu > m.Idle/workShare, m.Most-time.Since(m.since)
+	m.cpu = cpu
+	if !worked || left <= 0 {
+		return nil
+	}
+	return time.After(min(m.Idle, left))
 }
 
 // beyondOwnPeak returns the peak memory that the kernel reports for a child. A child inherits the peak of this process,
@@ -252,6 +288,9 @@ func (s *supervisor) measure(r *running, n *news) {
 // live starts the command, and reaps its processes.
 func (r *running) live() {
 	defer close(r.gone)
+	if r.HasLock {
+		defer func() { _ = unix.Close(r.lock) }()
+	}
 	first, err := 0, r.err
 	if err == nil {
 		first, err = r.start()
@@ -276,12 +315,15 @@ func (r *running) count(used *syscall.Rusage) {
 }
 
 func (r *running) start() (pid int, err error) {
-	if min(r.output[0], r.output[1]) < 0 {
-		return 0, errors.New("the supervisor has not received the descriptors for the output")
+	if min(r.output[0], r.output[1], r.lock) < 0 {
+		return 0, errors.New("the supervisor has not received the descriptors of the command")
 	}
-	attr := &syscall.ProcAttr{Dir: r.Folders[0], Env: r.Env, Files: []uintptr{0, uintptr(r.output[0]), uintptr(r.output[1])},
+	attr := &syscall.ProcAttr{Dir: r.Dir, Env: r.Env, Files: []uintptr{0, uintptr(r.output[0]), uintptr(r.output[1])},
 		Sys: childAttr(unix.SIGKILL)}
 	attr.Sys.Setpgid = true
+	if r.PassLock {
+		attr.Files = append(attr.Files, uintptr(r.lock))
+	}
 	var denied error
 	for _, path := range r.candidates() {
 		err = whileBusy(func() (err error) { pid, err = syscall.ForkExec(path, r.Argv, attr); return err })
@@ -311,7 +353,7 @@ func (r *running) candidates() (paths []string) {
 	}
 	for _, dir := range filepath.SplitList(search) {
 		if !filepath.IsAbs(dir) {
-			dir = filepath.Join(r.Folders[0], dir)
+			dir = filepath.Join(r.Dir, dir)
 		}
 		var st unix.Stat_t
 		if path := dir + "/" + name; unix.Stat(path, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFREG {

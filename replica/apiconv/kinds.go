@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/work/argv"
+	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/scheduler"
@@ -28,11 +29,13 @@ func checkKind(s *api.Submit) error {
 	k := kinds.Of(s.Kind, w.Handler)
 	err := k.Check(kinds.Code.If(w.Source != "" || w.Set != nil) | kinds.Function.If(w.Call != "") | kinds.Namespace.If(s.Namespace != "") |
 		kinds.Files.If(len(w.Files) > 0) | kinds.Batch.If(len(w.Inputs) > 0) | kinds.HandlerName.If(w.Handler != "") | kinds.Input.If(len(w.Input) > 0) |
-		kinds.Argv.If(len(w.Argv) > 0) | kinds.Env.If(len(w.Env) > 0) | kinds.KeptFiles.If(w.KeepFiles) | kinds.Grants.If(len(kinds.GrantsIn(s.Needs)) > 0) |
+		kinds.Argv.If(len(w.Argv) > 0) | kinds.Env.If(len(w.Env) > 0) | kinds.KeptFiles.If(w.KeepFiles || w.KeepFailedFiles) | kinds.Grants.If(len(kinds.GrantsIn(s.Needs)) > 0) |
 		attachedParts(s.Attached) | k.Needs&kinds.Executables) // only the scheduler knows whether the task inherits a program
 	switch {
 	case err != nil:
 		return err
+	case kinds.FolderIn(s.Needs) != "" && (k.Name != kinds.Command || s.Job == ""):
+		return errors.New("only the commands of a job can run in the folder of their client")
 	case w.Handler != "":
 		return names.Name.Check("handler name", w.Handler)
 	case kinds.Hosted(s.Needs):
@@ -53,6 +56,10 @@ func checkProcess(k *kinds.Kind, s *api.Submit) error {
 	switch w := s.Work; {
 	case len(w.Inputs) > 1 && (w.KeepFiles || s.Attached.GetInput() != nil):
 		return fmt.Errorf("the task has %d inputs, but one with input files or output files can have only one", len(w.Inputs))
+	case w.KeepFailedFiles && !slices.Contains(s.Needs, kinds.LevelCapability(scheduler.AccountedFiles)):
+		return fmt.Errorf("a task that keeps the files of a failure must need %s", kinds.LevelCapability(scheduler.AccountedFiles))
+	case len(w.Folders) > argv.MaxFolders:
+		return fmt.Errorf("the task names %d folders, the limit is %d", len(w.Folders), argv.MaxFolders)
 	case !k.Has(kinds.Executables):
 		return cmp.Or(argv.Check(w.Argv), argv.CheckEnv(w.Env))
 	case w.Call != "" && len(w.Argv) > 0:
@@ -82,6 +89,12 @@ func checkJobKind(spec *api.JobSpec, level uint64) error {
 	switch err := k.CheckLevel(level); {
 	case err != nil:
 		return err
+	case spec.Here != nil && level < scheduler.ClientFolders:
+		return here.ErrLevel
+	case spec.Here != nil && k.Name != kinds.Command:
+		return errors.New("only commands can run in the folder of their client")
+	case spec.Here != nil:
+		return cmp.Or(here.Check(spec.Here), k.Check(parts))
 	case k.Name == kinds.Cell && spec.Handler == "":
 	case level < scheduler.StatedKinds:
 		return fmt.Errorf("a job of the kind %s needs feature level %d, but the farm has level %d: upgrade all nodes", k.Name, scheduler.StatedKinds, level)

@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
+	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
@@ -76,6 +77,9 @@ func OperationOf(c *api.Call) *Operation {
 	case *api.Call_LimitJob:
 		return limitJob(op.LimitJob)
 	case *api.Call_ListMapTasks:
+		if op.ListMapTasks.GetCheck() {
+			return &Operation{Reply: checkMapTasks(op.ListMapTasks)}
+		}
 		return &Operation{Reply: listMapTasks(op.ListMapTasks)}
 	case *api.Call_ListFailures:
 		return &Operation{Reply: listFailures(op.ListFailures)}
@@ -165,6 +169,15 @@ func listTasks(q *api.ListTasks) View {
 
 // ---- jobs ----
 
+// Unseen returns the field of that name for a job with its work.
+func Unseen(s *scheduler.State, j *api.Job) string {
+	h := j.Spec.GetHere()
+	if h == nil {
+		return ""
+	}
+	return scheduler.WhyUnseen(s, here.Need(j.Id, h))
+}
+
 // ShowJob returns a view of a job.
 func ShowJob(id string) View {
 	return func(s *scheduler.State) *api.Reply {
@@ -172,7 +185,9 @@ func ShowJob(id string) View {
 		if j == nil {
 			return Failure(api.Code_NOT_FOUND, "there is no job %s", id)
 		}
-		return &api.Reply{Result: &api.Reply_Job{Job: JobWithWork(j)}}
+		v := JobWithWork(j)
+		v.Unseen = Unseen(s, v)
+		return &api.Reply{Result: &api.Reply_Job{Job: v}}
 	}
 }
 
@@ -226,7 +241,21 @@ func limitJob(q *api.LimitJob) *Operation {
 		if s.Level < scheduler.JobLimits { // the command would stop the nodes of earlier releases
 			return nil, taskopts.ErrConcurrencyLevel
 		}
+		if q != nil && q.StopAfter != nil {
+			return &scheduler.LimitFailures{ID: q.Id, StopAfter: *q.StopAfter}, nil
+		}
 		return &scheduler.LimitJob{ID: q.GetId(), Concurrency: q.GetConcurrency()}, nil
+	}}
+}
+
+// RemoveJob returns the operation that begins the removal of a job. Its reply is due when scheduler.BeingRemoved is false.
+func RemoveJob(id string) *Operation {
+	reply := func(*scheduler.State) *api.Reply { return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{Id: id}}} }
+	return &Operation{Reply: reply, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
+		if s.Level < scheduler.RemovedJobs { // the command would stop the nodes of earlier releases
+			return nil, taskopts.ErrRemovalLevel
+		}
+		return &scheduler.RemoveJob{ID: id}, nil
 	}}
 }
 

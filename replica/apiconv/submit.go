@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -45,11 +46,27 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 	return c, nil
 }
 
-// AddSpan adds the positions of the task's inputs to the command. Only a job that folds its results
-// in the order of the inputs needs them. j is the job of the task, or nil.
+// AddSpan adds the positions of the task's inputs to the command, if its job folds results in the order of the
+// inputs. j is the job of the task, or nil.
 func AddSpan(c *scheduler.Submit, work *api.Work, j *scheduler.Job) {
+	if j != nil && j.Ordered {
+		setSpan(c, work)
+	}
+}
+
+// AddMapSpan is like AddSpan, but from the level JobRules it adds the positions to the task of any map.
+func AddMapSpan(s *scheduler.State, c *scheduler.Submit, work *api.Work) {
+	j := s.Job(c.Job)
+	if j != nil && s.Level >= scheduler.JobRules && strings.HasPrefix(c.ID, c.Job) {
+		setSpan(c, work)
+		return
+	}
+	AddSpan(c, work, j)
+}
+
+func setSpan(c *scheduler.Submit, work *api.Work) {
 	n := len(mapInputs(work))
-	if j == nil || !j.Ordered || n == 0 {
+	if n == 0 {
 		return
 	}
 	if c.Options == nil {

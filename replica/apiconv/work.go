@@ -71,7 +71,7 @@ func workView(t *scheduler.TaskRecord, job *scheduler.Job) (*api.TaskWork, error
 	case !kindOf(t.Options).Has(kinds.Code):
 		spec.Files = nil // they are for the fold
 	case t.FoldOf != "":
-		v.Kind, w.Source, w.Call = "fold", spec.Source, spec.FoldCall
+		v.Kind, w.Source, w.Call, w.Args = "fold", spec.Source, spec.FoldCall, spec.FoldArgs
 	case w.Call != "":
 		v.Kind, w.Source = "call", cmp.Or(w.Source, spec.Source)
 	}
@@ -100,6 +100,7 @@ func listMapTasks(q *api.ListMapTasks) View {
 		for ; t != nil && first-q.First < uint64(q.Inputs) && len(list.Tasks) < MaxListed && size < MaxListBytes; t, work = mapTask(s, q.Job, first) {
 			v := Task(t)
 			v.Inputs, v.First, v.Stdout, v.Stderr = work.Inputs, first, nil, nil
+			v.StdoutEnd, v.StderrEnd = nil, nil
 			list.Tasks = append(list.Tasks, v)
 			first, size = first+uint64(len(work.Inputs)), size+len(t.Body)+len(t.Outcome)+len(v.Files.GetHashes())+len(v.LargeResult.GetHashes())
 		}

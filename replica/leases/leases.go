@@ -380,7 +380,7 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	}
 	cmd := &scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
 		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, InputsDone: c.Done,
-		Usage: apiconv.ReportedUsage(c.Usage)}
+		Usage: apiconv.ReportedUsage(c.Usage), Discarded: apiconv.Discarded(c)}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
 	}
@@ -502,8 +502,9 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.Last = t.Failures >= t.Retries
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
 	a.MayBlameWorker = s.Level >= scheduler.SickWorkers
+	a.MayCheckpointFiles = s.Level >= scheduler.CheckpointFiles && isProgram(t)
 	if t.Options != nil {
-		a.Kind = t.Options.Work
+		a.Kind, a.Folder = t.Options.Work, kinds.FolderIn(t.Options.Needs)
 		if a.Kind != "" {
 			a.Attached, a.By, a.Grants = apiconv.Attachments(t.Options.Attached), t.By, kinds.GrantsIn(t.Options.Needs)
 		}
@@ -520,7 +521,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		}
 	}
 	if t.FoldOf != "" {
-		a.Fold = true
+		a.Fold, a.Work = true, apiconv.FoldWork(s, t)
 		var o api.Outcome
 		switch from := s.InputOf(t, t.FoldOf); {
 		case from == nil:
@@ -529,6 +530,9 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		case proto.Unmarshal(from.Outcome, &o) == nil:
 			if valueIsResult(s, from) {
 				o.Results = [][]byte{plainjson.OrNull(o.Value)}
+				if from.ReusedFrom() != "" { // the command may have run in a job without a fold
+					o.ResultType = argv.OutputType
+				}
 			}
 			transfer.FoldInputs(a, &o)
 		}

@@ -20,30 +20,90 @@ type Source struct {
 	Path    string
 	Content []byte // of the file, if Path is empty
 	Name    string // in the bundle; "." puts the content of a folder at the top
+	// Project leaves out .git at the top of a folder, and the data of local farms, which has keys, at any depth.
+	Project bool
+	// Section, if not nil, is the file instead of Path and Content. Executable is its kind.
+	Section    *io.SectionReader
+	Executable bool
 }
 
 // List is a bundle whose files are still on disk.
 type List struct {
-	index Index
-	files []scanned // for each entry
+	index   Index
+	files   []scanned // for each entry
+	omitted []string
 }
 
 // scanned is a file or an empty folder as Scan has found it.
 type scanned struct {
 	Entry
 	path    string
+	mode    fs.FileMode // 0 unless it is a file on disk
 	version version
-	content []byte // if path is empty
+	content []byte            // if path is empty
+	section *io.SectionReader // instead of content; can be nil
 }
 
 // Scan lists files and the content of folders, without reading the files. It follows links. It refuses
 // special files, names that clash, and more than the limits allow. The same file twice counts once.
 func Scan(sources ...Source) (*List, error) {
+	l, err := find(sources)
+	if err != nil {
+		return nil, err
+	}
+	return l.indexed()
+}
+
+// ScanWithAttributes is like Scan, but the files on disk keep their attributes.
+func ScanWithAttributes(sources ...Source) (*List, error) {
+	l, err := find(sources)
+	if err != nil {
+		return nil, err
+	}
+	l.addAttributes()
+	return l.indexed()
+}
+
+// indexed returns a list from find with its index.
+func (l *List) indexed() (*List, error) {
+	for _, f := range l.files {
+		if err := l.index.Add(f.Entry); err != nil {
+			return nil, err
+		}
+	}
+	return l, nil
+}
+
+// Dump writes all that a bundle of the sources would contain, but for files of any size. The bytes are only for a hash.
+func Dump(w io.Writer, sources ...Source) (int64, error) {
+	l, err := find(sources)
+	if err != nil {
+		return 0, err
+	}
+	l.addAttributes()
+	out := &counter{w: w}
+	for _, f := range l.files {
+		_, err := fmt.Fprintf(out, "%#v\n", f.Entry)
+		if err == nil && f.Kind != Folder {
+			err = f.copyTo(out)
+		}
+		if err != nil {
+			return out.n, err
+		}
+	}
+	return out.n, nil
+}
+
+// find returns the list of the sources without its index.
+func find(sources []Source) (*List, error) {
 	s := scanner{found: map[string]scanned{}, folders: map[string]bool{}}
 	for _, source := range sources {
 		var err error
-		if source.Path == "" {
-			err = s.add(scanned{Entry: Entry{source.Name, File, int64(len(source.Content))}, content: source.Content})
+		s.project = source.Project
+		if source.Section != nil {
+			err = s.addSection(source)
+		} else if source.Path == "" {
+			err = s.add(scanned{Entry: Entry{Name: source.Name, Size: int64(len(source.Content))}, content: source.Content})
 		} else {
 			err = s.scan(source.Path, source.Name, nil)
 		}
@@ -57,12 +117,10 @@ func Scan(sources ...Source) (*List, error) {
 	}
 	slices.SortFunc(all, func(a, b scanned) int { return Compare(a.Name, b.Name) })
 	l := &List{files: all[:0]}
+	l.omitted = slices.DeleteFunc(s.omitted, func(name string) bool { return s.folders[name] || s.found[name].Name != "" })
 	for i, f := range all {
 		if f.Kind == Folder && i+1 < len(all) && inside(all[i+1].Name, f.Name) {
 			continue // another source fills it
-		}
-		if err := l.index.Add(f.Entry); err != nil {
-			return nil, err
 		}
 		l.files = append(l.files, f)
 	}
@@ -72,6 +130,16 @@ func Scan(sources ...Source) (*List, error) {
 type scanner struct {
 	found   map[string]scanned // by name
 	folders map[string]bool    // names of those that are not empty
+	project bool               // of the present source
+	omitted []string
+}
+
+func (s *scanner) addSection(source Source) error {
+	e := Entry{Name: source.Name, Kind: File, Size: source.Section.Size()}
+	if source.Executable {
+		e.Kind = Executable
+	}
+	return s.add(scanned{Entry: e, section: source.Section})
 }
 
 // scan adds a file or a folder. above lists the folders through which the scan has come.
@@ -91,7 +159,8 @@ func (s *scanner) scan(file, name string, above []fs.FileInfo) error {
 	case !info.Mode().IsRegular():
 		return fmt.Errorf("%q is %s; farm sends only regular files and folders", file, Describe(info.Mode()))
 	}
-	return s.add(scanned{Entry: Entry{name, KindOf(info.Mode()), info.Size()}, path: file, version: versionOf(info)})
+	e := Entry{Name: name, Kind: KindOf(info.Mode()), Size: info.Size()}
+	return s.add(scanned{Entry: e, path: file, mode: ModeOf(info.Mode()), version: versionOf(info)})
 }
 
 func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.FileInfo) error {
@@ -99,6 +168,13 @@ func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.F
 		return fmt.Errorf("%q is a link to a folder that contains it; remove the link", folder)
 	}
 	children, err := os.ReadDir(folder)
+	children = slices.DeleteFunc(children, func(c fs.DirEntry) bool {
+		omit := s.project && (c.Name() == ".farm" || c.Name() == ".farm-here" || c.Name() == ".git" && len(above) == 0)
+		if omit {
+			s.omitted = append(s.omitted, path.Join(name, c.Name()))
+		}
+		return omit
+	})
 	switch {
 	case err != nil:
 		return err
@@ -122,7 +198,7 @@ func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.F
 }
 
 func (s *scanner) add(f scanned) error {
-	if old, ok := s.found[f.Name]; ok && (old.Entry != f.Entry || old.version != f.version || !bytes.Equal(old.content, f.content)) {
+	if old, ok := s.found[f.Name]; ok && (old.Entry != f.Entry || old.version != f.version || old.section != f.section || !bytes.Equal(old.content, f.content)) {
 		return fmt.Errorf("%q and %q would both have the name %q; rename one", cmp.Or(old.path, old.Name), cmp.Or(f.path, f.Name), f.Name)
 	}
 	s.found[f.Name] = f
@@ -160,6 +236,9 @@ func Describe(mode fs.FileMode) string {
 // Entries returns the entries in the order of the bundle.
 func (l *List) Entries() []Entry { return l.index.Entries() }
 
+// Omitted returns the names that the bundle lacks because of Source.Project.
+func (l *List) Omitted() []string { return l.omitted }
+
 // Size returns the number of bytes that WriteTo writes.
 func (l *List) Size() int64 { return l.index.Size() }
 
@@ -170,10 +249,10 @@ func (l *List) Stamp() (sum [sha256.Size]byte, changed time.Time) {
 	h := sha256.New()
 	var newest int64
 	for _, f := range l.files {
-		_, _ = fmt.Fprintf(h, "%q %d %d %d %d\n", f.Name, f.Kind, f.Size, f.version, len(f.content)) // a hash has no errors
+		_, _ = fmt.Fprintf(h, "%q %d %d %d %d %d\n", f.Name, f.Kind, f.Size, f.Attributes, f.version, len(f.content)) // a hash has no errors
 		_, _ = h.Write(f.content)
 		newest = max(newest, f.version.changed)
-		if f.version.changed == 0 && f.path != "" && f.Kind != Folder {
+		if f.version.changed == 0 && f.path != "" && f.Kind != Folder || f.section != nil {
 			newest = time.Now().UnixNano()
 		}
 	}
@@ -186,6 +265,10 @@ func (l *List) WriteTo(w io.Writer) (int64, error) {
 }
 
 func (s *scanned) copyTo(w io.Writer) error {
+	if s.section != nil {
+		_, err := io.Copy(w, io.NewSectionReader(s.section, 0, s.Size))
+		return err
+	}
 	if s.path == "" {
 		_, err := w.Write(s.content)
 		return err

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,14 +15,16 @@ import (
 //
 //	{}                     the input; for an input with columns, each of its values
 //	{.} {/} {//} {/.}      the same without extension; its last name; its folder; its last name without extension
+//	{..} {/..}             the input, and its last name, without any extension
 //	{#}                    the number of the input
 //	{NAME} {NAME.} …       a column; those of an array are called 1, 2 and so on, and a single value is 1
 //	{{}} {{NAME}} …        the text {} or {NAME}
 //
-// Other braces are text. A line without a placeholder gets {} as its last argument.
+// Other braces are text, and so is ${NAME}. A line without a placeholder gets {} as its last argument.
 type Template struct {
-	args  [][]piece // for a shell, one element with the whole script
-	shell bool
+	args     [][]piece // for a shell, one element with the whole script
+	shell    bool
+	language Language // of the shell; nil for /bin/sh
 }
 
 // piece is text, or a pair of braces that an input may replace.
@@ -40,7 +43,7 @@ const (
 	named         // a word in braces. An input with columns must have it
 	numbered      // a number in braces. The input must have this column
 	attached      // a number in braces after a letter, a digit or a point. It can also be a count, as in the regular expression a{3}
-	doubtful      // other braces, as in {print $1}, ${HOME} or [0-9]{3}. They are text unless a column has this name
+	doubtful      // other braces, as in {print $1}, @{u} or [0-9]{3}. They are text unless a column has this name
 )
 
 func (p piece) inner() string { return p.text[1 : len(p.text)-1] }
@@ -51,21 +54,25 @@ var awkWords = []string{"print", "printf", "next", "nextfile", "exit", "getline"
 // Parse returns the template of a command line. With shell, the arguments are joined with spaces
 // to a script for /bin/sh.
 func Parse(args []string, shell bool) (*Template, error) {
-	if shell {
-		args = []string{strings.TrimSpace(strings.Join(args, " "))}
+	return parse(args, &Template{shell: shell})
+}
+
+// parse adds the arguments to t.
+func parse(args []string, t *Template) (*Template, error) {
+	if t.shell {
+		args = []string{Script(args)}
 	}
 	if err := Check(args); err != nil {
 		return nil, err
 	}
-	t := &Template{shell: shell}
 	for _, arg := range args {
-		pieces := split(arg)
+		pieces := split(arg, t.shell)
 		if slices.Contains(pieces, piece{"{%}", named}) {
 			return nil, errors.New("farm has no placeholder {%} for a slot: {#} is the number of the input, and {{%}} is the text {%}")
 		}
 		t.args = append(t.args, pieces)
 	}
-	if shell { // the places of columns are checked with each input
+	if t.shell && t.language == nil { // the places of columns are checked with each input
 		var script []word
 		for _, p := range t.args[0] {
 			script = append(script, word{text: p.text, isValue: p.form == whole || p.form == sequence})
@@ -78,7 +85,7 @@ func Parse(args []string, shell bool) (*Template, error) {
 }
 
 // split returns the pieces of one argument.
-func split(arg string) (pieces []piece) {
+func split(arg string, shell bool) (pieces []piece) {
 	add := func(text string, f form) {
 		if text != "" {
 			pieces = append(pieces, piece{text, f})
@@ -92,6 +99,12 @@ func split(arg string) (pieces []piece) {
 		if arg[i] != '}' || open < done {
 			continue
 		}
+		if isVariableAt(arg[:i+1], open, shell) {
+			add(arg[done:open-1], literal)
+			add(arg[open-1:i+1], literal)
+			done = i + 1
+			continue
+		}
 		f, pairs := formOf(arg[open+1:i]), 1
 		for f != doubtful && open-pairs >= done && i+pairs < len(arg) && arg[open-pairs] == '{' && arg[i+pairs] == '}' {
 			pairs++
@@ -100,6 +113,8 @@ func split(arg string) (pieces []piece) {
 		switch {
 		case pairs%2 == 0:
 			add(arg[open+1:i], literal)
+		case isOtherSyntax(arg[:open], arg[open:i+1], arg[i+1:]):
+			add(arg[open:i+1], literal)
 		case (f == named || f == numbered) && (slices.Contains(awkWords, arg[open+1:i]) || open > 0 && strings.IndexByte("$%@^", arg[open-1]) >= 0):
 			add(arg[open:i+1], doubtful) // the syntax of awk, sh, curl or git
 		case f == numbered && isNumber(arg[open+1:i]):
@@ -113,6 +128,32 @@ func split(arg string) (pieces []piece) {
 	}
 	add(arg[done:], literal)
 	return pieces
+}
+
+// isVariableAt reports whether the braces from open to the end of text belong to a variable, as in ${HOME}. In a script,
+// a backslash makes the dollar sign text.
+func isVariableAt(text string, open int, shell bool) bool {
+	before, dollar := strings.CutSuffix(text[:open], "$")
+	f := formOf(text[open+1 : len(text)-1])
+	return dollar && f != whole && f != sequence && (!shell || !EndsInEscape(before))
+}
+
+// EndsInEscape reports whether a backslash at the end of a script would escape the next character.
+func EndsInEscape(script string) bool {
+	return (len(script)-len(strings.TrimRight(script, `\`)))%2 == 1
+}
+
+// typeName matches a text that ends with the name of a type of Rust or Haskell.
+var typeName = regexp.MustCompile(`(^|[^-/\w])[A-Z]\w*[a-z]\w* ?$`)
+
+// isOtherSyntax reports whether braces that end with two points are code, and no path: ${name/..} of bash, or a
+// pattern such as Point {..}.
+func isOtherSyntax(before, braces, after string) bool {
+	if strings.HasSuffix(braces, "..}") && strings.HasSuffix(before, "$") {
+		return true
+	}
+	inPath := after != "" && strings.IndexByte(alphanumeric+"./_-", after[0]) >= 0
+	return braces == "{..}" && !inPath && typeName.MatchString(before)
 }
 
 // formOfNumberAfter returns the form of a number in braces, which can also count repetitions in a regular expression.
@@ -223,9 +264,14 @@ func (t *Template) Expand(input json.RawMessage, number int64) ([]string, error)
 		return nil, err
 	}
 	var args []string
-	if t.shell {
+	switch {
+	case t.language != nil:
+		if args, err = t.language.Args(divide(line[0])); err != nil {
+			return nil, err
+		}
+	case t.shell:
 		args = shellArgs(line[0])
-	} else {
+	default:
 		args = plainArgs(line)
 	}
 	return args, Check(args)
@@ -240,6 +286,9 @@ func (t *Template) Preview(input json.RawMessage, number int64) (string, error) 
 	line, err := t.fill(input, number)
 	if err != nil {
 		return "", err
+	}
+	if t.language != nil {
+		return t.language.Preview(divide(line[0]))
 	}
 	return scriptWithValues(line[0]), nil
 }
@@ -298,7 +347,7 @@ func (t *Template) fill(raw json.RawMessage, number int64) ([][]word, error) {
 			line = append(line, []word{last}) //nolint:makezero // the other arguments are filled
 		}
 	}
-	if t.shell {
+	if t.shell && t.language == nil {
 		err = locate(line[0])
 	}
 	return line, err
@@ -319,10 +368,7 @@ func (f *filler) word(p piece) (w word, err error) {
 	if f.absent || p.form == literal {
 		return w, nil
 	}
-	name, how := splitCut(p.inner())
-	if f.column(p.inner()) >= 0 && p.form != whole {
-		name, how = p.inner(), ""
-	}
+	name, how := f.resolve(p.inner())
 	switch i := f.column(name); {
 	case p.form == whole:
 		w.values, err = cutAll(f.values, how)

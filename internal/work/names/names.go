@@ -85,3 +85,9 @@ func Quote(s string) string {
 	}
 	return fmt.Sprintf("%q", s)
 }
+
+// BeginSuffix is the end of each BeginID.
+const BeginSuffix = ".begin"
+
+// BeginID returns the ID of the task that gives the fold of a map its fresh variables.
+func BeginID(job string) string { return job + BeginSuffix }

@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
+	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 )
 
@@ -71,6 +72,36 @@ func (c *Conn) CheckJobLimit(ctx context.Context) error {
 	return c.requireLevel(ctx, taskopts.ConcurrencyLevel, taskopts.ErrConcurrencyLevel)
 }
 
+// CheckFailedFiles returns an error unless all nodes keep the files of failed tasks.
+func (c *Conn) CheckFailedFiles(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.FailedFilesLevel, taskopts.ErrFailedFilesLevel)
+}
+
+// CheckRetryTimeout returns an error unless all nodes know the timeout of a retry.
+func (c *Conn) CheckRetryTimeout(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.RetryTimeoutLevel, taskopts.ErrRetryTimeoutLevel)
+}
+
+// CheckStopAfter returns an error unless all nodes can stop a job at a limit of failed inputs.
+func (c *Conn) CheckStopAfter(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.JobRulesLevel, taskopts.ErrStopAfterLevel)
+}
+
+// CheckJobRemoval returns an error unless all nodes can remove jobs.
+func (c *Conn) CheckJobRemoval(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.RemovalLevel, taskopts.ErrRemovalLevel)
+}
+
+// CheckHere returns an error unless all nodes know jobs that run in the folder of their client.
+func (c *Conn) CheckHere(ctx context.Context) error {
+	return c.requireLevel(ctx, here.Level, here.ErrLevel)
+}
+
+// CheckReuse returns an error unless all nodes can reuse results.
+func (c *Conn) CheckReuse(ctx context.Context) error {
+	return c.requireLevel(ctx, taskopts.ReuseLevel, taskopts.ErrReuseLevel)
+}
+
 // requireLevel returns ErrInvalid with the given reason if the farm is below a feature level.
 func (c *Conn) requireLevel(ctx context.Context, level uint64, reason error) error {
 	ok, err := c.AtLevel(ctx, level)
@@ -89,6 +120,11 @@ func (c *Conn) CheckLevel(ctx context.Context, s *api.Submit) error {
 	}
 	if s.GetFailAfterLosses() != 0 {
 		if err := c.CheckLossLimit(ctx); err != nil {
+			return err
+		}
+	}
+	if s.GetWork().GetKeepFailedFiles() {
+		if err := c.CheckFailedFiles(ctx); err != nil {
 			return err
 		}
 	}

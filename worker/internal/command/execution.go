@@ -24,6 +24,10 @@ import (
 const (
 	// Grace is the time between SIGTERM and SIGKILL.
 	Grace = 5 * time.Second
+	// LingerIdle is the time for which the processes that a command leaves can go on without much use of the processor.
+	LingerIdle = 5 * time.Second
+	// LingerMost is the time for which they can go on at most.
+	LingerMost = time.Minute
 	// discardGrace replaces Grace when the worker stops, or when another worker may already have the task.
 	discardGrace = time.Second
 )
@@ -33,9 +37,15 @@ type execution struct {
 	*Executor
 	attempt runner.Attempt
 	grants  sandbox.Grants // those that the task has asked for
+	here    *api.Here      // nil unless the command runs in the folder of its client
+	home    string         // the private HOME, without here
+	mark    *os.File       // of here, until the command has started
 	// ctx ends when the command must stop. Its cause is a runner.TaskError, runner.ErrSignalled or an error of the folder.
 	ctx  context.Context
 	stop context.CancelCauseFunc
+	// wanted ends only with Cancel, and not with a failure such as a timeout.
+	wanted context.Context
+	cancel context.CancelCauseFunc
 
 	// The lock of output guards these fields while the command runs.
 	result     spool
@@ -60,12 +70,13 @@ func (t watchedTree) Sample() (cpu time.Duration, memory int64) {
 // Start implements agent.Execution.
 func (x *execution) Start(a *attempts.Attempt) {
 	x.Begin(&x.attempt, a, x)
-	x.ctx, x.stop = context.WithCancelCause(context.Background())
+	x.wanted, x.cancel = context.WithCancelCause(context.Background())
+	x.ctx, x.stop = context.WithCancelCause(x.wanted)
 	x.Go(x.run)
 }
 
 // Cancel implements agent.Execution.
-func (x *execution) Cancel() { x.stop(fail(outcome.Stopped())) }
+func (x *execution) Cancel() { x.cancel(fail(outcome.Stopped())) }
 
 // Discard implements agent.Execution.
 func (x *execution) Discard() {
@@ -78,7 +89,7 @@ func (x *execution) Discard() {
 
 // run runs the attempt and reports its end.
 func (x *execution) run() {
-	defer x.stop(nil)
+	defer x.cancel(nil)
 	report, err := x.runInFolder()
 	if err != nil {
 		report = x.attempt.ReportError(x.ctx, err, x.failureOf(err))
@@ -89,7 +100,7 @@ func (x *execution) run() {
 	x.Agent.Dispatch()
 }
 
-// runInFolder returns the report of a success, or an error for failureOf.
+// runInFolder returns the report of a success or of a failure with files, or an error for failureOf.
 func (x *execution) runInFolder() (none attempts.Report, err error) {
 	a := &x.attempt
 	if err := cmp.Or(argv.Check(a.Work.Argv), argv.CheckEnv(a.Work.Env)); err != nil {
@@ -101,23 +112,43 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	if x.grants, err = x.cfg.Grants.Select(a.Assign.Grants); err != nil {
 		return none, runner.Lasting(err)
 	}
-	contents := workdir.Contents{Shared: a.SharedFiles(), Input: a.Assign.GetAttached().GetInput(), Links: x.grants.Links()}
+	if err := x.findHere(); err != nil {
+		return none, err
+	}
+	defer x.closeMark()
+	contents := workdir.Contents{Shared: a.SharedFiles(), Input: a.Assign.GetAttached().GetInput(), Links: x.grants.Links(),
+		Folders: a.Work.Folders, Attributes: a.Work.FileAttributes}
 	folder, err := a.TakeFolder(x.ctx, x.cfg.Dir, contents)
 	if err != nil {
 		return none, cmp.Or(context.Cause(x.ctx), err)
 	}
 	defer folder.Release()
+	if x.here == nil {
+		if x.home, err = a.MakeHome(x.ctx, x.cfg.Dir, folder); err != nil {
+			return none, err
+		}
+	}
 	x.result.dir = folder.Temp()
 	defer x.result.close()
 	if err := a.CheckFolder(folder, x.execute(folder)); err != nil {
-		return none, err
+		f := x.failureOf(err)
+		if f == nil || runner.IsFault(err) || !a.Work.KeepFailedFiles {
+			return none, err
+		}
+		report := a.Seal(a.NewReport(), f)
+		a.CollectFailed(x.wanted, x.cfg.Dir, folder, &report)
+		return report, nil
 	}
 	value, err := x.value()
 	if err != nil {
 		return none, err
 	}
 	if !a.Work.KeepFiles {
-		a.LostFile = folder.Created(x.ctx)
+		folder.Count(x.wanted, &a.Lost)
+	}
+	folder.CountHome(x.wanted, &a.Lost)
+	if name := folder.Removed(); name != "" && !folder.HasCreated(x.ctx) { // otherwise it may have been replaced, as by gzip
+		a.Notice = fmt.Sprintf("warning: the command has removed only its private copy of %.200q, and your file remains; --here runs it on your own files", name)
 	}
 	report := x.report(value)
 	if a.KeepsFiles(report) {
@@ -165,6 +196,9 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	x.tree = nil
 	x.attempt.Unwatch(exit.CPU)
 	x.Agent.Unlock()
+	if exit.CutShort {
+		x.noteCutShort(output)
+	}
 	outdated := x.noteSandbox(tree, output)
 	x.attempt.Stdout, x.attempt.Stderr = output.End(false)
 	x.attempt.Usage = &api.Usage{Cpu: int64(exit.CPU), PeakMemory: exit.Peak}
@@ -188,6 +222,12 @@ func (x *execution) noteSandbox(tree *sandbox.Tree, output *subprocess.Output) e
 	return tree.Outdated(messages)
 }
 
+// noteCutShort tells the user that farm has ended processes of the command. The notice also arrives if standard error does not.
+func (x *execution) noteCutShort(output *subprocess.Output) {
+	output.Append("farm: the command has left processes in the background, and farm has ended them")
+	x.attempt.Notice = "warning: farm has ended processes that a command had left, so their output can be incomplete; let the command wait for them or end them"
+}
+
 // wait waits for the end of a command. It stops the command after its timeout, or when it can have no result any more.
 func (x *execution) wait(tree *sandbox.Tree, witness *sandbox.Witness) (sandbox.Exit, error) {
 	var late <-chan time.Time
@@ -207,9 +247,12 @@ func (x *execution) wait(tree *sandbox.Tree, witness *sandbox.Witness) (sandbox.
 				x.stop(runner.ErrSignalled)
 			}
 		case <-late:
-			if witness.Signalled() {
+			switch {
+			case witness.Signalled():
 				x.stop(runner.ErrSignalled)
-			} else {
+			case tree.Lingers(): // the command itself has ended in time
+				tree.Stop()
+			default:
 				x.stop(fail(outcome.TimedOut(timeout)))
 			}
 		}
@@ -251,8 +294,13 @@ func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Ou
 	}
 	output.Observe = x.observe
 	output.Begin(subprocess.OutputOf(x.Agent, x.attempt.Attempt))
-	tree, err := x.cfg.Commands.Start(sandbox.Command{Argv: x.attempt.Work.Argv, Env: x.environment(folder),
+	start := x.cfg.Commands.Start
+	if x.here != nil {
+		start = x.startHere
+	}
+	tree, err := start(sandbox.Command{Argv: x.attempt.Work.Argv, Env: x.environment(folder),
 		Folders: []string{folder.Path(), folder.Temp()}, Stdout: theirs[0], Stderr: theirs[1], Memory: x.attempt.Grant.Memory, Grace: Grace,
+		Linger: sandbox.Linger{Idle: LingerIdle, Most: LingerMost},
 		Grants: x.grants})
 	if err != nil {
 		output.Close()
@@ -303,7 +351,7 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 	name := x.attempt.Work.Argv[0]
 	path := name
 	if !filepath.IsAbs(name) {
-		path = filepath.Join(folder.Path(), name)
+		path = filepath.Join(cmp.Or(x.here.GetFolder().GetPath(), folder.Path()), name)
 	}
 	_, missing := os.Stat(path)
 	var advice string
@@ -316,6 +364,8 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 			advice = "its interpreter or loader is missing; check the #! line of a script, also for a Windows line end"
 		case strings.ContainsAny(name, " |;<>"):
 			advice = "there is no such program: write each argument as a word of its own, or use --shell"
+		case x.here != nil:
+			advice = "there is no such program: check its name and your PATH, install it there, or choose workers with --label"
 		default:
 			advice = "there is no such program: check its name, install it there, choose workers with --label, or send it with a relative path such as ./" + filepath.Base(name)
 		}

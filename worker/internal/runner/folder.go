@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"os"
 
+	"farm/api"
 	"farm/internal/agent/attempts"
+	"farm/internal/text"
 	"farm/internal/text/advice"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/workdir"
@@ -38,6 +40,18 @@ func (r *Attempt) TakeFolder(ctx context.Context, dir *workdir.Dir, c workdir.Co
 		return nil
 	})
 	return folder, err
+}
+
+// MakeHome is like the method of a folder from TakeFolder.
+func (r *Attempt) MakeHome(ctx context.Context, dir *workdir.Dir, f *workdir.Folder) (path string, err error) {
+	err = r.WithRoom(ctx, dir, f, func() (err error) {
+		path, err = f.MakeHome()
+		return err
+	})
+	if err != nil {
+		return "", r.CheckFolder(f, err)
+	}
+	return path, nil
 }
 
 // PrepareAgain prepares a folder from TakeFolder for another call.
@@ -91,4 +105,17 @@ func (r *Attempt) Collect(ctx context.Context, dir *workdir.Dir, f *workdir.Fold
 		r.Reserved = 0
 	}
 	return err
+}
+
+// CollectFailed is Collect for a report with a failure. It does nothing unless that failure ends a task which keeps such
+// files. The failure matters more than its files, so trouble with them only adds a sentence to it.
+func (r *Attempt) CollectFailed(ctx context.Context, dir *workdir.Dir, f *workdir.Folder, report *attempts.Report) {
+	final := report.Ending == api.Ending_PERMANENT || report.Ending == api.Ending_FAILURE && r.Assign.Last
+	if !final || !r.Work.KeepFailedFiles {
+		return
+	}
+	err := r.WithRoom(ctx, dir, f, func() error { return f.Collect(ctx, report) })
+	if e := report.Outcome.GetError(); err != nil && e != nil {
+		e.Message += "\n    the files of this run are lost: " + text.Clip(text.Valid(err.Error()), outcome.MaxCause)
+	}
 }

@@ -22,7 +22,8 @@ const faultDelay = time.Second
 func (r *Attempt) NewReport() *api.Complete {
 	c := &api.Complete{Task: r.Task, Attempt: r.Number, Epoch: r.Assign.Epoch, Base: r.Base, Took: int64(time.Since(r.Started)),
 		Usage: r.Usage, Outcome: subprocess.OutcomeOf(r.Stdout, r.Stderr)}
-	c.Outcome.Discarded = r.LostFile
+	c.Outcome.Discarded, c.Outcome.DiscardedFiles = text.Valid(r.Lost.Example), r.Lost.Count
+	c.Outcome.Notice = text.Clip(text.Valid(r.Notice), outcome.MaxCause)
 	return c
 }
 
@@ -39,6 +40,9 @@ func (r *Attempt) AddSubtasks(c *api.Complete, subtasks []*api.Submit) *outcome.
 // Seal sets the ending of a report from f, which is nil after a success, and fits the report into the limits of the
 // farm. The agent releases the reserved bytes when it no longer needs the report.
 func (r *Attempt) Seal(c *api.Complete, f *outcome.Failure) attempts.Report {
+	if f != nil { // the last words often have the cause
+		c.Outcome.StdoutEnd, c.Outcome.StderrEnd = r.Stdout.End(r.base.Stored.OutputBytes), r.Stderr.End(r.base.Stored.OutputBytes)
+	}
 	report := attempts.Report{Complete: c, Chunks: r.base.Stored.Seal(c, r.Assign, f)}
 	if budget, n := r.base.Budget, r.Reserved; n > 0 {
 		report.Release = func() { budget.Release(n) }
@@ -83,6 +87,9 @@ func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure
 	switch {
 	case f != nil && (!mayBlame || f.Kind == outcome.Cancelled || !IsFault(err)):
 		return r.Seal(r.NewReport(), f)
+	case isElsewhere(err):
+		r.base.Log.Info("this worker does not see the folder of a job, so the task goes back to the farm", "task", r.Task, "reason", err)
+		return r.bareReport(api.Ending_ELSEWHERE, err.Error())
 	case errors.Is(err, ErrSignalled):
 		r.base.Log.Warn("a signal from outside has disturbed a "+kind+", so the task goes back to the farm", "task", r.Task)
 		r.base.awaitStop(ctx)
@@ -106,6 +113,11 @@ func (r *Attempt) disturbed(cause string) attempts.Report {
 	if !r.Assign.MayBlameWorker || r.base.Stops() {
 		return attempts.Report{}
 	}
+	return r.bareReport(api.Ending_DISTURBED, cause)
+}
+
+// bareReport returns a report without an outcome.
+func (r *Attempt) bareReport(ending api.Ending, cause string) attempts.Report {
 	return attempts.Report{Complete: &api.Complete{Task: r.Task, Attempt: r.Number, Epoch: r.Assign.Epoch, Base: r.Base,
-		Ending: api.Ending_DISTURBED, Cause: text.Clip(text.Valid(cause), outcome.MaxCause)}}
+		Ending: ending, Cause: text.Clip(text.Valid(cause), outcome.MaxCause)}}
 }

@@ -32,6 +32,7 @@ type Folder struct {
 	swept      bool   // no process has had the folder since the last sweep
 	bloated    bool   // see bloatedBytes
 	lasting    *watch // state of CheckUse; nil unless KeepTemp applies
+	home       home
 	idleSince  time.Time
 	idleStamps [2]stamp
 
@@ -39,7 +40,8 @@ type Folder struct {
 	sharedEntries []bundle.Entry
 	shared, input map[string]*placed // by name, also for the folders of files
 	links         map[string]string
-	sweeps        int // number of the last sweep
+	attributes    bool // as in Contents
+	sweeps        int  // number of the last sweep
 
 	newest int64 // the greatest change time of the placed files
 	clock  int64 // a time of the file system before the call began
@@ -118,7 +120,7 @@ func makeFolder(path string) (stamp, error) {
 // Path returns the absolute path of the working directory. It stays the same directory until Release or Remove.
 func (f *Folder) Path() string { return f.path }
 
-// Temp is like Path, for TMPDIR. It is outside Path.
+// Temp is like Path, for temporary files. It is outside Path.
 func (f *Folder) Temp() string { return f.path + tempSuffix }
 
 // KeepTemp makes Prepare and Clean leave the temporary folder as it is, until Release. The caller must then also
@@ -209,7 +211,7 @@ func (f *Folder) sweep(folder openFolder, prefix string, keep map[string]*placed
 // exist afterwards. The directories wait for another call under a new name, which is much faster than removing and
 // creating them.
 func (f *Folder) Release() {
-	f.lasting = nil
+	f.lasting, f.home = nil, home{}
 	if f.Clean() != nil || f.bloated {
 		f.Remove()
 		return

@@ -15,24 +15,35 @@ import (
 	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/text"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 
 // submitMap submits all inputs of a map and names the commands that return to the job.
 func (a *actions) submitMap(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, total int64, o *jobOptions) error {
-	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: "sealing the job"}).line)
+	bar := a.io.Progress((&mapProgress{conn: conn, run: run, watch: &jobWatch{}, total: total, begun: time.Now(), end: "sealing the job"}).line)
 	defer bar.End()
 	job, err := run.Submit(ctx)
 	bar.End()
+	if errors.Is(err, tasks.ErrStopped) {
+		a.io.Message(`the job took no further inputs; "farm job failures %s" lists the failed ones`, run.ID)
+		if !o.json {
+			fmt.Fprintln(a.io.Out, run.ID)
+		}
+	}
 	if err != nil {
 		return a.mapFailed(ctx, conn, src, run, err)
 	}
 	submitted, _ := run.Progress()
 	a.io.Message("submitted %d %s in %d %s; \"farm job wait %s\" waits for the end, and \"farm job results %[5]s\" prints the results",
 		submitted, console.Plural(int(submitted), "input"), job.Total, console.Plural(int(job.Total), "task"), job.ID)
+	a.tellFailureLimit(job)
 	if o.KeepFiles {
 		a.tellKept(job.ID)
+	} else if kind := o.kind(); kind == kinds.Command && !o.Here || kind == kinds.Program {
+		a.io.Message("the job discards any files that its inputs create in their private folders; --keep-files keeps them")
 	}
+	a.tellIfStuck(ctx, conn, job.ID)
 	a.farm.WarnLocalFarmStops(conn)
 	if o.json {
 		return a.io.PrintJSON(view.Job(job))
@@ -48,10 +59,12 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	if o.outDir != "" {
 		end = "receiving files"
 	}
-	bar := a.io.Progress((&mapProgress{conn: conn, run: run, total: total, begun: time.Now(), end: end}).line)
+	watch := a.watchJob(ctx, conn, run.ID)
+	defer watch.stop()
+	bar := a.io.Progress((&mapProgress{conn: conn, run: run, watch: watch, total: total, begun: time.Now(), end: end}).line)
 	defer bar.End()
-	failed, err := results.addAll(a.warnOfDiscarded(o.outcomes(ctx, run)), o.maxFailures)
-	if results.lines.flush() != nil { // the last lines can fail after the loop, when the map no longer cancels its job
+	failed, err := results.addAll(o.outcomes(ctx, run), o.maxFailures)
+	if results.lines.flush() != nil && !detached(ctx) { // the last lines can fail after the loop, when the map no longer cancels its job
 		a.cancelJob(ctx, conn, run.ID)
 	}
 	if err != nil {
@@ -94,9 +107,9 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 			}
 		}
 		bar.End()
-		return results.failedInputsError(run.ID, failed, len(o.inputs.sweep.patterns)+len(o.Shared) > 0)
+		return results.failedInputsError(run.ID, failed, !o.Here && (o.InputFiles != nil || len(o.Shared) > 0))
 	}
-	if o.FoldCall == "" {
+	if o.FoldCall == "" || results.side.failedJoined > 0 { // the value of the fold would be incomplete
 		return nil
 	}
 	info, err := run.Fold(ctx)
@@ -113,25 +126,9 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 // outcomes yields the outcomes of a map. If the loop ends early, the map does not wait for its next input.
 func (o *jobOptions) outcomes(ctx context.Context, run *tasks.MapRun) iter.Seq2[tasks.InputResult, error] {
 	return func(yield func(tasks.InputResult, error) bool) {
-		for r, err := range run.ResultsWith(ctx, tasks.ResultOptions{OutDir: o.outDir}) {
+		for r, err := range run.ResultsWith(ctx, o.resultOptions()) {
 			if !yield(r, err) {
 				o.stopReading()
-				return
-			}
-		}
-	}
-}
-
-// warnOfDiscarded passes outcomes on, and warns at the first one whose task has lost files.
-func (a *actions) warnOfDiscarded(outcomes iter.Seq2[tasks.InputResult, error]) iter.Seq2[tasks.InputResult, error] {
-	return func(yield func(tasks.InputResult, error) bool) {
-		warned := false
-		for r, err := range outcomes {
-			if r.Discarded != "" && !warned {
-				work.TellDiscarded(a.io, r.Task, r.Discarded)
-				warned = true
-			}
-			if !yield(r, err) {
 				return
 			}
 		}
@@ -145,6 +142,31 @@ func (a *actions) tellOfFiles(conn *connect.Connection, o *jobOptions, job strin
 		work.TellSaved(a.io, conn, o.outDir)
 	case o.KeepFiles:
 		a.tellKept(job)
+	}
+}
+
+// discardedText returns the number of a job's discarded files, or "" if there are none.
+func discardedText(j *tasks.Job) string {
+	files := fmt.Sprintf("%d created %s", j.DiscardedFiles, console.Plural(int(j.DiscardedFiles), "file"))
+	switch {
+	case j.DiscardedFiles > 0 && j.MoreDiscarded:
+		return "at least " + files
+	case j.DiscardedFiles > 0:
+		return files
+	case j.MoreDiscarded:
+		return "some created files"
+	}
+	return ""
+}
+
+// tellDiscarded warns if a job has discarded files.
+func (a *actions) tellDiscarded(j *tasks.Job) {
+	switch files := discardedText(j); {
+	case files == "":
+	case j.KeepFiles:
+		a.io.Message("warning: job %s has discarded %s in the private HOME; %s", j.ID, files, work.HomeAdvice)
+	default:
+		a.io.Message("warning: job %s has discarded %s; to get the files, run the work again with --out-dir FOLDER or --keep-files", j.ID, files)
 	}
 }
 
@@ -167,9 +189,11 @@ func (a *actions) cancelJob(ctx context.Context, conn *connect.Connection, id st
 
 func (a *actions) mapFailed(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, err error) error {
 	switch {
+	case detached(ctx):
+		a.tellDetached(ctx, conn, run.ID)
 	case ctx.Err() != nil:
 		a.io.Message("cancelled job %s; to continue it, repeat the command with \"--id %[1]s\" among its flags", run.ID)
-	case !errors.Is(err, tasks.ErrIncomplete):
+	case !errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrConflict): // the same command would fail again
 		a.noteJobEnd(ctx, conn, run.ID)
 	}
 	if ctx.Err() != nil || errors.Is(err, cmdline.ErrSilent) {

@@ -5,7 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"iter"
+	"os"
 	"slices"
 	"strings"
 
@@ -38,6 +40,9 @@ type jobOptions struct {
 	// check is called when the farm is connected, before the job starts. It can be nil.
 	check func(context.Context, *connect.Connection) error
 
+	// findUnsent returns a path of this machine that a failed input may have lacked, or "". It can be nil.
+	findUnsent func(tasks.InputResult) string
+
 	stopReading func() // ends a read of the inputs that waits for a pipe
 
 	addr   string
@@ -58,10 +63,12 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 		&cli.BoolFlag{Name: "continue", Usage: "with --fold: keep the present variables of the namespace, instead of starting again", Destination: &o.Continue},
 		work.FileFlag(&o.shared),
 		work.KeepFilesFlag(&o.KeepFiles, "farm job results --out-dir"),
+		work.KeepFailedFilesFlag(&o.KeepFailedFiles),
 		work.UseFlag(&o.Grants),
+		reuseFlag(&o.Reuse),
 		limitFlag(&o.Concurrency),
 		sshFlag(&o.hosts),
-		&cli.IntFlag{Name: "max-failures", Usage: "cancel the job when more than `N` inputs have failed; -1 means that any number may fail (default: 0)", Destination: &o.maxFailures},
+		&cli.IntFlag{Name: "max-failures", Usage: "stop the job when more than `N` inputs have failed; -1 means that any number may fail (default: 0, and -1 with --detach)", Destination: &o.maxFailures},
 		&cli.StringFlag{Name: "id", Usage: "choose `ID` as the ID of the job. The same command with the same ID continues the job. The same ID with other code or inputs is an error.", Destination: &o.ID},
 		&cli.BoolFlag{Name: "detach", Usage: "submit all inputs and print the ID of the job, instead of waiting for the results. \"farm job results ID\" prints them later", Destination: &o.detach},
 	}, cmdline.OptionFlags(&o.Map))...)
@@ -70,7 +77,12 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 // read reads the flags that have no destination.
 func (o *jobOptions) read(c *cli.Context) error {
 	o.addr, o.json = c.String("addr"), c.Bool("json")
-	o.inputs.KeepAll = o.withInputs
+	o.KeepFiles = o.KeepFiles || o.KeepFailedFiles
+	if o.detach && !c.IsSet("max-failures") {
+		o.maxFailures = -1
+	}
+	o.StopAfter = stopAfter(o.maxFailures)
+	o.inputs.KeepAll = o.withInputs || len(o.inputs.attached) > 0
 	return o.inputs.read(o.verb, c)
 }
 
@@ -133,10 +145,16 @@ func (o *jobOptions) openInputs(ctx context.Context) (in datafile.Inputs, err er
 		return in, nil
 	}
 	o.InputFiles, o.InputDir = o.inputs.sweep.filesOf, o.inputs.sweep.dir
+	if len(o.inputs.attached) > 0 {
+		o.InputFiles = o.filesOfInput
+	} else if o.Here && !o.Reuse { // nothing needs the files
+		o.InputFiles = nil
+	}
 	o.KeepFiles = o.KeepFiles || o.outDir != ""
 	if o.Shared, err = work.SharedFiles(o.shared); err != nil {
 		return in, err
 	}
+	work.TellOmitted(o.inputs.Streams, o.Shared)
 	return in, work.CheckOutDir(o.outDir)
 }
 
@@ -149,6 +167,10 @@ func (o *jobOptions) printsResults() bool {
 // launch starts the job that o.Map describes. Unless o.detach is set, it also writes the results
 // and waits for the end. src is the cell of the job, or has only the name of its work.
 func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) error {
+	return untilHangup(ctx, func(ctx context.Context) error { return a.runJob(ctx, o, src) })
+}
+
+func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) error {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	o.stopReading = stop
@@ -193,19 +215,25 @@ func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) er
 	if err != nil {
 		return err
 	}
+	a.tellEarlierResults(ctx, conn, o)
 	if err := work.CheckLocalFarm(ctx, conn, o.kind()); err != nil {
 		return err
 	}
 	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "job", Kind: o.kind(), Handler: o.Handler, Program: o.Program, Labels: o.Labels, Grants: o.Grants})
+	if _, setsPath := o.Env["PATH"]; len(o.Command) > 0 && !o.Here && !setsPath && (!conn.StartedFarm() || len(o.hosts) > 0) {
+		work.WarnOfEnvironment(a.io, o.Command, o.Shell || o.Bash)
+	}
 	a.tellFewerSlots(ctx, conn, o, in.Total)
 	if o.detach {
-		return a.submitMap(ctx, conn, src, run, in.Total, o)
+		err = a.submitMap(ctx, conn, src, run, in.Total, o)
+	} else {
+		err = a.completeMap(ctx, conn, src, run, results, in.Total, o)
 	}
-	err = a.completeMap(ctx, conn, src, run, results, in.Total, o)
-	if results.missedFile {
-		work.TellOfPrivateFolder(a.io, o.kind())
+	if submitted, _ := run.Progress(); o.Reuse && submitted > 0 && ctx.Err() == nil {
+		a.tellOfReuse(ctx, conn, run.ID)
 	}
-	return err
+	a.tellOfPlace(ctx, conn, o, run.ID, results)
+	return results.endError(run.ID, err)
 }
 
 // tellKeptOptions warns if the command continues a job whose tasks have another timeout or other retries.
@@ -247,7 +275,19 @@ func (o *jobOptions) prepare(ctx context.Context, conn *connect.Connection, inpu
 	if o.ID == "" || total == 0 { // only inputs with a known number can be read again
 		return run, nil
 	}
-	return run, run.Check(ctx)
+	err := run.Check(ctx)
+	if errors.Is(err, tasks.ErrConflict) && o.mayEditInputs() {
+		err = fmt.Errorf(`%w. If the job itself has changed these files, a new one would change them again: "farm job retry %s" continues it with its stored `+
+			`copies, and "farm job results --out-dir %s %[2]s" writes its files`, err, o.ID, o.outDir)
+	}
+	return run, err
+}
+
+// mayEditInputs reports whether the job writes its files into the folder of its input files.
+func (o *jobOptions) mayEditInputs() bool {
+	out, outErr := os.Stat(o.outDir)
+	in, inErr := os.Stat(cmp.Or(o.InputDir, "."))
+	return o.InputFiles != nil && outErr == nil && inErr == nil && os.SameFile(out, in)
 }
 
 // connectFor connects to the farm, and checks a program against the namespaces that it imports.

@@ -30,6 +30,8 @@ type display struct {
 	failure func(*tasks.InputError)
 	// each is called after the result of a successful input has been written, in whatever way.
 	each func(tasks.InputResult)
+	// stderr is called for each input and joined task that has standard error, before anything else.
+	stderr func(tasks.InputResult)
 }
 
 // addAll writes the outcomes of a job. It reports failed inputs, and ends with the error of one when
@@ -38,6 +40,12 @@ func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], most i
 	defer func() { err = cmp.Or(err, r.lines.flush()) }()
 	for o, err := range outcomes {
 		r.missedFile = r.missedFile || o.Error != nil && wording.MissesFile(o.Error.Message)
+		if o.Error != nil && r.firstFailure == nil {
+			r.firstFailure = new(o)
+		}
+		if r.takeBeside(o, err) {
+			continue
+		}
 		switch {
 		case err != nil:
 			return failed, err
@@ -128,7 +136,7 @@ func (r *resultFile) failedInputsError(job string, n int, hasFiles bool) error {
 		what += ", " + count(r.cancelled) + " cancelled"
 	}
 	if hasFiles {
-		files = ", with the stored copies of any files; a repaired file needs a new job, such as one with only that file in --files"
+		files = ", with the stored copies of any files; a repaired file needs a new job, which --reuse limits to the changed inputs"
 	}
 	return fmt.Errorf("%s: \"farm job failures %s\" lists the reasons, and \"farm job retry %[2]s\" runs failed inputs again%s", what, job, files)
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -20,6 +21,7 @@ import (
 	"farm/cmd/farm/internal/work"
 	"farm/internal/text"
 	"farm/internal/work/argv"
+	"farm/internal/work/shell"
 	"farm/namespace"
 	"farm/tasks"
 )
@@ -39,16 +41,18 @@ func (a *actions) runCommand() *cli.Command {
 		Usage:     "run a command for each input, and print the outputs in order",
 		UsageText: "farm run [--in FILE | --files PATTERN | --grid NAME=VALUES] [flags] -- COMMAND [ARG...]",
 		Description: "In the command, {} stands for the input, {.} for the input without its extension, {/} for its last name, {//} for its folder, " +
-			"{/.} for its last name without the extension, {#} for its number, and {NAME} or {2} for a column. {1} is also an input without columns. {{NAME}} is the text {NAME}. " +
-			"A command without a placeholder gets the input as its last argument. Values always stay text, also with --shell.\n\n" +
+			"{/.} for its last name without the extension, {..} and {/..} for these two without any extension, {#} for its number, and {NAME} or {2} for a column. {1} is also an input without columns. {{NAME}} is the text {NAME}. " +
+			"A command without a placeholder gets the input as its last argument. Values always stay text, also with --shell and --bash. ${NAME} is never a placeholder.\n\n" +
 			"Without --in, --files and --grid, a command with a placeholder runs for each line of standard input, and any other command runs once.\n\n" +
-			"Each run has an empty folder of its own, with the files of --files and --file. A program with a relative path, such as ./simulate, " +
+			"With --here, each run works in the current folder, as with GNU parallel. Otherwise it has an empty folder of its own, with the files of --files, --attach and --file. A program with a relative path, such as ./simulate, " +
 			"travels there too. Other programs must be installed on the workers. --out-dir brings back the files that the runs create.\n\n" +
 			"An exit code other than 0 is a failure, and the first failure ends the job unless --max-failures allows more. A command has no " +
 			"time limit unless --timeout sets one. Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
-			"Workers need --allow commands, and tokens need that right. docs/commands.md describes the environment and the limits.",
+			"Workers need --allow commands, and tokens need that right. docs/commands.md describes the environment and the limits, and docs/here.md describes --here.",
 		Flags: o.flags(
-			&cli.BoolFlag{Name: "shell", Usage: "run the command with /bin/sh, so that it can have pipes and redirections", Destination: &o.Shell},
+			&cli.BoolFlag{Name: "here", Usage: "run each command in the current folder, with your search paths, home and locale, on the workers that see this folder. No file is copied", Destination: &o.Here},
+			work.ShellFlag(&o.Shell),
+			work.BashFlag(&o.Bash),
 			work.EnvFlag(&o.Env),
 			&cli.BoolFlag{Name: "tag", Usage: "put the input and a tab before each line of its output", Destination: &o.tag},
 			&cli.StringFlag{Name: "fold-source", Usage: "with --fold: first run `FILE.go` in the namespace, to declare the function and its variables (default: the namespace already has them)", Destination: &o.foldFile},
@@ -68,6 +72,9 @@ func (a *actions) runCommand() *cli.Command {
 			if err := a.chooseInputs(&o); err != nil {
 				return err
 			}
+			if o.Shell {
+				work.WarnOfMisreading(a.io, o.Command)
+			}
 			if o.inputs.Preview {
 				return a.previewRun(c.Context, &o)
 			}
@@ -75,7 +82,17 @@ func (a *actions) runCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			o.display, o.checkInput = a.commandDisplay(o.tag), o.checkLine
+			o.display = a.commandDisplay(o.tag)
+			o.checkInput = func(position int64, input json.RawMessage) error {
+				if position == 0 {
+					a.warnOfLine(&o, input)
+				}
+				return o.checkLine(position, input)
+			}
+			o.findUnsent = o.unsentPath
+			if o.outDir != "" {
+				o.checkInput = a.checkLineAndFolders(&o)
+			}
 			return asJobError(a.launch(c.Context, &o.jobOptions, src))
 		},
 	}
@@ -104,14 +121,18 @@ func (o *runOptions) validate() (err error) {
 		return cmdline.UsageErrorf("run: farm has no :::; name the inputs before the command, with --files PATTERN, --grid NAME=a,b,c or --in FILE")
 	case o.FoldCall == "" && (o.foldFile != "" || o.Strict):
 		return cmdline.UsageErrorf("run: --fold-source and --strict are only for --fold NS:FUNC")
+	case o.Shell && o.Bash:
+		return cmdline.UsageErrorf("run: use either --shell or --bash")
 	case o.foldFile == "-":
 		return cmdline.UsageErrorf("run: --fold-source needs a file")
 	case o.tag && (o.json || o.withInputs):
 		return cmdline.UsageErrorf("run: --tag is for plain output; --with-inputs puts the inputs into JSON and tables")
+	case o.Here && (o.outDir != "" || o.KeepFiles):
+		return cmdline.UsageErrorf("run: with --here the files stay where the command writes them, so leave out --out-dir and --keep-files")
 	case o.tag && o.detach:
 		return cmdline.UsageErrorf("run: --detach prints no results; use \"farm job results --tag\" later")
 	}
-	if o.template, err = argv.Parse(o.Command, o.Shell); err != nil {
+	if o.template, err = shell.Template(o.Command, o.Shell, o.Bash); err != nil {
 		return templateError(err)
 	}
 	return o.jobOptions.validate()
@@ -123,6 +144,29 @@ func (o *runOptions) checkLine(position int64, input json.RawMessage) error {
 		return templateError(fmt.Errorf("%s: %w", text.Input(uint64(position)), err))
 	}
 	return nil
+}
+
+// warnOfLine tells the user of the parts of the command that will probably not work for the first input.
+func (a *actions) warnOfLine(o *runOptions, input json.RawMessage) {
+	if name := o.template.UnsetVariable(input); name != "" {
+		a.io.Message("warning: ${%s} is a variable and stays as it is; write {%[1]s} for the column", name)
+	}
+	if shared, err := work.SharedFiles(o.shared); err == nil && o.Shell {
+		work.WarnOfMissingPrograms(a.io, o.Command, shared, o.Grants)
+	}
+}
+
+// checkLineAndFolders returns checkLine with a warning if the first command writes into a folder with the name of --out-dir.
+func (a *actions) checkLineAndFolders(o *runOptions) func(int64, json.RawMessage) error {
+	return func(position int64, input json.RawMessage) error {
+		if position == 0 {
+			folders, _ := o.template.Folders(input, 1) // checkLine has the same error
+			if slices.ContainsFunc(folders, func(name string) bool { return argv.IsWithin(name, o.outDir) }) {
+				a.io.Message("created files keep their paths below --out-dir, so those in %s/ arrive in %[1]s/%[1]s/; with \"--out-dir .\" they arrive in %[1]s/", filepath.Clean(o.outDir))
+			}
+		}
+		return o.checkLine(position, input)
+	}
 }
 
 // templateError gives an error of a command line the right exit code.
@@ -137,21 +181,22 @@ func templateError(err error) error {
 // never the state of standard input, so a script does the same on a terminal, in cron and over ssh.
 func (a *actions) chooseInputs(o *runOptions) error {
 	in := &o.inputs
-	in.Command = o.template
+	command := commandWith{o.template, in.attached}
+	in.Command, in.sweep.inPlace = command, o.Here
 	detect := in.Format == records.Auto && !in.DescribesTable() && in.Sheet == ""
 	switch {
-	case !in.named && detect && !o.template.NeedsInput():
+	case !in.named && detect && !command.needsInput():
 		in.once = true
 		if mayHaveData(a.io) {
 			a.io.Message("the command has no placeholder, so it runs once; add {} or --in - to run it for each line of standard input")
 		}
 	case in.sweep.given():
-	case o.template.NeedsColumns():
+	case command.needsColumns():
 		in.Type = &records.Type{Kind: records.Map, Name: "a row", Elem: &records.Type{}}
 	case detect && !slices.ContainsFunc(in.Paths, func(path string) bool { return records.FormatOf(path) != records.Auto }):
 		in.Format, in.Encoding = records.Text, cmp.Or(in.Encoding, "utf-8") // a NUL byte must not pass for UTF-16
 	}
-	in.Arguments = o.template.Columns
+	in.Arguments = command.columns
 	if o.tag { // it shows the whole row
 		in.Arguments = slices.Clone[[]string]
 	}

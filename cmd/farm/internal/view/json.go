@@ -38,6 +38,8 @@ type TaskJSON struct {
 	Stderr    *string           `json:"stderr,omitempty" about:"standard error of the last attempt, after the end of the task"`
 	StdoutGap int64             `json:"stdout_missing,omitempty" about:"number of bytes that are missing at the end of stdout, because farm keeps fewer; -1: unknown number"`
 	StderrGap int64             `json:"stderr_missing,omitempty" about:"the same for stderr"`
+	StdoutEnd string            `json:"stdout_end,omitempty" about:"if the task has failed: the last of the bytes that are missing in stdout"`
+	StderrEnd string            `json:"stderr_end,omitempty" about:"the same for stderr"`
 	StdoutCut bool              `json:"stdout_cut,omitempty" about:"whether the task printed more to stdout than farm keeps"`
 	StderrCut bool              `json:"stderr_cut,omitempty" about:"the same for stderr"`
 	Error     *ErrorJSON        `json:"error,omitempty" about:"reason why it failed or was cancelled"`
@@ -60,7 +62,9 @@ type TaskJSON struct {
 
 	Uses         []string `json:"uses,omitempty" about:"grants that it needs, as in --use"`
 	CreatedBytes int64    `json:"created_bytes,omitempty" about:"size of the created files that farm keeps"`
+	ReusedFrom   string   `json:"reused_from,omitempty" about:"task that has computed the result, if --reuse has taken it from there"`
 	Discarded    string   `json:"discarded,omitempty" about:"name of one created file, if farm has not kept them"`
+	Notice       string   `json:"notice,omitempty" about:"a remark of the worker, for example that the command has run without the sandbox"`
 	ProcessJSON           // only in task show
 }
 
@@ -87,7 +91,9 @@ func Task(i *tasks.Info) TaskJSON {
 		Results: i.Results, Causes: i.Causes, Submitted: Time(i.Submitted), Started: Time(i.Started), Finished: Time(i.Finished),
 		Waiting: i.Waiting, Alone: i.Alone, Imports: i.Imports, RerunBy: i.RerunBy, Blocked: i.Blocked, NotBefore: Time(i.NotBefore), Awaits: i.Awaits}
 	t.CheckpointBytes, t.CheckpointSaved = i.CheckpointBytes, Time(i.CheckpointSaved)
+	t.ReusedFrom = i.ReusedFrom
 	t.UsageJSON, t.Uses, t.CreatedBytes, t.Discarded = usageJSON(i.Usage), i.Grants, i.CreatedBytes, i.Discarded
+	t.Notice = i.Notice
 	for _, e := range EarlierUsage(i) {
 		t.Earlier = append(t.Earlier, EarlierJSON{e.Number, usageJSON(e.Usage)})
 	}
@@ -98,6 +104,7 @@ func Task(i *tasks.Info) TaskJSON {
 	if i.State.Final() { // the output is known only after the end
 		t.Stdout, t.Stderr = &i.Stdout, &i.Stderr
 		t.StdoutGap, t.StderrGap = unkeptBytes(i.StdoutCut, i.StdoutBytes, i.Stdout), unkeptBytes(i.StderrCut, i.StderrBytes, i.Stderr)
+		t.StdoutEnd, t.StderrEnd = i.StdoutEnd, i.StderrEnd
 		t.StdoutCut, t.StderrCut = i.StdoutCut, i.StderrCut
 	}
 	if p := i.Progress; p != nil {
@@ -360,6 +367,7 @@ type JobJSON struct {
 	FirstError string `json:"first_error,omitempty" about:"first unsuccessful task"`
 	Inputs     uint64 `json:"inputs,omitempty" about:"number of inputs"`
 	Done       uint64 `json:"done,omitempty" about:"number of inputs with a result"`
+	Reused     uint64 `json:"reused,omitempty" about:"number of those that --reuse has taken from earlier tasks; the others were computed"`
 	Retries    uint64 `json:"retries,omitempty" about:"number of retries of the job"`
 	Created    string `json:"created" about:"time of its creation"`
 	Finished   string `json:"finished,omitempty" about:"end of its last task"`
@@ -370,17 +378,31 @@ type JobJSON struct {
 
 	Concurrency int `json:"concurrency,omitempty" about:"largest number of its inputs that run at the same time (-j); none: no limit"`
 
+	MaxFailures *int   `json:"max_failures,omitempty" about:"number of inputs that may fail before the farm stops the job; none: any number"`
+	Stopped     string `json:"stopped,omitempty" about:"why the farm has stopped the job"`
+
 	CPUSeconds float64 `json:"cpu_seconds,omitempty" about:"processor time of all attempts of its tasks"`
 	PeakMemory int64   `json:"peak_memory,omitempty" about:"greatest peak memory of these attempts in bytes, without those of the fold"`
 
-	Kind         string `json:"kind,omitempty" about:"kind of work of its tasks; this field and the next five are not in job list"`
+	DiscardedFiles uint64 `json:"discarded_files,omitempty" about:"number of files that its inputs with a result have created, and that farm has not kept"`
+	MoreDiscarded  bool   `json:"more_discarded,omitempty" about:"whether there are further such files, which a worker could not count"`
+
+	Kind         string `json:"kind,omitempty" about:"kind of work of its tasks; for cells only in job list and job show"`
 	Call         string `json:"call,omitempty" about:"function or handler that they call"`
-	Command      string `json:"command,omitempty" about:"their command line, with its placeholders"`
+	Command      string `json:"command,omitempty" about:"their command line, with its placeholders; job list shortens a long one"`
 	KeepFiles    bool   `json:"keep_files,omitempty" about:"whether farm keeps the files that they create"`
 	ProgramBytes int64  `json:"program_bytes,omitempty" about:"size of their program for all architectures"`
 	SharedBytes  int64  `json:"shared_bytes,omitempty" about:"size of the files of --file of their program or command"`
 
+	Folder string `json:"folder,omitempty" about:"folder in which its commands run with --here"`
+	Unseen string `json:"unseen,omitempty" about:"names the workers that have lately not seen that folder, and says why; only in job show"`
+
 	Options *taskopts.JSON `json:"options,omitempty" about:"options of the first task of a map, while farm keeps that task; only in job show"`
+
+	StoredBytes      int64        `json:"stored_bytes,omitempty" about:"size of its code and files, and of its inputs, results and created files; this field and the next three are only in job list and job show"`
+	Running          uint64       `json:"running,omitempty" about:"number of its tasks that workers have"`
+	RemainingSeconds float64      `json:"remaining_seconds,omitempty" about:"estimated time for the inputs that it has received; none while nothing runs"`
+	Waiting          *JobWaitJSON `json:"waiting,omitempty" about:"reason why nothing of it runs, or why some of its tasks cannot start"`
 }
 
 // FailureJSON is a failed input of a job.
@@ -401,11 +423,20 @@ func Failure(f *tasks.InputError) FailureJSON {
 	return FailureJSON{f.Task, f.Position, f.Input, f.Fold, &ErrorJSON{e.Kind, e.Message, e.Stack}}
 }
 
+func maxFailures(j *tasks.Job) *int {
+	if j.StopAfter == 0 {
+		return nil
+	}
+	return new(j.StopAfter - 1)
+}
+
 // Job returns the object for a job.
 func Job(j *tasks.Job) JobJSON {
 	return JobJSON{j.ID, j.State, j.Total, j.Spawned, j.By, j.Succeeded, j.Failed, j.Folds, j.Folded, j.FoldFailed, j.LastFold, j.FirstError,
-		j.Inputs, j.Done, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.Concurrency, j.CPUSeconds, j.PeakMemory,
-		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, nil}
+		j.Inputs, j.Done, j.Reused, j.Retries, Time(j.Created), Time(j.Finished), j.Incomplete, j.Cancelled, j.FoldCancelled, j.Concurrency, maxFailures(j), j.Stopped, j.CPUSeconds, j.PeakMemory,
+		j.DiscardedFiles, j.MoreDiscarded,
+		j.Kind, j.Call, j.Command, j.KeepFiles, j.ProgramBytes, j.SharedBytes, j.Folder, j.Unseen, nil,
+		j.StoredBytes, j.Running, j.Remaining().Seconds(), jobWait(j)}
 }
 
 // IDJSON is the ID of a task.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,13 +16,21 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
+	"farm/internal/chunk/bundle"
 	"farm/internal/resources"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 
+// HomeAdvice tells how to get the files that a task writes below HOME.
+const HomeAdvice = "--out-dir gets only those in the current folder, and \"farm run --here\" uses your own HOME"
+
 // TellDiscarded warns a user who may have forgotten --out-dir. file is one of the files that a task has created.
 func TellDiscarded(streams *console.Streams, task, file string) {
+	if strings.HasPrefix(file, bundle.InHome) {
+		streams.Message("warning: farm has discarded the files in the private HOME, such as %q of task %s; %s", file, task, HomeAdvice)
+		return
+	}
 	streams.Message("warning: farm has discarded the created files, such as %q of task %s; to get them, run the work again with --out-dir FOLDER or --keep-files", file, task)
 }
 
@@ -30,6 +39,9 @@ func TellOfPrivateFolder(streams *console.Streams, kind kinds.Name) {
 	if kind == kinds.Program || kind == kinds.Command {
 		streams.Message("a %s runs in a private folder on a worker, without your files: --file sends a file or folder to every task, "+
 			"--files one file to each input of a job, and --use asks for a folder that the worker grants", kind)
+	}
+	if kind == kinds.Command {
+		streams.Message(`"farm run --here" runs it in your folder instead`)
 	}
 }
 
@@ -41,6 +53,11 @@ func OutDirFlag(to *string) cli.Flag {
 // KeepFilesFlag returns the flag that makes the farm keep created files for a later command.
 func KeepFilesFlag(to *bool, later string) cli.Flag {
 	return &cli.BoolFlag{Name: "keep-files", Usage: fmt.Sprintf("keep the files that a program or command creates, so that %q can write them later. --out-dir does this too", later), Destination: to}
+}
+
+// KeepFailedFilesFlag returns the flag that makes the farm keep the files of failed runs too.
+func KeepFailedFilesFlag(to *bool) cli.Flag {
+	return &cli.BoolFlag{Name: "keep-failed-files", Usage: "like --keep-files, but also keep the files of a run that fails. --out-dir writes them into its folder " + tasks.FailedFolder, Destination: to}
 }
 
 // UseFlag returns the flag with which a task asks for grants.
@@ -82,6 +99,18 @@ func SharedFiles(flags []string) (shared map[string]string, err error) {
 		shared[name] = path
 	}
 	return shared, nil
+}
+
+// TellOmitted tells the user what does not travel with the folders of SharedFiles.
+func TellOmitted(streams *console.Streams, shared map[string]string) {
+	var sources []bundle.Source
+	for _, name := range slices.Sorted(maps.Keys(shared)) {
+		sources = append(sources, bundle.Source{Name: name, Path: shared[name], Project: true})
+	}
+	list, err := bundle.Scan(sources...)
+	if err == nil && len(list.Omitted()) > 0 { // the submission reports an error
+		streams.Message("--file leaves out %.200s; --file NAME=FOLDER sends such a folder too", strings.Join(list.Omitted(), " and "))
+	}
 }
 
 // CheckOutDir returns an error if the value of --out-dir, which can be "", cannot be a folder.
@@ -133,6 +162,23 @@ func SaveFiles(ctx context.Context, streams *console.Streams, conn *connect.Conn
 		TellSaved(streams, conn, dir)
 	}
 	return err
+}
+
+// SaveFailedFiles is SaveFiles for a task that has not succeeded. Its failure stays the error of the command.
+func SaveFailedFiles(ctx context.Context, streams *console.Streams, conn *connect.Connection, task *tasks.Info, dir string) {
+	if task.CreatedBytes == 0 {
+		return
+	}
+	if dir == "" {
+		streams.Message("the farm keeps the files of the failed run; \"farm task wait --out-dir FOLDER %s\" writes them", task.ID)
+		return
+	}
+	err := conn.SaveFiles(ctx, task.ID, dir)
+	if _, saved := errors.AsType[*tasks.TaskError](err); saved {
+		TellSaved(streams, conn, filepath.Join(dir, tasks.FailedFolder))
+	} else if err != nil {
+		streams.Message("%v", err)
+	}
 }
 
 // ShowSending shows the progress of sending programs and files, until the caller ends it.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -72,6 +73,7 @@ func (o *TaskOptions) Flags() []cli.Flag {
 		uniqueWhileFlag(&t.Unique),
 		UseFlag(&t.Grants),
 		KeepFilesFlag(&t.KeepFiles, "farm task wait --out-dir"),
+		KeepFailedFilesFlag(&t.KeepFailedFiles),
 	}, BuildFlags(&o.build), options)
 }
 
@@ -82,7 +84,17 @@ func ArgFlag(to *map[string]string) cli.Flag {
 
 // EnvFlag returns --env, which fills a map.
 func EnvFlag(to *map[string]string) cli.Flag {
-	return &cli.GenericFlag{Name: "env", Usage: "set the environment variable `KEY=VALUE` for the command; may be repeated", Value: pairSetter(to)}
+	return &cli.GenericFlag{Name: "env", Usage: "set the environment variable `KEY=VALUE` for the command, or pass on your own value of KEY; may be repeated",
+		Value: cmdline.Setter(func(text string) error {
+			if strings.Contains(text, "=") {
+				return pairSetter(to)(text)
+			}
+			value, ok := os.LookupEnv(text)
+			if !ok {
+				return errors.New("is neither KEY=VALUE nor a variable of your environment; export it")
+			}
+			return pairSetter(to)(text + "=" + value)
+		})}
 }
 
 // pairSetter adds KEY=VALUE to a map.
@@ -157,7 +169,7 @@ func (o *TaskOptions) checkKind(verb string) error {
 		return cmdline.UsageErrorf("%s: arguments after -- are for the function main of a program; use --arg, or %s", verb, ProgramAdvice)
 	case kind != kinds.Program && len(o.build.Tags)+len(o.build.Archs) > 0:
 		return cmdline.UsageErrorf("%s: --tags and --arch are not for a %s; %s", verb, kind, ProgramAdvice)
-	case !inFolder && (t.KeepFiles || len(t.Grants) > 0):
+	case !inFolder && (t.KeepFiles || t.KeepFailedFiles || len(t.Grants) > 0):
 		return cmdline.UsageErrorf("%s: --out-dir, --keep-files and --use are not for a %s; %s", verb, kind, ProgramAdvice)
 	}
 	return nil
@@ -184,7 +196,7 @@ func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn 
 // WarnOfLostFiles is like the method of Folder for a loaded task of any kind.
 func (o *TaskOptions) WarnOfLostFiles(ctx context.Context, streams *console.Streams) {
 	if o.folder != nil {
-		o.folder.WarnOfLostFiles(ctx, streams, "", o.Task.KeepFiles, o.Task.Grants)
+		o.folder.WarnOfLostFiles(ctx, streams, "", o.Task.KeepFiles || o.Task.KeepFailedFiles, o.Task.Grants)
 	}
 }
 
@@ -201,6 +213,7 @@ func LoadTask(ctx context.Context, streams *console.Streams, o *TaskOptions) (sr
 		if t.Shared, err = SharedFiles(o.files); err == nil && kind == kinds.Program {
 			o.folder, err = LoadFolder(ctx, streams, o.File, "", o.build)
 		}
+		TellOmitted(streams, t.Shared)
 		return Source{Name: string(kind)}, err
 	default:
 	}

@@ -20,6 +20,7 @@ import (
 func expand(streams *console.Streams, patterns []string) (out []string, err error) {
 	for _, pattern := range patterns {
 		if !isPattern(pattern) {
+			tellOfOtherMatches(streams, pattern)
 			out = append(out, pattern)
 			continue
 		}
@@ -47,6 +48,17 @@ func expand(streams *console.Streams, patterns []string) (out []string, err erro
 		}
 	}
 	return out, nil
+}
+
+// tellOfOtherMatches warns if the name of a file would select further files as a pattern.
+func tellOfOtherMatches(streams *console.Streams, name string) {
+	if !glob.IsPattern(name) {
+		return
+	}
+	found, _ := glob.Expand(name, func(error) {}) // an invalid pattern is only a name
+	if i := slices.IndexFunc(found, func(path string) bool { return filepath.Clean(path) != filepath.Clean(name) }); i >= 0 {
+		streams.Message("warning: a file has the name %s, so farm takes only that one, and not others such as %s; remove it if you mean the pattern", name, found[i])
+	}
 }
 
 // isLockFile reports whether a path is that of the hidden file that Excel, Word and PowerPoint
@@ -103,6 +115,25 @@ func Select(streams *console.Streams, patterns []string) (base string, names []s
 		}
 	}
 	return base, names, nil
+}
+
+// SelectInPlace is like Select for files that do not travel. It returns the paths as a shell would expand them.
+func SelectInPlace(streams *console.Streams, patterns []string) ([]string, error) {
+	paths, err := expand(streams, patterns)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	seen := map[string]bool{}
+	for _, path := range paths {
+		if err := checkSelected(path); err != nil {
+			return nil, err
+		}
+		if clean := filepath.Clean(path); !seen[clean] {
+			seen[clean], names = true, append(names, path)
+		}
+	}
+	return names, nil
 }
 
 // fixedFolder returns the folders of a pattern before its first wildcard.
