@@ -13,12 +13,7 @@ import (
 	"farm/tasks"
 )
 
-// Limits for each node during a run. A healthy node stays far below them.
 const (
-	maxMemory     = 1 << 30
-	maxFiles      = 2_000
-	maxGoroutines = 5_000
-	maxDisk       = 2 << 30
 	tailCalls     = 20 // calls through each node after the last fault
 	parallelCalls = 32
 	lossesAllowed = 5 // lost workers after which farm may park a task
@@ -362,53 +357,6 @@ func (x *run) checkReplicas(ctx context.Context) error {
 	}
 	x.checked("all nodes have one state: %s", strings.SplitN(hashes, ";", 2)[0])
 	return nil
-}
-
-// usage returns the present resource usage, with the maximum over all nodes.
-func (x *run) usage(ctx context.Context) (u Usage) {
-	live := x.cluster.running()
-	u.Nodes = len(live)
-	for _, n := range live {
-		if s, err := readProcessStat(n.proc.pid()); err == nil {
-			u.Memory = max(u.Memory, s.rss)
-		}
-		u.Files = max(u.Files, openFiles(n.proc.pid()))
-		u.Disk = max(u.Disk, diskUsed(n.dir))
-		if i, err := x.cluster.info(ctx, n, false); err == nil {
-			u.Goroutines = max(u.Goroutines, int(i.Goroutines))
-		}
-	}
-	return u
-}
-
-// onPlateau reports whether u is at most about one and a half times the usage before the
-// first fault. The limit for files and goroutines grows with the number of nodes, because
-// each node has connections to all others. Segment files of the log do not count: maxDisk
-// limits them.
-func (u Usage) onPlateau(before Usage) bool {
-	most := func(n int) int { return max(n, n*u.Nodes/max(before.Nodes, 1))*3/2 + 50 }
-	const segmentBytes = 16 << 20
-	segments := int(u.Disk / segmentBytes)
-	return u.Files-segments <= most(before.Files) && u.Goroutines <= most(before.Goroutines)
-}
-
-// checkUsage waits until the resource usage is back at the level before the first fault, and
-// checks the limits for each node.
-func (x *run) checkUsage(ctx context.Context) {
-	var u Usage
-	limited, cancel := context.WithTimeout(ctx, healthLimit)
-	defer cancel()
-	before := x.report.Before
-	err := poll(limited, func() (bool, error) {
-		u = x.usage(ctx)
-		return u.onPlateau(before), nil
-	})
-	x.report.After = u
-	if err != nil || u.Memory > maxMemory || u.Files > maxFiles || u.Goroutines > maxGoroutines || u.Disk > maxDisk {
-		x.violate(promiseBounded, "the nodes use up to %d MiB of memory, %d files, %d goroutines, %d MiB of disk; before the first fault: %d MiB, %d, %d, %d MiB",
-			u.Memory>>20, u.Files, u.Goroutines, u.Disk>>20, before.Memory>>20, before.Files, before.Goroutines, before.Disk>>20)
-	}
-	x.checked("no node uses more than %d MiB of memory, %d files, %d goroutines, %d MiB of disk", u.Memory>>20, u.Files, u.Goroutines, u.Disk>>20)
 }
 
 // checkFolders runs farm verify on the folder of every stopped node.

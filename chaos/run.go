@@ -47,6 +47,7 @@ type run struct {
 	damagesFound   atomic.Int64 // number of times that farm found damage
 	childrenKilled atomic.Int64 // number of child processes that the harness killed
 
+	ownBefore    Usage // usage without the pools of children, before the first fault
 	mostRefused  uint64
 	lateCounters []*lateCounter
 	gaps         *gapMeter // nil if the scenario does not measure gaps
@@ -237,7 +238,7 @@ func (x *run) lacksEvidence() bool {
 // fault.
 func (x *run) awaitTraffic(ctx context.Context) error {
 	err := x.waitUntil(ctx, "clients have enough acknowledged calls", func() bool { return x.history.acks.Load() > 200 })
-	x.report.Before = x.usage(ctx)
+	x.report.Before, x.ownBefore = x.usage(ctx)
 	return err
 }
 
