@@ -19,9 +19,9 @@ import (
 	"strings"
 
 	"github.com/traefik/yaegi/interp"
-	"github.com/traefik/yaegi/stdlib"
 
 	"farm/engine/typeinfo/packages"
+	"farm/engine/yaegi/internal/stdlib"
 	celljson "farm/internal/text/celljson"
 )
 
@@ -88,7 +88,7 @@ func nativeSymbols(opt InterpreterOptions) interp.Exports {
 		if p == "math/rand/v2" {
 			base = "rand"
 		}
-		if s, ok := stdlib.Symbols[p+"/"+base]; ok {
+		if s, ok := stdlib.Symbols()[p]; ok {
 			// The double slash denotes the same import path. It keeps yaegi from compiling its own
 			// generic sources for each interpreter; checked code contains no generic code.
 			ex[p+"//"+base] = s
@@ -103,20 +103,20 @@ func nativeSymbols(opt InterpreterOptions) interp.Exports {
 	// wrapperTypes lists the interfaces that values of interpreted types implement when they are
 	// passed to a function.
 	wrapperTypes := map[reflect.Value][]reflect.Type{}
-	for k, v := range stdlib.MapTypes {
+	for k, v := range stdlib.Interfaces() {
 		wrapperTypes[k] = withErrorType(v)
 	}
 	fmtSymbols := map[string]reflect.Value{}
-	for n, v := range stdlib.Symbols["fmt/fmt"] {
+	for n, v := range stdlib.Symbols()["fmt"] {
 		fmtSymbols[n] = v
 	}
 	for n, p := range printFuncs {
 		fmtSymbols[n] = reflect.ValueOf(p[1])
-		wrapperTypes[fmtSymbols[n]] = withErrorType(stdlib.MapTypes[reflect.ValueOf(p[0])])
+		wrapperTypes[fmtSymbols[n]] = withErrorType(stdlib.Interfaces()[reflect.ValueOf(p[0])])
 	}
 	ex["fmt//fmt"] = fmtSymbols
 	for p, members := range opt.Host {
-		real := stdlib.Symbols[p+"/"+path.Base(p)]
+		real := stdlib.Symbols()[p]
 		m := map[string]reflect.Value{}
 		for n, f := range members {
 			v, ok := f.(reflect.Value)
@@ -125,7 +125,7 @@ func nativeSymbols(opt InterpreterOptions) interp.Exports {
 			}
 			m[n] = v
 			if printingPackages[p] && v.Kind() == reflect.Func && v.Type().IsVariadic() && v.Type().NumOut() == 0 {
-				wrapperTypes[v] = withErrorType(stdlib.MapTypes[reflect.ValueOf(fmt.Print)])
+				wrapperTypes[v] = withErrorType(stdlib.Interfaces()[reflect.ValueOf(fmt.Print)])
 			}
 			if wrapper, ok := real["_"+n]; ok {
 				m["_"+n] = wrapper
@@ -139,7 +139,7 @@ func nativeSymbols(opt InterpreterOptions) interp.Exports {
 
 // jsonSymbols returns package encoding/json as cells see it.
 func jsonSymbols() map[string]reflect.Value {
-	symbols := maps.Clone(stdlib.Symbols[celljson.Path+"/json"])
+	symbols := maps.Clone(stdlib.Symbols()[celljson.Path])
 	symbols["RawMessage"] = reflect.ValueOf((*celljson.RawMessage)(nil))
 	symbols["Encoder"] = reflect.ValueOf((*celljson.Encoder)(nil))
 	symbols["NewEncoder"] = reflect.ValueOf(celljson.NewEncoder)

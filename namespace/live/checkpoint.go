@@ -71,7 +71,7 @@ func misleadsReflection(t reflect.Type, seen map[reflect.Type]bool) bool {
 		return false
 	}
 	seen[t] = true
-	if strings.Contains(t.PkgPath(), "traefik/yaegi") || t.Name() == "" && strings.Contains(t.String(), "unsafe2.dummy") {
+	if strings.Contains(t.PkgPath(), "/yaegi/") || t.Name() == "" && strings.Contains(t.String(), "unsafe2.dummy") {
 		return true
 	}
 	switch t.Kind() {

@@ -116,7 +116,7 @@ var outside = map[string][]string{
 	"github.com/hashicorp/raft-boltdb":    {"replica/consensus"},
 	"github.com/hashicorp/yamux":          {"cmd/farm/internal/remote/tunnel"},
 	"github.com/hashicorp/raft-wal":       {"replica/consensus"},
-	"github.com/traefik/yaegi":            {"engine/yaegi", "engine/typeinfo/gen/blob", "namespace/value"},
+	"github.com/traefik/yaegi":            {"engine/yaegi/...", "engine/typeinfo/gen/blob", "namespace/value"},
 	"golang.org/x/tools":                  {"engine/...", "namespace/gotest", "compat"},
 	"gonum.org/v1/gonum":                  {"engine/vm/gonum", "namespace/live"},
 	"github.com/bufbuild/protocompile":    {"api/generate"},
