@@ -11,7 +11,9 @@ STARTS := '^[[:space:]]*go [a-z]|[.]Go[(]|AfterFunc[(]'
 RACE   ?= $(filter-out %/gobuild %/suite,$(sort $(patsubst %/,./%,$(dir $(shell grep -rlE $(STARTS) --include='*.go' --exclude-dir=testdata $(CORE))))))
 # Flags for "make bench", such as --json.
 BENCH  ?=
-# Number of measurements in "make bench-engines".
+# Flags for "make bench-peers", such as "-only map,fold -old /usr/bin/farm".
+PEERS  ?=
+# Number of measurements in "make bench-engines" and "make bench-peers".
 ROUNDS ?= 5
 # Flags for "make chaos" and "make failover", such as "--log-store boltdb".
 CHAOS  ?=
@@ -164,7 +166,7 @@ precompile: # compile the packages that test-race, test-next-go, test-unsafe and
 lint: ## check farm's own rules, and run golangci-lint with vet and gofmt; the first run builds the linter
 	$(GO) run ./internal/dev/lint
 	$(GO) vet ./api
-	lint="$(LINT)" && for module in . tools/dist examples/sweep; do (cd $$module && "$$lint" run) || exit; done
+	lint="$(LINT)" && for module in . tools/dist examples/sweep bench/peers; do (cd $$module && "$$lint" run) || exit; done
 
 # The generated type data must be that of Go 1.26, whichever version is installed.
 .PHONY: generate
@@ -183,6 +185,10 @@ check-generate: ## fail when "make generate" changes anything
 .PHONY: bench
 bench: build ## measure farm on this machine: BENCH="--seconds 5 --json"
 	bin/farm bench $(BENCH)
+
+.PHONY: bench-peers
+bench-peers: build ## compare farm with NATS, Python and GNU parallel; needs python3 and parallel: PEERS="-only map" ROUNDS=3
+	$(GO) -C bench/peers run . -farm "$(CURDIR)/bin/farm" -rounds $(ROUNDS) $(PEERS)
 
 .PHONY: bench-engines
 bench-engines: ## compare the speed of the engines with compiled Go and CPython: ROUNDS=9

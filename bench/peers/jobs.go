@@ -1,0 +1,184 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+)
+
+// job is the same work for farm and for a peer, as scripts for sh. Their output goes to the file "got".
+type job struct {
+	title          string
+	prepare, check string // run before and after each measurement
+	farm           string
+	peerName, peer string
+	isNew          bool // older farms cannot run it
+}
+
+const numbers = `seq 1000000 >numbers
+echo 'func Square(n int) int { return n * n }; var total int; func Add(n int) int { total += n; return total }' >square.go
+cat >pool.py <<END
+import multiprocessing, sys
+
+def square(n):
+    return n * n
+
+if __name__ == "__main__":
+    with multiprocessing.Pool() as pool:
+        squares = pool.map(square, [int(line) for line in open("numbers")])
+    print(sum(squares) if sys.argv[1:] else "\n".join(map(str, squares)))
+END`
+
+// newFiles returns a script that fills the folder "in" with files that no farm has stored.
+func newFiles(count, size int) string {
+	return fmt.Sprintf("rm -rf in out; mkdir -p in out/in; head -c %d /dev/urandom | split -b %d -a 4 - in/; sync", count*size, size)
+}
+
+const sameFiles = `test "$(cat in/* | cksum)" = "$(cat out/in/* | cksum)"`
+
+var jobs = map[string]job{
+	"map": {
+		title:    "a map of a million numbers",
+		prepare:  numbers,
+		farm:     `"$farm" map --call Square --in numbers square.go`,
+		peerName: "Python",
+		peer:     "python3 pool.py",
+		check:    `awk '$1 != NR * NR { wrong = 1 } END { exit wrong || NR != 1000000 }' got`,
+	},
+	"fold": {
+		title:    "a map of a million numbers with a fold",
+		prepare:  numbers,
+		farm:     `"$farm" map --call Square --fold sum:Add --in numbers square.go`,
+		peerName: "Python",
+		peer:     "python3 pool.py sum",
+		check:    "grep -x 333333833333500000 got",
+	},
+	"commands": {
+		title:    "2,000 short commands",
+		prepare:  "seq 2000 >numbers",
+		farm:     `"$farm" run --in numbers -- /bin/echo {}`,
+		peerName: "GNU parallel",
+		peer:     "parallel -k /bin/echo <numbers",
+		check:    "cmp numbers got",
+	},
+	"here": {
+		title:    "1,000 files of 4 KiB with --here",
+		prepare:  newFiles(1000, 4<<10),
+		farm:     `"$farm" run --here --files 'in/*' -- cp {} out/{}`,
+		peerName: "GNU parallel",
+		peer:     "parallel cp {} out/{} ::: in/*",
+		check:    sameFiles,
+		isNew:    true,
+	},
+	"small": {
+		title:    "1,000 files of 4 KiB, in and out",
+		prepare:  newFiles(1000, 4<<10),
+		farm:     `"$farm" run --files 'in/*' --out-dir out -- cp {} {}.2`,
+		peerName: "GNU parallel",
+		peer:     "parallel cp {} out/{} ::: in/*; sync",
+		check:    sameFiles,
+	},
+	"large": {
+		title:    "256 MiB of input files",
+		prepare:  newFiles(4, 64<<20),
+		farm:     `"$farm" run --files 'in/*' -- wc -c {}`,
+		peerName: "three synced copies",
+		peer:     "for n in 1 2 3; do cat in/* >out/$n; done; sync; wc -c in/*",
+		check:    `test "$(grep -c '67108864 in/' got)" = 4`,
+	},
+	"start": {
+		title:    "100 times farm version",
+		farm:     `for n in $(seq 100); do "$farm" version; done`,
+		peerName: "go version",
+		peer:     "for n in $(seq 100); do go version; done",
+		check:    "test -s got",
+	},
+}
+
+// contender runs a job in a folder of its own.
+type contender struct {
+	build
+	dir, script string
+}
+
+func (s *settings) compareJob(ctx context.Context, j job) error {
+	var contenders []contender
+	for i, farm := range s.farms {
+		if i > 0 && j.isNew {
+			break
+		}
+		c := contender{farm, filepath.Join(s.dir, fmt.Sprint(i)), j.farm}
+		nodes, err := c.startFarm(ctx)
+		if err != nil {
+			return err
+		}
+		defer stop(nodes)
+		contenders = append(contenders, c)
+	}
+	contenders = append(contenders, contender{build{name: j.peerName}, s.dir, j.peer})
+	t := newTable(j.title, "seconds", "processor seconds", "MiB written")
+	for range s.rounds {
+		for _, c := range contenders {
+			if err := c.measure(ctx, j, t); err != nil {
+				return err
+			}
+		}
+	}
+	return t.print()
+}
+
+// startFarm starts three secured nodes in the contender's folder.
+func (c contender) startFarm(ctx context.Context) (*exec.Cmd, error) {
+	if err := os.Mkdir(c.dir, 0o700); err != nil {
+		return nil, err
+	}
+	nodes := command(ctx, c.dir, "sh", "-c", `exec "$0" dev >dev.log 2>&1`, c.path)
+	if err := nodes.Start(); err != nil {
+		return nil, err
+	}
+	err := retry(ctx, func() error {
+		log, _ := os.ReadFile(filepath.Join(c.dir, "dev.log"))
+		if !bytes.Contains(log, []byte("is ready at")) {
+			return fmt.Errorf("the farm is not ready: %s", log)
+		}
+		return nil
+	})
+	if err != nil {
+		stop(nodes)
+		return nil, err
+	}
+	return nodes, nil
+}
+
+// settleTime follows each measurement, so that the figures include the writing of the nodes' state.
+const settleTime = 1500 * time.Millisecond
+
+// measure runs the job once, and adds its figures to the table. They include all processes, also idle nodes.
+func (c contender) measure(ctx context.Context, j job, t *table) error {
+	if err := c.shell(ctx, j.prepare); err != nil {
+		return err
+	}
+	before, begun := usageOf(os.Getpid()), time.Now()
+	if err := c.shell(ctx, "exec >got; "+c.script); err != nil {
+		return err
+	}
+	took := time.Since(begun)
+	time.Sleep(settleTime)
+	after := usageOf(os.Getpid())
+	t.add(c.name, took.Seconds(), after.seconds-before.seconds, after.mebibytes-before.mebibytes)
+	if err := c.shell(ctx, j.check); err != nil {
+		return fmt.Errorf("the result of %s is wrong: %w", c.name, err)
+	}
+	return nil
+}
+
+func (c contender) shell(ctx context.Context, script string) error {
+	cmd := command(ctx, c.dir, "sh", "-ec", script)
+	cmd.Env = append(cmd.Env, "farm="+c.path)
+	_, err := output(cmd)
+	return err
+}

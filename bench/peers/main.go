@@ -1,0 +1,87 @@
+// Command peers measures farm in turn with NATS JetStream, Python and GNU parallel, and optionally with an older farm. It
+// checks all results, and prints medians and ratios. "make bench-peers" runs it.
+//
+// It is a module of its own, so that farm does not depend on NATS.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// settings are the flags of the command.
+type settings struct {
+	farms    []build
+	rounds   int
+	inFlight []int
+	dir      string // temporary
+}
+
+// build is a farm command.
+type build struct{ name, path string }
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "peers:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context) error {
+	var s settings
+	flag.Func("farm", "`path` of the farm command", func(path string) error { return s.addFarm("farm", path) })
+	flag.Func("old", "`path` of an older farm command, for comparison", func(path string) error { return s.addFarm("old farm", path) })
+	flag.IntVar(&s.rounds, "rounds", 3, "number of measurements of each contender")
+	only := flag.String("only", "tasks,map,fold,commands,here,small,large,start", "cases to measure")
+	inFlight := flag.String("in-flight", "1,16,256,4096", "numbers of simultaneous tasks")
+	flag.Parse()
+	if len(s.farms) == 0 || s.rounds < 1 {
+		return errors.New("-farm is required, and -rounds must be positive")
+	}
+	for text := range strings.SplitSeq(*inFlight, ",") {
+		n, err := strconv.Atoi(text)
+		if err != nil || n < 1 {
+			return fmt.Errorf("-in-flight: %q is not a positive number", text)
+		}
+		s.inFlight = append(s.inFlight, n)
+	}
+	for name := range strings.SplitSeq(*only, ",") {
+		if err := s.measure(ctx, name); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (s *settings) addFarm(name, path string) error {
+	path, err := filepath.Abs(path)
+	s.farms = append(s.farms, build{name, path})
+	return err
+}
+
+// measure runs a case in a new folder, and prints its figures.
+func (s *settings) measure(ctx context.Context, name string) (err error) {
+	if s.dir, err = os.MkdirTemp("", "farm-peers-"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(s.dir)
+	if name == "tasks" {
+		return s.compareTasks(ctx)
+	}
+	j, ok := jobs[name]
+	if !ok {
+		return errors.New("there is no such case")
+	}
+	return s.compareJob(ctx, j)
+}
