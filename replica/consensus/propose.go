@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
+
+	"farm/internal/sys/cpuload"
 )
 
 // proposer collects commands into log entries. Commands that arrive while earlier entries are in
@@ -14,7 +17,7 @@ import (
 //
 // New commands go to one buffer while entries are taken from another. When the second buffer is
 // empty, the two are swapped. At most Config.MaxInFlight entries are in flight, so a busier node
-// has fuller entries.
+// has fuller entries. filling.go explains when it also waits for commands.
 //
 // The proposer has two goroutines. propose creates entries and passes them to raft. complete waits
 // for raft's answers, in the order of the entries, and calls the callbacks of the commands.
@@ -24,6 +27,7 @@ type proposer struct {
 	results  func(response any) []Result
 	now      func() int64
 	fatal    func(error)
+	busy     func() bool // reports whether the processors lack spare time
 
 	maxEntryBytes   int
 	maxWaiting      int
@@ -35,11 +39,12 @@ type proposer struct {
 	stopped sync.WaitGroup // the goroutines propose and complete
 
 	mu           sync.Mutex
-	arrived      sync.Cond            // signalled when filling is no longer empty or the proposer closes
+	arrived      sync.Cond            // signalled when filling gets its first command or is full, or the proposer closes
 	filling      *buffer              // receives new commands
 	waiting      int                  // commands in both buffers
 	waitingBytes int                  // bytes of these commands
 	inFlight     map[*flight]struct{} // entries whose callbacks have not been called
+	forecast     forecast
 	closed       bool
 	entries      uint64 // proposed so far
 	commands     uint64 // in these entries
@@ -55,8 +60,9 @@ type buffer struct {
 
 // flight is an entry that raft has received but not answered.
 type flight struct {
-	future raft.ApplyFuture
-	done   []func(Result, error)
+	future   raft.ApplyFuture
+	proposed time.Time
+	done     []func(Result, error)
 }
 
 func newProposer(c Config, apply func([]byte) raft.ApplyFuture, fatal func(error)) *proposer {
@@ -66,6 +72,7 @@ func newProposer(c Config, apply func([]byte) raft.ApplyFuture, fatal func(error
 		slots:    make(chan struct{}, c.MaxInFlight),
 		flights:  make(chan *flight, c.MaxInFlight),
 		closing:  make(chan struct{}),
+		busy:     new(cpuload.Gauge).Busy,
 		filling:  &buffer{},
 		inFlight: map[*flight]struct{}{},
 	}
@@ -94,7 +101,7 @@ func (p *proposer) add(cmd []byte, done func(Result, error)) error {
 	p.filling.add(cmd, done)
 	p.waiting++
 	p.waitingBytes += len(cmd)
-	if p.filling.len() == 1 {
+	if p.filling.len() == 1 || p.full() {
 		p.arrived.Signal()
 	}
 	return nil
@@ -114,7 +121,7 @@ func (p *proposer) propose() {
 			break
 		}
 		body, done := sending.take(p.maxEntryBytes)
-		f := &flight{done: done}
+		f := &flight{done: done, proposed: time.Now()}
 		p.addFlight(f, len(done), len(body))
 		f.future = p.apply(p.newEntry(p.now(), len(done), body))
 		p.flights <- f
@@ -148,6 +155,7 @@ func (p *proposer) swapBuffers(empty *buffer) *buffer {
 	for p.filling.len() == 0 && !p.closed {
 		p.arrived.Wait()
 	}
+	p.fill()
 	full := p.filling
 	p.filling = empty
 	return full
@@ -199,6 +207,7 @@ func (p *proposer) removeFlight(f *flight) bool {
 	defer p.mu.Unlock()
 	_, mine := p.inFlight[f]
 	delete(p.inFlight, f)
+	p.forecast.committed(f.proposed)
 	return mine
 }
 
