@@ -79,3 +79,26 @@ func TestOutboxWakesOnce(t *testing.T) {
 		}
 	})
 }
+
+// TestSteadyReportsShareMessages checks the budget for short commands, and that no report waits for long.
+func TestSteadyReportsShareMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const gap, perMessage = 5 * time.Millisecond, 7
+		o := opened()
+		for range 3 {
+			for !o.due() {
+				o.ReportSoon(report("a"))
+				<-time.After(gap)
+			}
+			<-o.wake
+			if m, _ := o.take(); len(m.Completes) != perMessage {
+				t.Errorf("a message has %d reports, want %d", len(m.Completes), perMessage)
+			}
+		}
+		o.ReportSoon(report("last"))
+		<-time.After(2*sendDelay + 1)
+		if !o.due() {
+			t.Error("a report waits although no others follow")
+		}
+	})
+}
