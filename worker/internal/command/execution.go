@@ -123,10 +123,12 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 		return none, cmp.Or(context.Cause(x.ctx), err)
 	}
 	defer folder.Release()
+	home, err := a.MakeHome(x.ctx, x.cfg.Dir, folder) // also for TMPDIR
+	if err != nil {
+		return none, err
+	}
 	if x.here == nil {
-		if x.home, err = a.MakeHome(x.ctx, x.cfg.Dir, folder); err != nil {
-			return none, err
-		}
+		x.home = home
 	}
 	x.result.dir = folder.Temp()
 	defer x.result.close()

@@ -34,7 +34,7 @@ type Folder struct {
 	lasting    *watch // state of CheckUse; nil unless KeepTemp applies
 	home       home
 	idleSince  time.Time
-	idleStamps [2]stamp
+	idleStamps [4]stamp
 
 	sharedKey     string
 	sharedEntries []bundle.Entry
@@ -92,11 +92,12 @@ func (d *Dir) takeIdle(key string) *Folder {
 	return nil
 }
 
-// stamps returns the stamps of the two directories. That of a missing one is zero.
-func (f *Folder) stamps() [2]stamp {
-	work, _ := stampAt(unix.AT_FDCWD, f.Path())
-	temp, _ := stampAt(unix.AT_FDCWD, f.Temp())
-	return [2]stamp{work, temp}
+// stamps returns the stamps of the directories that wait for another call. A missing one has the zero stamp.
+func (f *Folder) stamps() (stamps [4]stamp) {
+	for i, path := range []string{f.Path(), f.Temp(), f.Temp() + "/" + homeName, f.Temp() + "/" + scratchName} {
+		stamps[i], _ = stampAt(unix.AT_FDCWD, path)
+	}
+	return stamps
 }
 
 func (d *Dir) newPath() string {
@@ -163,7 +164,7 @@ func (f *Folder) Clean() error {
 	if f.lasting != nil {
 		return f.sweepOwn(f.Path(), f.work, f.shared)
 	}
-	return cmp.Or(f.sweepOwn(f.Path(), f.work, f.shared), f.sweepOwn(f.Temp(), f.temp, nil))
+	return cmp.Or(f.sweepOwn(f.Path(), f.work, f.shared), f.sweepOwn(f.Temp(), f.temp, f.reusableInTemp()))
 }
 
 func (f *Folder) sweepOwn(path string, created stamp, keep map[string]*placed) error {
@@ -172,7 +173,7 @@ func (f *Folder) sweepOwn(path string, created stamp, keep map[string]*placed) e
 		return err
 	}
 	defer top.close()
-	f.bloated = f.bloated || keep == nil && top.size > bloatedBytes
+	f.bloated = f.bloated || (keep == nil || created == f.temp) && top.size > bloatedBytes
 	return f.sweep(top, "", keep)
 }
 
@@ -211,11 +212,12 @@ func (f *Folder) sweep(folder openFolder, prefix string, keep map[string]*placed
 // exist afterwards. The directories wait for another call under a new name, which is much faster than removing and
 // creating them.
 func (f *Folder) Release() {
-	f.lasting, f.home = nil, home{}
+	f.lasting = nil
 	if f.Clean() != nil || f.bloated {
 		f.Remove()
 		return
 	}
+	f.home = home{}
 	d, old := f.dir, *f
 	f.path = d.newPath()
 	if cmp.Or(unix.Rename(old.Path(), f.Path()), unix.Rename(old.Temp(), f.Temp())) != nil {

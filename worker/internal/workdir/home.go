@@ -16,6 +16,12 @@ import (
 // maxExample is the greatest length of the name of a file in HOME that a report has, in bytes.
 const maxExample = 512
 
+// Names of the folders for HOME and TMPDIR.
+const (
+	homeName    = "home"
+	scratchName = "tmp"
+)
+
 // home is the folder for HOME. It lies in the temporary folder.
 type home struct {
 	path    string
@@ -28,12 +34,12 @@ func (f *Folder) Scratch() string {
 	if f.home.path == "" {
 		return f.Temp()
 	}
-	return f.Temp() + "/tmp"
+	return f.Temp() + "/" + scratchName
 }
 
-// MakeHome creates the folders for HOME and Scratch after Prepare, and returns the first. They last as long as the content of Temp.
+// MakeHome creates the folders for HOME and Scratch after Prepare, and returns the first. Their content lasts as long as the rest of Temp.
 func (f *Folder) MakeHome() (path string, err error) {
-	f.home = home{path: f.Temp() + "/home"}
+	f.home = home{path: f.Temp() + "/" + homeName}
 	if err := cmp.Or(os.MkdirAll(f.home.path, 0o777), os.MkdirAll(f.Scratch(), 0o777)); err != nil {
 		return "", err
 	}
@@ -42,6 +48,21 @@ func (f *Folder) MakeHome() (path string, err error) {
 	}
 	f.home.empty, err = stampAt(unix.AT_FDCWD, f.home.path)
 	return f.home.path, err
+}
+
+// reusableInTemp returns the folders of MakeHome that a sweep only empties. Creating them again would take a
+// twentieth of the time of a short command.
+func (f *Folder) reusableInTemp() map[string]*placed {
+	if f.home.path == "" {
+		return nil
+	}
+	keep := map[string]*placed{}
+	for _, name := range []string{homeName, scratchName} {
+		if s, err := stampAt(unix.AT_FDCWD, f.Temp()+"/"+name); err == nil && s.size <= bloatedBytes {
+			keep[name] = &placed{Entry: bundle.Entry{Name: name, Kind: bundle.Folder}}
+		}
+	}
+	return keep
 }
 
 // CountHome adds the files below the folder of MakeHome that it has not counted before, except for caches and settings. One
