@@ -5100,8 +5100,9 @@ func (x *RetryJob) GetTimeout() int64 {
 // ListJobs returns the open jobs, and the finished ones that the farm still keeps.
 type ListJobs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`  // as in Job; empty: all
-	Limit         uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"` // 0: 100; at most 1000
+	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`   // as in Job; empty: all
+	Limit         uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`  // 0: 100; at most 1000
+	Cursor        string                 `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"` // JobList.next of the previous page
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5148,6 +5149,13 @@ func (x *ListJobs) GetLimit() uint32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *ListJobs) GetCursor() string {
+	if x != nil {
+		return x.Cursor
+	}
+	return ""
 }
 
 type GetStatus struct {
@@ -8827,6 +8835,7 @@ func (x *RemoveJob) GetId() string {
 type JobList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Jobs          []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"` // the newest first
+	Next          string                 `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"` // from feature level 4: cursor of the older jobs, if there are any
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8866,6 +8875,13 @@ func (x *JobList) GetJobs() []*Job {
 		return x.Jobs
 	}
 	return nil
+}
+
+func (x *JobList) GetNext() string {
+	if x != nil {
+		return x.Next
+	}
+	return ""
 }
 
 type Status struct {
@@ -14973,10 +14989,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x06resume\x18\xc0\x02 \x01(\bR\x06resume\x12\x13\n" +
 	"\x04cpus\x18\xcc\x03 \x01(\rR\x04cpus\x12\x17\n" +
 	"\x06memory\x18\xcd\x03 \x01(\x03R\x06memory\x12\x19\n" +
-	"\atimeout\x18\xa0\x06 \x01(\x03R\atimeout\"6\n" +
+	"\atimeout\x18\xa0\x06 \x01(\x03R\atimeout\"N\n" +
 	"\bListJobs\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
-	"\x05limit\x18\x02 \x01(\rR\x05limit\"8\n" +
+	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x16\n" +
+	"\x06cursor\x18\x03 \x01(\tR\x06cursor\"8\n" +
 	"\tGetStatus\x12\x10\n" +
 	"\x03own\x18< \x01(\bR\x03own\x12\x19\n" +
 	"\amembers\x18\xa6\x03 \x01(\bR\amembers\"9\n" +
@@ -15348,9 +15365,10 @@ const file_farm_proto_rawDesc = "" +
 	"\x04task\x18\a \x01(\tR\x04task\x12\x14\n" +
 	"\x05queue\x18\b \x01(\tR\x05queue\"\x1b\n" +
 	"\tRemoveJob\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"+\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"?\n" +
 	"\aJobList\x12 \n" +
-	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\"\xf2\x04\n" +
+	"\x04jobs\x18\x01 \x03(\v2\f.farm.v1.JobR\x04jobs\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\tR\x04next\"\xf2\x04\n" +
 	"\x06Status\x12\x16\n" +
 	"\x06leader\x18\x01 \x01(\tR\x06leader\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12'\n" +

@@ -186,15 +186,22 @@ type JobFilter struct {
 // Jobs returns the jobs that match the filter, the newest first. Finished jobs are among them as
 // long as farm keeps them.
 func (c *Client) Jobs(ctx context.Context, f JobFilter) ([]*Job, error) {
-	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListJobs{ListJobs: &api.ListJobs{State: f.State, Limit: uint32(max(f.Limit, 0))}}}, false)
+	jobs, _, err := c.JobPage(ctx, f, "")
+	return jobs, err
+}
+
+// JobPage is like Jobs, but continues at a cursor unless that is empty. next is the cursor of the older jobs. It is empty
+// if there are none, and below feature level 4.
+func (c *Client) JobPage(ctx context.Context, f JobFilter, cursor string) (jobs []*Job, next string, err error) {
+	q := &api.ListJobs{State: f.State, Limit: uint32(max(f.Limit, 0)), Cursor: cursor}
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListJobs{ListJobs: q}}, false)
 	if err != nil {
-		return nil, fmt.Errorf("list jobs: %w", err)
+		return nil, "", fmt.Errorf("list jobs: %w", err)
 	}
-	var out []*Job
 	for _, j := range r.GetJobs().GetJobs() {
-		out = append(out, newJob(j))
+		jobs = append(jobs, newJob(j))
 	}
-	return out, nil
+	return jobs, r.GetJobs().GetNext(), nil
 }
 
 // Failures yields the inputs of a job that have no result, each with its value and the reason. It

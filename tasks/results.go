@@ -143,7 +143,7 @@ func (c *Client) jobResults(ctx context.Context, job *Job, pages *mapPages, yiel
 				return err
 			}
 			if submitted || job.State != "open" && job.hasMore(first, n) {
-				return job.explain(fmt.Errorf("%w: farm does not have the task of input %d", ErrNotFound, first))
+				return job.explain(fmt.Errorf("%w: farm does not have the task of input %d: it has expired, or the job is no map", ErrNotFound, first))
 			}
 			break
 		}

@@ -95,10 +95,11 @@ paths:
         default: {$ref: "#/components/responses/Error"}
     get:
       operationId: listJobs
-      summary: List the newest jobs
+      summary: List jobs, the newest first
       parameters:
         - {name: state, in: query, schema: {type: string, enum: [open, running, succeeded, failed, cancelled]}}
         - $ref: "#/components/parameters/limit"
+        - $ref: "#/components/parameters/cursor"
       responses:
         "200":
           description: The jobs.
@@ -325,6 +326,7 @@ components:
       required: [jobs]
       properties:
         jobs: {type: array, items: {allOf: [{$ref: "#/components/schemas/Job"}]}, description: "the jobs, the newest first"}
+        next: {type: string, description: "cursor of the next page; none at the end"}
     JobRetry:
       type: object
       properties:

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"fmt"
 	"math"
 	"slices"
 
@@ -13,6 +14,9 @@ import (
 // jobsPerRead is the number of finished jobs that listJobs reads before it unlocks the state.
 const jobsPerRead = 1_000
 
+// jobCursor is the format of a cursor: the log time of the last listed job's creation, and its ID.
+const jobCursor = "%d-%s"
+
 // listJobs answers with the newest jobs. It reads all jobs of the state, which takes time, so
 // it must not run on a goroutine that handles other calls.
 func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
@@ -24,11 +28,23 @@ func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
 		c.Fail(api.Code_LIMIT, "the request asks for %d jobs, but a list can have at most %d", q.Limit, MaxListed)
 		return
 	}
-	l := apiconv.NewJobs(q.State, limit)
-	add := func(jobs []*scheduler.Job) {
-		l.Add(slices.DeleteFunc(slices.Clone(jobs), func(j *scheduler.Job) bool { return c.Limited != nil && !c.Limited.SeesJob(j.By) }))
+	last := &api.Job{Created: math.MaxInt64} // of the previous page
+	if _, err := fmt.Sscanf(q.Cursor, jobCursor, &last.Created, &last.Id); q.Cursor != "" && err != nil {
+		c.Fail(api.Code_INVALID, "the cursor is not from a list of jobs")
+		return
 	}
-	n.store.FSM.View(func(s *scheduler.State) { add(s.OpenJobs()) })
+	l := apiconv.NewJobs(q.State, limit+1)
+	add := func(jobs []*scheduler.Job) {
+		l.Add(slices.DeleteFunc(slices.Clone(jobs), func(j *scheduler.Job) bool {
+			listed := j.Created > last.Created || j.Created == last.Created && j.ID <= last.Id
+			return listed || c.Limited != nil && !c.Limited.SeesJob(j.By)
+		}))
+	}
+	paged := false // an older leader would ignore a cursor
+	n.store.FSM.View(func(s *scheduler.State) {
+		add(s.OpenJobs())
+		paged = s.Level >= scheduler.JobRules
+	})
 	from := ""
 	for more := q.State != "open" && q.State != "running"; more && n.life.Ctx.Err() == nil; {
 		n.store.FSM.View(func(s *scheduler.State) {
@@ -40,11 +56,15 @@ func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
 			}
 		})
 	}
-	jobs := l.Newest()
+	jobs, next := l.Newest(), ""
+	if paged && len(jobs) > limit {
+		next = fmt.Sprintf(jobCursor, jobs[limit-1].Created, jobs[limit-1].Id)
+	}
+	jobs = jobs[:min(len(jobs), limit)]
 	for _, j := range jobs {
 		n.store.FSM.View(func(s *scheduler.State) { apiconv.AddWork(s, j) })
 	}
-	n.answerDescribed(c, jobs, &api.Reply{Seq: c.Seq, Result: &api.Reply_Jobs{Jobs: &api.JobList{Jobs: jobs}}})
+	n.answerDescribed(c, jobs, &api.Reply{Seq: c.Seq, Result: &api.Reply_Jobs{Jobs: &api.JobList{Jobs: jobs, Next: next}}})
 }
 
 // inspectJob answers with a job and with what its tasks show.
@@ -107,12 +127,15 @@ func (n *Service) retryJob(c *route.Call, q *api.RetryJob) {
 		return
 	}
 	// The state removes replaced tasks from its list of failed tasks, so each pass finds others.
-	for over := false; !over; {
+	for over, first := false, true; !over; first = false {
 		var steps []*scheduler.Replace
 		var refusal *api.Error
 		n.store.FSM.View(func(s *scheduler.State) { steps, over, refusal = apiconv.NextRetrySteps(s, q) })
 		if refusal != nil {
 			c.FailWith(refusal)
+			return
+		}
+		if first && len(steps) > 0 && !n.mayRetry(c, q.Id) {
 			return
 		}
 		for _, cmd := range steps {
@@ -123,6 +146,32 @@ func (n *Service) retryJob(c *route.Call, q *api.RetryJob) {
 		}
 	}
 	n.show(c, apiconv.ShowJob(q.Id))
+}
+
+// retriesPerRead is the number of tasks that mayRetry examines before it unlocks the state.
+const retriesPerRead = 64
+
+// mayRetry refuses a call whose token cannot run all failed tasks of a job, and returns false then. The scheduler checks
+// each step too, but its refusal would leave the job in the middle of its retry.
+func (n *Service) mayRetry(c *route.Call, job string) bool {
+	verdict := scheduler.Result{Code: scheduler.OK}
+	for from, more := uint64(0), c.By != ""; more; {
+		n.store.FSM.View(func(s *scheduler.State) {
+			page := s.Unfinished(job, from, retriesPerRead)
+			more = len(page) == retriesPerRead
+			for _, u := range page {
+				from = u.Order + 1
+				if verdict.Code == scheduler.OK && s.TaskToRetry(u) != nil {
+					verdict = s.Permits(c.By, &scheduler.Replace{Job: job, Task: u.Task})
+				}
+			}
+		})
+		if verdict.Code != scheduler.OK {
+			c.Refuse(verdict)
+			return false
+		}
+	}
+	return true
 }
 
 const (

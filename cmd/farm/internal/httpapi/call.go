@@ -187,6 +187,32 @@ func (c *call) decode(v any) error {
 	case len(bytes.TrimSpace(c.body[d.InputOffset():])) > 0:
 		return badRequest("the body continues after its JSON object")
 	}
+	return checkFieldsOnce(c.body)
+}
+
+// checkFieldsOnce refuses a JSON object with two different values for one field, because only the last would count.
+func checkFieldsOnce(object []byte) error {
+	d := json.NewDecoder(bytes.NewReader(object))
+	if _, err := d.Token(); err != nil {
+		return err
+	}
+	seen := map[string]json.RawMessage{}
+	for d.More() {
+		key, err := d.Token()
+		if err != nil {
+			return err
+		}
+		var value json.RawMessage
+		if err := d.Decode(&value); err != nil {
+			return err
+		}
+		name, _ := key.(string)
+		name = strings.ToLower(name)
+		if earlier, twice := seen[name]; twice && !bytes.Equal(earlier, value) {
+			return badRequest("the body has two values for the field %s", name)
+		}
+		seen[name] = value
+	}
 	return nil
 }
 

@@ -29,9 +29,10 @@ type Result struct {
 	Error    *view.ErrorJSON `json:"error,omitempty" about:"reason why a finished input has no value"`
 }
 
-// JobList has the newest jobs.
+// JobList is one page of jobs.
 type JobList struct {
 	Jobs []view.JobJSON `json:"jobs" about:"the jobs, the newest first"`
+	Next string         `json:"next,omitempty" about:"cursor of the next page; none at the end"`
 }
 
 // JobRetry changes what the retried inputs of a job ask for.
@@ -74,11 +75,11 @@ func listJobs(c *call) error {
 	if f.Limit, err = c.limit(); err != nil {
 		return err
 	}
-	jobs, err := c.farm.Jobs(c.ctx, f)
+	jobs, next, err := c.farm.JobPage(c.ctx, f, c.query.Get("cursor"))
 	if err != nil {
 		return err
 	}
-	list := JobList{Jobs: []view.JobJSON{}}
+	list := JobList{Jobs: []view.JobJSON{}, Next: next}
 	for _, job := range jobs {
 		list.Jobs = append(list.Jobs, view.Job(job))
 	}

@@ -26,7 +26,7 @@ func TestJobs(t *testing.T) {
 		run  func(*testing.T, user)
 	}{
 		{"cells", testJobOfCells}, {"life", testLifeOfAJob}, {"files", testJobWithFiles}, {"mistakes", testWrongJobs},
-		{"files of the node", testFilesOfTheNode}, {"rights", testRightsToJobs}, {"broken connections", testBrokenConnections},
+		{"files of the node", testFilesOfTheNode}, {"rights", testRightsToJobs}, {"pages", testPagesOfJobs}, {"broken connections", testBrokenConnections},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, f.user(t, 0)) })
 	}
@@ -225,6 +225,37 @@ func testRightsToJobs(t *testing.T, u user) {
 	}
 	team.send("GET jobs/owned/files", "", 403)
 	team.send("GET jobs", "", 200, `"jobs":[]`)
+
+	// A refused retry changes nothing.
+	u.send("POST jobs?wait=2m", `{"id":"stopped","command":["false"],"inputs":[1,2],"stop_after":1}`, 201, `"state":"cancelled"`)
+	as(tasks.TokenOptions{Role: tasks.RoleRun}).send("POST jobs/stopped/retry", "", 403, "may not run commands")
+	u.send("GET jobs/stopped", "", 200, `"state":"cancelled"`)
+}
+
+// Paging shows each job once, although the reader removes those that it has seen and others add new ones.
+func testPagesOfJobs(t *testing.T, u user) {
+	start := func(id string) {
+		u.send("POST jobs?wait=2m", `{"id":"`+id+`","command":["true"],"inputs":[1]}`, 201, `"state":"succeeded"`)
+	}
+	for n := range 5 {
+		start(fmt.Sprint("page", n))
+	}
+	var seen []string
+	for cursor, more := "", true; more; more = cursor != "" {
+		page := decode[JobList](t, u.send("GET jobs?limit=2&cursor="+cursor, "", 200))
+		for _, job := range page.Jobs {
+			if strings.HasPrefix(job.ID, "page") {
+				seen = append(seen, job.ID)
+				u.send("DELETE jobs/"+job.ID, "", 204)
+				start(job.ID + "new")
+			}
+		}
+		cursor = page.Next
+	}
+	if want := []string{"page4", "page3", "page2", "page1", "page0"}; !slices.Equal(seen, want) {
+		t.Errorf("the pages have %v, want %v", seen, want)
+	}
+	u.send("GET jobs?cursor=x", "", 400, "cursor")
 }
 
 // Half a request starts nothing. A whole one starts the whole job, although its sender leaves at once.

@@ -204,6 +204,7 @@ func testMistakes(_ *testing.T, u user) {
 		{"POST tasks/a/cancel", `{"wait":"1s"}`, 400, "no body"},
 		{"POST tasks", "source=1", 400, "no valid request"},
 		{"POST tasks", `{"source":"1"} {"source":"2"}`, 400, "continues"},
+		{"POST tasks", `{"source":"1","Source":"2"}`, 400, "two values for the field source"},
 		{"POST tasks", `{"source":"1","retry":1}`, 400, `unknown field \"retry\"`},
 		{"POST tasks", `{"source":"1","timeout":30}`, 400, "the field timeout cannot be a JSON number"},
 		{"POST tasks", `{"source":"1","timeout":"30"}`, 400, "timeout: "},

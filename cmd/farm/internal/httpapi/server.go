@@ -73,7 +73,7 @@ var routes = []route{
 	{http.MethodPost, "tasks/{id}/cancel", []string{"wait"}, cancelTask, 0, noBody},
 	{http.MethodGet, "tasks/{id}/log", nil, followLog, 0, noBody},
 	{http.MethodPost, "jobs", []string{"wait"}, startJob, 0, bodyOrArchive},
-	{http.MethodGet, "jobs", []string{"state", "limit"}, listJobs, 0, noBody},
+	{http.MethodGet, "jobs", []string{"state", "limit", "cursor"}, listJobs, 0, noBody},
 	{http.MethodDelete, "jobs/{id}", nil, removeJob, 0, noBody},
 	{http.MethodPost, "jobs/{id}/cancel", []string{"wait"}, cancelJob, 0, noBody},
 	{http.MethodPost, "jobs/{id}/retry", []string{"wait"}, retryJob, 0, wholeBody},
@@ -182,4 +182,4 @@ func isPrivate(r *http.Request) bool {
 }
 
 // errUnauthenticated is the answer to a request whose token is missing, wrong, expired or revoked.
-var errUnauthenticated = &refusal{http.StatusUnauthorized, `send the header "Authorization: Bearer TOKEN" with a valid token from "farm token create"`}
+var errUnauthenticated = &refusal{http.StatusUnauthorized, `send the header "Authorization: Bearer TOKEN" with a valid token from "farm token create"; one that has expired or was revoked is not valid`}

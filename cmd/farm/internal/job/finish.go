@@ -107,6 +107,9 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 			}
 		}
 		bar.End()
+		if o.outDir != "" && !o.KeepFailedFiles {
+			a.io.Message("a failed run keeps its files only with --keep-failed-files")
+		}
 		return results.failedInputsError(run.ID, failed, !o.Here && (o.InputFiles != nil || len(o.Shared) > 0))
 	}
 	if o.FoldCall == "" || results.side.failedJoined > 0 { // the value of the fold would be incomplete
@@ -188,11 +191,13 @@ func (a *actions) cancelJob(ctx context.Context, conn *connect.Connection, id st
 }
 
 func (a *actions) mapFailed(ctx context.Context, conn *connect.Connection, src work.Source, run *tasks.MapRun, err error) error {
-	switch {
+	switch submitted, _ := run.Progress(); {
 	case detached(ctx):
 		a.tellDetached(ctx, conn, run.ID)
 	case ctx.Err() != nil:
 		a.io.Message("cancelled job %s; to continue it, repeat the command with \"--id %[1]s\" among its flags", run.ID)
+	case errors.Is(err, tasks.ErrDenied) && submitted > 0:
+		a.io.Message(`job %s may still run; with a valid token, "farm job show %[1]s" shows it`, run.ID)
 	case !errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrConflict): // the same command would fail again
 		a.noteJobEnd(ctx, conn, run.ID)
 	}

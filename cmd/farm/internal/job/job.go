@@ -148,7 +148,7 @@ func (a *actions) jobShowCommand() *cli.Command {
 			}
 			return a.io.PrintObject(c, object, func() {
 				a.showJob(j, first, firstFailure(ctx, conn, j))
-				if j.Waiting.Tasks > 0 { // the line "incomplete" explains the other causes
+				if j.Waiting.Tasks > 0 || j.Waiting.Text != "" && j.Incomplete == "" { // the line "incomplete" explains a wait for inputs
 					a.io.Message("%s", j.WaitText())
 				}
 			})

@@ -56,6 +56,7 @@ func TestMapOutlivesItsKernel(t *testing.T) {
 	// The farm sets the variable, with the values from the start of the job.
 	first := c.killDuringMap(notebook, mapNote{})
 	c.run("factor = 100", first.Job+" still runs")
+	c.run("%ns "+notebook, first.Job+" still runs")
 	first.release(t)
 	must(f.WaitJob(t.Context(), first.Job))(t)
 	must(f.Wait(t.Context(), first.storeID()))(t)

@@ -172,7 +172,7 @@ func (n mapNote) end(ctx context.Context, conn *connect.Connection) error {
 // describeMaps tells the user what has become of the jobs of earlier kernels.
 func (r *run) describeMaps() error {
 	n, err := r.notes(r.work)
-	if errors.Is(err, errDamagedNotes) { // only magics need them
+	if errors.Is(err, errDamagedNotes) || errors.Is(err, tasks.ErrDenied) { // only magics need them
 		return nil
 	}
 	if err != nil {

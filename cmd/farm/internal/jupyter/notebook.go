@@ -159,6 +159,9 @@ func (r *run) selectNamespace(s step) error {
 		r.io.Message("a restarted kernel will not return to this namespace: %v", err)
 	}
 	r.out.note("Cells now run in the namespace %s.", r.name)
+	if err := r.describeMaps(); err != nil {
+		return err
+	}
 	return r.claim()
 }
 
