@@ -37,7 +37,7 @@ func TestOldNamesOfVerbs(t *testing.T) {
 			t.Errorf("farm %s: %+v, %s\nfarm %s: %+v, %s", old, got, state, current, want, wantState)
 		}
 	}
-	shown := regexp.MustCompile(`(?m)^   (.*, )?(del|rm|drop|ls)[ ,]`)
+	shown := regexp.MustCompile(`(?m)^  (.*, )?(del|rm|drop|ls)[ ,]`)
 	for _, group := range []string{"", "ns", "task", "job", "queue", "cron", "node"} {
 		help := farmCommand(t.Context(), t, nil, "", strings.Fields("help "+group)...)
 		if m := shown.FindString(help.out); m != "" || help.code != 0 {

@@ -12,7 +12,6 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/manual"
 	"farm/cmd/farm/internal/node"
 	"farm/cmd/farm/internal/work"
 	"farm/localfarm"
@@ -93,7 +92,7 @@ func isRefusal(err error) bool {
 func (a *app) cli(args []string) *cli.App {
 	c := &cli.App{
 		Name:            "farm",
-		Usage:           "run Go code on many machines, and keep its state",
+		Usage:           "run Go functions and commands on many machines, even if some of them die",
 		UsageText:       "farm VERB [flags] [args]",
 		Description:     description,
 		Version:         versionText(),
@@ -102,7 +101,6 @@ func (a *app) cli(args []string) *cli.App {
 		// Values stay as typed, because text may contain commas. ListFlag splits the values
 		// that are lists.
 		DisableSliceFlagSeparator: true,
-		Writer:                    a.io.Out,
 		ErrWriter:                 a.io.Err,
 		ExitErrHandler:            func(*cli.Context, error) {},
 		Before:                    node.HideNodeSettings,
@@ -119,6 +117,7 @@ func (a *app) cli(args []string) *cli.App {
 			return cmdline.UsageErrorf("%v (flags go after the verb: farm VERB [flags] [args])", err)
 		},
 	}
+	c.Writer = &helpWriter{a.io.Out, a.io, c, args}
 	needed := c.Commands
 	if len(args) > 1 && c.Command(args[1]) != nil { // no other command can run or show its help
 		needed = []*cli.Command{c.Command(args[1])}
@@ -129,11 +128,9 @@ func (a *app) cli(args []string) *cli.App {
 	return c
 }
 
-// prepare adds the examples, the common flags and the common checks to a command and its
-// subcommands.
+// prepare adds the common flags and the common checks to a command and its subcommands.
 func (a *app) prepare(parent string, cmd *cli.Command, args []string) {
 	path := strings.TrimSpace(parent + " " + cmd.Name)
-	cmd.Description = manual.WithExamples(path, wrapText(cmd.Description, helpWidth))
 	cmd.OnUsageError = func(_ *cli.Context, err error, _ bool) error {
 		return cmdline.FlagError(path, cmd.Flags, err)
 	}

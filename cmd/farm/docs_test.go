@@ -127,7 +127,8 @@ func commandsOf(line string) (found [][]string) {
 // wrongCommand describes the mistake in the words after "farm", or returns "". The words
 // can omit arguments, and VERB stands for any verb.
 func wrongCommand(commands []*cli.Command, words []string) string {
-	if words[0] == "help" {
+	words = slices.DeleteFunc(slices.Clone(words), func(w string) bool { return w == "-h" || w == "--help" })
+	if len(words) > 0 && words[0] == "help" {
 		words = words[1:]
 	}
 	var verb *cli.Command
@@ -194,7 +195,7 @@ func TestCommandsOfShellLine(t *testing.T) {
 	}
 	commands := allCommands()
 	for line, why := range map[string]string{
-		"submit --retries 2 x.go": "", "help": "", "help VERB": "", "help task retry": "", "node --data d": "", "task list --ns a": "",
+		"submit --retries 2 x.go": "", "help": "", "-h": "", "map --help": "", "help VERB": "", "help task retry": "", "node --data d": "", "task list --ns a": "",
 		"submits": "there is no such verb", "task lst": "there is no such verb under it", "submit --retry 2": "it has no flag --retry",
 		"exec c0 --json": "--json comes after the arguments",
 	} {

@@ -60,8 +60,13 @@ func shellWords(t *testing.T, line string) []string {
 // if a verb needs more than this.
 func TestExamplesOfVerbs(t *testing.T) {
 	verbs := verbsByPath(allCommands(), "")
-	for path := range manual.Examples {
-		if verbs[path] == nil {
+	examples := manual.Examples()
+	for _, e := range examples[""] { // those of farm itself
+		verb := shellWords(t, e.Line)[0]
+		examples[verb] = append(examples[verb], e)
+	}
+	for path := range examples {
+		if verbs[path] == nil && path != "" {
 			t.Errorf("examples of %q, which is no verb", path)
 		}
 	}
@@ -70,11 +75,11 @@ func TestExamplesOfVerbs(t *testing.T) {
 		"login", "logout", "token create", "token list", "token remove", "audit", "secret recover", "secure", "rotate",
 		"cron hand-over", "token authority", "dashboard", "backup", "backup verify", "restore", "jupyter install"}
 	for path := range verbs {
-		lines := manual.Examples[path]
-		if len(lines) == 0 {
+		if len(examples[path]) == 0 {
 			t.Errorf("farm %s has no example", path)
 		}
-		for _, line := range lines {
+		for _, e := range examples[path] {
+			line := e.Line
 			args := shellWords(t, line)
 			if !strings.HasPrefix(strings.Join(args, " ")+" ", path+" ") {
 				t.Errorf("%s: not an example of %s", line, path)

@@ -1,29 +1,42 @@
 package main
 
 import (
+	"io"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
 
-	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
+	"farm/cmd/farm/internal/manual"
 )
 
-// commandList is the list of commands in a help text, with the title of each group. It omits
-// aliases, which are the names of earlier versions and still work.
-const commandList = `{{$group := ""}}{{range .VisibleCommands}}{{if and .Category (ne .Category $group)}}{{if $group}}
-{{end}}{{$group = .Category}}
- {{$group}}:{{end}}
-   {{if $group}}{{printf "%-10s" .Name}}{{else}}{{.Name}}{{end}}{{"\t"}}{{if eq .Name "help"}}show the help of a command{{else}}{{.Usage}}{{end}}{{end}}`
-
-// init changes the help texts of the library, which are global.
+// init replaces the help of the library. The library still decides when to show help, and for which command.
 func init() {
-	cli.FlagStringer = cmdline.FlagText
-	// Only the list of commands names the groups.
-	changes := strings.NewReplacer(`{{template "visibleCommandCategoryTemplate" .}}`, commandList, "{{if .Category}}", "{{if false}}")
-	for _, text := range []*string{&cli.AppHelpTemplate, &cli.SubcommandHelpTemplate, &cli.CommandHelpTemplate} {
-		*text = changes.Replace(*text)
+	cli.HelpPrinter = func(w io.Writer, _ string, subject any) {
+		if h, ok := w.(*helpWriter); ok {
+			h.print(subject)
+		}
+	}
+}
+
+// helpWriter is the standard output of the library. It carries what the global cli.HelpPrinter needs to
+// know about one command line.
+type helpWriter struct {
+	io.Writer
+	streams *console.Streams
+	app     *cli.App
+	args    []string
+}
+
+// print prints the help of subject if that is one of farm's commands, and otherwise that of farm itself.
+func (h *helpWriter) print(subject any) {
+	pages := manual.Pages(h.app)
+	page := pages[max(0, slices.IndexFunc(pages, func(p manual.Page) bool { return p.Command == subject }))]
+	if len(h.args) == 1 || slices.Contains(h.args, "-h") {
+		manual.Print(h.streams, page.Short())
+	} else {
+		manual.Print(h.streams, page.Full())
 	}
 }
 
@@ -38,40 +51,27 @@ func helpOfSubcommand(c *cli.App, args []string) []string {
 	return args
 }
 
-const description = `Without --addr or FARM_ADDR a command uses the farm that "farm dev" runs in this folder,
+// description is the text of "farm --help".
+const description = "Four commands start work:\n\n" +
+	"farm submit\truns Go code or a handler once. That is a task, which can have retries, a queue and a start time\n" +
+	"farm map\tcalls a Go function or a handler for each of many inputs. That is a job\n" +
+	"farm run\tis like map for any command, such as a Python script\n" +
+	"farm exec\truns a few lines of Go in one or many namespaces, which keep their variables for the next lines\n" + `
+"farm VERB -h" introduces a command. "farm VERB --help" and "farm help VERB" have everything about it.
+Flags come before arguments. Data goes to standard output, and messages go to standard error.
+
+Without --addr or FARM_ADDR a command uses the farm that "farm dev" runs in this folder,
 or in the nearest one above it. If none runs, the command starts a local farm of three
 nodes and stops it at the end. The data is in the folder .farm. Commands that only read
 never create a farm. After "farm login", commands outside a folder with a local farm use
 the farm of the login. FARM_TOKEN or FARM_TOKEN_FILE selects another token.
 
-Exit codes: 0 done; 1 failed, or not found; 2 wrong usage; 3 no node reached, or no answer
-in time; 4 refused because of a limit, a conflict or a missing permission; 130 interrupted;
-141 nobody reads the output.`
+The exit codes are:
 
-// helpWidth is the largest number of columns of a description in a help text.
-const helpWidth = 115
-
-// wrapText breaks the lines of text so that they have at most width columns. Empty lines separate
-// paragraphs.
-func wrapText(text string, width int) string {
-	paragraphs := strings.Split(text, "\n\n")
-	for i, p := range paragraphs {
-		var b strings.Builder
-		used := 0
-		for _, word := range strings.Fields(p) {
-			switch n := console.Columns(word); {
-			case used == 0:
-				used = n
-			case used+1+n <= width:
-				b.WriteString(" ")
-				used += 1 + n
-			default:
-				b.WriteString("\n")
-				used = n
-			}
-			b.WriteString(word)
-		}
-		paragraphs[i] = b.String()
-	}
-	return strings.Join(paragraphs, "\n\n")
-}
+` + "0\tdone\n" +
+	"1\tfailed, or not found\n" +
+	"2\twrong usage\n" +
+	"3\tno node reached, or no answer in time\n" +
+	"4\trefused because of a limit, a conflict or a missing permission\n" +
+	"130\tinterrupted\n" +
+	"141\tnobody reads the output"

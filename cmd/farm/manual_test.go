@@ -12,11 +12,15 @@ import (
 // The tests in tools/dist format the page with man.
 func TestManualHasAllVerbsAndFlags(t *testing.T) {
 	page := farmCommand(t.Context(), t, nil, "", "manual").out
+	examples := manual.Examples()
 	for path, verb := range verbsByPath(allCommands(), "") {
 		_, section, _ := strings.Cut(page, `.SS "farm `+manual.RoffText(path)+`"`)
 		section, _, _ = strings.Cut(section, "\n.S")
-		want := append([]string{verb.Usage[1:]}, manual.Examples[path]...)
-		for _, f := range verb.Flags {
+		want := []string{verb.Usage[1:]}
+		for _, e := range examples[path] {
+			want = append(want, e.Comment, e.Line)
+		}
+		for _, f := range verb.VisibleFlags() {
 			want = append(want, cmdline.Dashed(f.Names()[0]))
 		}
 		for _, text := range want {
@@ -30,7 +34,7 @@ func TestManualHasAllVerbsAndFlags(t *testing.T) {
 			t.Errorf("the page lacks %q", want)
 		}
 	}
-	if strings.Contains(page, "__complete") {
-		t.Error("the page has a hidden verb")
+	if strings.Contains(page, "__complete") || strings.Contains(page, manual.RoffText("--local-folder")) {
+		t.Error("the page has a hidden verb or flag")
 	}
 }

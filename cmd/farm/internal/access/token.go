@@ -54,7 +54,7 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 			"Only administrators without patterns and tokens with --allow can start programs and commands. " +
 			"A command can do whatever the user of its worker can.\n\n" +
 			"A token with --worker can only run \"farm worker\", on any number of machines. Its patterns select the tasks that these workers get.\n\n" +
-			"In a pattern, * stands for any text. With --ns or --handler, the token applies only to the namespaces and handlers that you list.",
+			"Limits: In a pattern, * stands for any text. With --ns or --handler, the token applies only to the namespaces and handlers that you list.",
 		Flags: cmdline.ClientFlags(
 			&cli.StringFlag{Name: "role", Usage: "give the token the `ROLE` read, run, work or admin", Value: "read", Destination: (*string)(&o.Role)},
 			&cli.BoolFlag{Name: "node", Usage: "create a token with which nodes can join"},

@@ -176,6 +176,9 @@ func (s *Streams) colored(text, color string) string {
 	return "\x1b[" + color + "m" + text + "\x1b[0m"
 }
 
+// Bold returns text in bold if the output may have colours.
+func (s *Streams) Bold(text string) string { return s.colored(text, "1") }
+
 // TimeText returns a time as text: relative for a terminal, RFC 3339 for programs.
 func (s *Streams) TimeText(t time.Time) string {
 	switch {

@@ -33,7 +33,7 @@ func Commands(streams *console.Streams, farm *connect.Connector) []*cli.Command 
 
 func (a *actions) jobCommand() *cli.Command {
 	return &cli.Command{
-		Name: "job", Usage: "list, show, wait for, cancel, retry and remove jobs, and read their results", UsageText: "farm job VERB [flags] [args]",
+		Name: "job", Usage: "watch and control the jobs of map and run, and read their results", UsageText: "farm job VERB [flags] [args]",
 		Subcommands: []*cli.Command{a.jobLsCommand(), a.jobShowCommand(), a.jobWaitCommand(), a.jobResultsCommand(), a.jobFailuresCommand(), a.jobRetryCommand(), a.jobCancelCommand(), a.jobRemoveCommand()},
 	}
 }

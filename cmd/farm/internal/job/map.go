@@ -22,29 +22,30 @@ func (a *actions) mapCommand() *cli.Command {
 	o := mapOptions{jobOptions: a.newJobOptions("map")}
 	c := &cli.Command{
 		Name:      "map",
-		Usage:     "call a function or a handler for each record, file or combination of values",
-		UsageText: "farm map --call FUNC [--in FILE] [--out FILE] [--fold NS:FUNC] [flags] FILE.go | FOLDER\nfarm map --call FUNC --files PATTERN [--out-dir FOLDER] [flags] FOLDER\nfarm map --handler NAME [--in FILE] [--out FILE] [flags] [--fold NS:FUNC FILE.go]",
-		Description: "Each record of the input is an argument for FUNC: a JSON value, a row of a table, or a line of text. If FUNC has " +
+		Usage:     "call a Go function or a handler for each input",
+		UsageText: "farm map --call FUNC [flags] FILE.go | FOLDER\nfarm map --handler NAME [flags] [--fold NS:FUNC FILE.go]",
+		Description: "What to run: FILE.go is a plain Go file, which farm interprets (docs/cells.md). It can use neither the disk nor the network. Each task " +
+			"starts with fresh package variables, so the command warns if FUNC changes one.\n\n" +
+			"Inputs: Each record of the input is an argument for FUNC: a JSON value, a row of a table, or a line of text. If FUNC has " +
 			"several parameters, a record is an array of them, or a row with columns of their names. docs/files.md describes " +
 			"the formats, and --preview shows the first records.\n\n" +
-			"--grid makes the inputs instead: all combinations of the values of its names, which are parameters of FUNC or fields of its " +
+			"Inputs: --grid makes the inputs instead: all combinations of the values of its names, which are parameters of FUNC or fields of its " +
 			"struct. The values of the last --grid change fastest.\n\n" +
-			"A FOLDER in place of FILE.go is a program (docs/programs.md): farm compiles its Go package, which can use any module, and read and " +
+			"What to run: A FOLDER in place of FILE.go is a program (docs/programs.md): farm compiles its Go package, which can use any module, and read and " +
 			"write files. Each input runs in a private folder. --files makes each matching file an input, --attach adds files to each input, --file gives files to all inputs, " +
 			"and --out-dir brings back the files that they create.\n\n" +
-			"With --handler each record is the input of a task for that handler, and FILE.go is needed only for a fold. farm does not " +
+			"What to run: With --handler each record is the input of a task for that handler, and FILE.go is needed only for a fold. farm does not " +
 			"know the type of this input, so a row of a CSV file is an object of strings.\n\n" +
-			"Results appear in the order of the inputs, one JSON value per line. --out replaces its file when all results have " +
+			"Outputs: Results appear in the order of the inputs, one JSON value per line. --out replaces its file when all results have " +
 			"arrived, so it may be the input file.\n\n" +
-			"With --fold each result goes to FUNC in the namespace NS, exactly once and in the order of the inputs, and the " +
+			"Folds: A fold combines all results into one value. Each result goes to FUNC in the namespace NS, exactly once and in the order of the inputs, and the " +
 			"command prints the value of the last call. Before that, farm runs FILE.go in NS, which sets its variables to " +
 			"their first values; --continue keeps the present ones.\n\n" +
-			"The first failed input ends the job. With --max-failures N the job continues until more than N inputs have failed: " +
+			"Failures: The first failed input ends the job. With --max-failures N the job continues until more than N inputs have failed: " +
 			"the output has null for each of them, and the exit code is 1. \"farm job failures\" lists them, and \"farm job retry\" " +
 			"runs them again. With --detach any number may fail, unless you set the flag.\n\n" +
-			"--timeout, --duration and --retries apply to each input. An input that hangs, crashes or exhausts memory fails alone. Each task " +
-			"of FILE.go starts with fresh package variables, so the command warns if FUNC changes one.\n\n" +
-			"Ctrl-C cancels the job. After any other signal the job continues with the inputs that it has, but it succeeds only " +
+			"Failures: --timeout, --duration and --retries apply to each input. An input that hangs, crashes or exhausts memory fails alone.\n\n" +
+			"Detaching and continuing: Ctrl-C cancels the job. After any other signal the job continues with the inputs that it has, but it succeeds only " +
 			"after it has received all of them. In both cases the same command with --id continues the job. With --detach the " +
 			"command ends as soon as the farm has all inputs.",
 		Flags: o.flags(append([]cli.Flag{

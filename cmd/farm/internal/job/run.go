@@ -39,16 +39,25 @@ func (a *actions) runCommand() *cli.Command {
 	c := &cli.Command{
 		Name:      "run",
 		Usage:     "run a command for each input, and print the outputs in order",
-		UsageText: "farm run [--in FILE | --files PATTERN | --grid NAME=VALUES] [flags] -- COMMAND [ARG...]",
-		Description: "In the command, {} stands for the input, {.} for the input without its extension, {/} for its last name, {//} for its folder, " +
-			"{/.} for its last name without the extension, {..} and {/..} for these two without any extension, {#} for its number, and {NAME} or {2} for a column. {1} is also an input without columns. {{NAME}} is the text {NAME}. " +
+		UsageText: "farm run [flags] -- COMMAND [ARG...]",
+		Description: "The command can have these placeholders, shown for the input in/a.tar.gz:\n\n" +
+			"{}\tthe input: in/a.tar.gz\n" +
+			"{.}, {..}\twithout its extension, or without any: in/a.tar, in/a\n" +
+			"{/}\tits last name: a.tar.gz\n" +
+			"{/.}, {/..}\tthat name without its extension, or without any: a.tar, a\n" +
+			"{//}\tits folder: in\n" +
+			"{#}\tits number\n" +
+			"{NAME}, {2}\ta column of a table, or a value of --grid. {1} is also an input without columns\n" +
+			"{{NAME}}\tthe text {NAME}\n\n" +
 			"A command without a placeholder gets the input as its last argument. Values always stay text, also with --shell and --bash. ${NAME} is never a placeholder.\n\n" +
-			"Without --in, --files and --grid, a command with a placeholder runs for each line of standard input, and any other command runs once.\n\n" +
-			"With --here, each run works in the current folder, as with GNU parallel. Otherwise it has an empty folder of its own, with the files of --files, --attach and --file. A program with a relative path, such as ./simulate, " +
-			"travels there too. Other programs must be installed on the workers. --out-dir brings back the files that the runs create.\n\n" +
-			"An exit code other than 0 is a failure, and the first failure ends the job unless --max-failures allows more. A command has no " +
-			"time limit unless --timeout sets one. Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
-			"Workers need --allow commands, and tokens need that right. docs/commands.md describes the environment and the limits, and docs/here.md describes --here.",
+			"Inputs: Without --in, --files and --grid, a command with a placeholder runs for each line of standard input, and any other command runs once.\n\n" +
+			"Each run has an empty folder of its own, with the files of --files, --attach and --file. A program with a relative path, such as ./simulate, " +
+			"travels there too. Other programs must be installed on the workers. --out-dir brings back the files that the runs create. " +
+			"With --here, each run works in the current folder instead, as with GNU parallel.\n\n" +
+			"Failures: An exit code other than 0 is a failure, and the first failure ends the job unless --max-failures allows more. A command has no " +
+			"time limit unless --timeout sets one.\n\n" +
+			"Detaching and continuing: Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
+			"Workers that you start yourself need --allow commands, and tokens need that right. docs/commands.md describes the environment and the limits, and docs/here.md describes --here.",
 		Flags: o.flags(
 			&cli.BoolFlag{Name: "here", Usage: "run each command in the current folder, with your search paths, home and locale, on the workers that see this folder. No file is copied", Destination: &o.Here},
 			work.ShellFlag(&o.Shell),

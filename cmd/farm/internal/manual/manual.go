@@ -1,5 +1,9 @@
-// Package manual has the examples of all verbs, and the commands that print the man page and
-// example programs. It never connects to a farm.
+// Package manual has the help of all commands, and the commands that print the man page and example
+// programs. It never connects to a farm.
+//
+// A Page combines the texts of a *cli.Command with examples.txt and the tables of flag_tables.go. Its
+// sections have no layout, so -h, --help, the man page and docs/reference/commands.md all show them.
+// Pages are made only when somebody asks for help.
 package manual
 
 import (
@@ -42,12 +46,11 @@ type manPage struct{ out io.Writer }
 func (m manPage) write(c *cli.App) {
 	fmt.Fprintf(m.out, ".TH FARM 1 \"\" \"farm %s\" \"User Commands\"\n.nh\n.ad l\n", RoffText(c.Version))
 	fmt.Fprintf(m.out, ".SH NAME\nfarm \\- %s\n.SH SYNOPSIS\n", RoffText(c.Usage))
-	m.commandLines(c.UsageText)
+	m.commandLine(c.UsageText)
 	fmt.Fprintln(m.out, ".SH DESCRIPTION")
-	m.paragraphs(c.Description)
-	fmt.Fprintln(m.out, ".SH OPTIONS")
-	m.flags(c.Flags)
-	m.verbs("", c.Commands)
+	pages := Pages(c)
+	m.sections(pages[0].Full())
+	m.verbs(pages[1:])
 	fmt.Fprintln(m.out, ".SH FILES")
 	m.item(".farm", "data of the local farm of a folder")
 	m.item("~/.config/farm", "tokens that farm login has stored")
@@ -57,49 +60,52 @@ func (m manPage) write(c *cli.App) {
 	m.item("/usr/share/doc/farm", "the documentation")
 }
 
-func (m manPage) verbs(parent string, commands []*cli.Command) {
+func (m manPage) verbs(pages []Page) {
 	group := ""
-	for _, c := range commands {
-		if c.Hidden {
+	for _, p := range pages {
+		if p.Command.Hidden {
 			continue
 		}
-		if c.Category != group {
-			group = c.Category
+		if title := p.Command.Category; title != "" && title != group {
+			group = title
 			fmt.Fprintf(m.out, ".SH \"COMMANDS: %s\"\n", RoffText(strings.ToUpper(group)))
 		}
-		path := strings.TrimSpace(parent + " " + c.Name)
-		fmt.Fprintf(m.out, ".SS \"farm %s\"\n", RoffText(path))
-		m.commandLines(c.UsageText)
-		m.paragraphs(strings.ToUpper(c.Usage[:1]) + c.Usage[1:] + ".")
-		m.paragraphs(strings.TrimSuffix(c.Description, WithExamples(path, "")))
-		m.flags(c.Flags)
-		if lines := Examples[path]; len(lines) > 0 {
-			m.paragraphs("For example:")
-			m.commandLines(strings.Join(lines, "\n"))
-		}
-		m.verbs(path, c.Subcommands)
+		fmt.Fprintf(m.out, ".SS \"%s\"\n", RoffText(p.Name()))
+		m.sections(p.Full())
 	}
 }
 
-func (m manPage) paragraphs(text string) {
-	for p := range strings.SplitSeq(text, "\n\n") {
-		if words := strings.Fields(p); len(words) > 0 {
-			fmt.Fprintf(m.out, ".PP\n%s\n", RoffText(strings.Join(words, " ")))
+func (m manPage) sections(sections []Section) {
+	for _, s := range sections {
+		if s.Title != "" {
+			fmt.Fprintf(m.out, ".PP\n\\fI%s:\\fR\n", RoffText(s.Title))
+		}
+		for _, b := range s.Blocks {
+			m.block(b)
 		}
 	}
 }
 
-func (m manPage) commandLines(text string) {
-	for line := range strings.SplitSeq(text, "\n") {
-		fmt.Fprintf(m.out, ".br\n\\fB%s\\fR\n", RoffText(line))
+func (m manPage) block(b Block) {
+	if b.Text != "" {
+		fmt.Fprintf(m.out, ".PP\n%s\n", RoffText(b.Text))
+	}
+	for _, e := range b.Examples {
+		if e.Comment != "" {
+			fmt.Fprintf(m.out, ".br\n%s\n", RoffText(e.Comment))
+		}
+		m.commandLine(e.Line)
+	}
+	for _, form := range b.Usage {
+		m.commandLine(form)
+	}
+	for _, item := range b.Items {
+		m.item(item.Name, item.About)
 	}
 }
 
-func (m manPage) flags(flags []cli.Flag) {
-	for _, f := range flags {
-		name, about, _ := strings.Cut(cmdline.FlagText(f), "\t")
-		m.item(name, about)
-	}
+func (m manPage) commandLine(line string) {
+	fmt.Fprintf(m.out, ".br\n\\fB%s\\fR\n", RoffText(line))
 }
 
 func (m manPage) item(name, about string) {

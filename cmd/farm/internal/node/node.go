@@ -57,7 +57,7 @@ func (a *actions) nodeCommand(verbs []*cli.Command) *cli.Command {
 			"changed find each other through --join.\n\n" +
 			"Give all nodes of a new farm the same --secret. Without it the farm is open: everybody who reaches its addresses can " +
 			"run code. Later nodes join with that secret, or with --token. A member no longer needs either flag.\n\n" +
-			"Each flag is also an environment variable, such as FARM_NODE_BOOTSTRAP_EXPECT=3, and a line in the file of --config, " +
+			"Settings: Each flag is also an environment variable, such as FARM_NODE_BOOTSTRAP_EXPECT=3, and a line in the file of --config, " +
 			"such as bootstrap-expect = 3. Flags override variables, and variables override the file.",
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "config", Usage: "read settings from the TOML `FILE`"},

@@ -65,11 +65,11 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 		Subcommands: verbs,
 		Description: "A worker runs the cells of a farm, and with --allow also programs and commands. It keeps no state, opens no port and needs no root. It waits until the farm can be " +
 			"reached, and finds the leader through any node. One token from \"farm token create --worker\" serves any number of workers.\n\n" +
-			"After SIGTERM or Ctrl-C the worker takes no new tasks, and ends when its running attempts have finished. It returns those " +
+			"Ending: After SIGTERM or Ctrl-C the worker takes no new tasks, and ends when its running attempts have finished. It returns those " +
 			"that outlast --drain-timeout, which costs no retry. It does the same before the end of its --lifetime.\n\n" +
-			"With --ssh the command starts a worker with the other flags on each host, and tunnels their connections until it ends. It is then a client " +
+			"Joining: With --ssh the command starts a worker with the other flags on each host, and tunnels their connections until it ends. It is then a client " +
 			"of a running farm, which it finds through --join or like any other command, and needs the role admin. docs/ssh.md has the details.\n\n" +
-			"Each flag is also an environment variable, such as FARM_WORKER_TOKEN, and a line in the file of --config, " +
+			"Settings: Each flag is also an environment variable, such as FARM_WORKER_TOKEN, and a line in the file of --config, " +
 			"such as slots = 8. Flags override variables, and variables override the file.",
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "config", Usage: "read settings from the TOML `FILE`"},

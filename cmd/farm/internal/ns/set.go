@@ -19,7 +19,7 @@ import (
 
 func (a *actions) setCommand() *cli.Command {
 	return &cli.Command{
-		Name: "set", Usage: "set a variable of a namespace", UsageText: "farm set [flags] NS KEY JSON | --in FILE NS KEY",
+		Name: "set", Usage: "set a variable of a namespace", UsageText: "farm set [flags] NS KEY JSON\nfarm set [flags] --in FILE NS KEY",
 		Description: "KEY is the name of the variable. " + connect.SelectionHelp + " JSON may be - for standard input. An existing variable keeps its type and reads the value as Go's " +
 			"encoding/json does. With --in the value comes from a file: a JSON value, or a list of the rows of a table or of " +
 			"the lines of a text. A file is a text if its name ends in .txt, or if the variable is a list and the file is not JSON.",

@@ -27,7 +27,7 @@ func (a *actions) execCommand() *cli.Command {
 	var o execOptions
 	return &cli.Command{
 		Name:      "exec",
-		Usage:     "run Go code in a namespace, and print its result",
+		Usage:     "run Go code in a namespace, which keeps its variables",
 		UsageText: "farm exec [flags] NS CODE",
 		Description: "The namespace NS keeps the variables and functions of the code for later cells. " + connect.SelectionHelp + " The code then runs in all of them in parallel, " +
 			"and each line of output begins with the namespace. CODE may be - for standard input. Ctrl-C cancels the task.",

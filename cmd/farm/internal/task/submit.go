@@ -34,7 +34,7 @@ func (a *actions) submitCommand() *cli.Command {
 	var o submitOptions
 	return &cli.Command{
 		Name:      "submit",
-		Usage:     "run Go code as a task, and print its result",
+		Usage:     "run Go code or a handler once, and print its result",
 		UsageText: "farm submit [flags] FILE.go | -c CODE | - | --handler NAME\nfarm submit [flags] FOLDER [-- ARG...]",
 		Description: "Wait for the task. Print its output, and then the value of the last expression as JSON. Without --ns the code " +
 			"starts without variables, and farm keeps none of them. With --handler the task calls a compiled function of your own worker " +
