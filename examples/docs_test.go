@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/net/ports"
 	"farm/localfarm"
 )
 
@@ -80,6 +81,9 @@ func runPage(t *testing.T, page, bin string) {
 	} else {
 		bin = t.TempDir()
 	}
+	if err := os.WriteFile(filepath.Join(bin, "ssh"), []byte(standInSSH), 0o700); err != nil {
+		t.Fatal(err)
+	}
 	if check := needsOfPages[filepath.Base(page)]; check != "" && os.Getenv("FARM_TEST_TOOLS") != "required" {
 		fmt.Fprintf(&script, "{ %s; } >/dev/null || exit %d\n", check, exitSkipped)
 	}
@@ -105,13 +109,13 @@ func runPage(t *testing.T, page, bin string) {
 				fmt.Fprintf(&script, "cd %s\n%scd %s\n", checkout(t), b.text, dir)
 				break
 			}
-			script.WriteString(strings.ReplaceAll(b.text, "127.0.0.1:7500", "$(jq -r '.http[0]' .farm/cluster.json)")) // tests use free ports
+			script.WriteString(b.text)
 		case kind == "python", kind == "go", kind == "":
 		default:
 			t.Fatalf("%s:%d: what is a block of %q?", page, b.line, b.info)
 		}
 	}
-	cmd := exec.CommandContext(t.Context(), "bash", "-c", script.String())
+	cmd := exec.CommandContext(t.Context(), "bash", "-c", withFreePorts(t, script.String()))
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "GOBIN="+bin, "PATH="+bin+":"+os.Getenv("PATH"), "FARM_ADDR=", "FARM_CONFIG_DIR="+t.TempDir(), "FARM_SRC="+checkout(t))
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
@@ -134,9 +138,36 @@ func runPage(t *testing.T, page, bin string) {
 	}
 }
 
+// standInSSH takes the place of ssh. It runs the command on this machine, whichever host a page names.
+const standInSSH = `#!/bin/sh
+while [ "$1" != -- ]; do shift; done
+export XDG_CACHE_HOME="${0%/*}/cache"
+exec sh -c "$3"
+`
+
+// withFreePorts replaces the fixed addresses of the pages: the HTTP port of farm dev, and that of the
+// reader's own service.
+func withFreePorts(t *testing.T, script string) string {
+	t.Helper()
+	var claim ports.Claim
+	t.Cleanup(claim.Release)
+	service, err := claim.ReserveAny(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.NewReplacer("127.0.0.1:7501", "$(jq -r '.http[0]' .farm/cluster.json)", "127.0.0.1:8080", service[0]).Replace(script)
+}
+
 // needsOfPages has a shell command for each page that not every machine can run. If it fails, the shell
 // of the page ends with exitSkipped.
-var needsOfPages = map[string]string{"programs.md": allows + "program", "commands.md": runsCommands, "here.md": runsCommands, "parallel.md": runsCommands}
+var needsOfPages = map[string]string{
+	"programs.md": allows + "program",
+	"commands.md": runsCommands,
+	"here.md":     runsCommands,
+	"parallel.md": runsCommands,
+	"ssh.md":      runsCommands + " && command -v python3",
+	"handlers.md": "command -v curl",
+}
 
 const (
 	allows       = "farm worker list -o '{{.allows}}' | grep "
@@ -195,6 +226,7 @@ func TestPagesOnAFarm(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "commands", "here", "transactions", "backup", "security",
+		"ssh", "handlers", "troubleshooting",
 		"coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/river", "coming-from/asynq"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
@@ -259,6 +291,23 @@ func TestLinksOfPages(t *testing.T) {
 	}
 }
 
+// The index leads to each guide and each page of the reference.
+func TestIndexHasAllPages(t *testing.T) {
+	index, err := os.ReadFile("../docs/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, page := range pages(t) {
+		name, inManual := strings.CutPrefix(page, "../docs/")
+		if !inManual || name == "README.md" || strings.HasPrefix(name, "develop/why/") {
+			continue
+		}
+		if !strings.Contains(string(index), "]("+name+")") {
+			t.Errorf("docs/README.md has no link to %s", name)
+		}
+	}
+}
+
 // anchors returns the link targets of the headings of a page.
 func anchors(t *testing.T, page string) (out []string) {
 	t.Helper()
@@ -304,7 +353,7 @@ var (
 func _() {
 `
 
-// All Go code on these pages compiles, both whole programs and incomplete examples.
+// The incomplete Go examples on these pages compile.
 func TestGoOfPages(t *testing.T) {
 	imported := exports(t, "farm/tasks", "farm/tasks/taskstest")
 	for _, page := range []string{"../README.md", "../docs/handlers.md"} {
@@ -314,10 +363,7 @@ func TestGoOfPages(t *testing.T) {
 				continue
 			}
 			parts++
-			text := strings.NewReplacer("{ … }", `{ panic("") }`, "/* … */", `panic("")`).Replace(b.text)
-			if !strings.HasPrefix(text, "package ") {
-				text = assumedDeclarations + text + "}\n"
-			}
+			text := assumedDeclarations + strings.ReplaceAll(b.text, "{ … }", `{ panic("") }`) + "}\n"
 			for _, err := range typeErrors(imported, text) {
 				t.Errorf("%s:%d: %v", page, b.line, err)
 			}
@@ -350,7 +396,7 @@ func typeErrors(from types.Importer, text string) (errs []error) {
 // built them.
 func exports(t *testing.T, packages ...string) types.Importer {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", "-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}", "testing", "os/signal"}, packages...)...)
+	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", "-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}", "testing"}, packages...)...)
 	var told strings.Builder
 	cmd.Stderr = &told
 	out, err := cmd.Output()

@@ -246,7 +246,7 @@ components:
       description: Another task holds the unique key, so farm has created none. This is the other task.
       content: {application/json: {schema: {$ref: "#/components/schemas/Task"}}}
     Error:
-      description: The request has failed. docs/http.md lists the status codes.
+      description: The request has failed. docs/reference/http.md lists the status codes.
       content: {application/json: {schema: {$ref: "#/components/schemas/ErrorAnswer"}}}
   # go generate ./cmd/farm/... writes the rest of this file.
   schemas:

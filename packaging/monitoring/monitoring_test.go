@@ -144,9 +144,9 @@ func (f *watchedFarm) checkDashboard() {
 	}
 }
 
-// checkMetrics compares the metrics with the tables of the page, and gives them to promtool.
+// checkMetrics compares the metrics with the tables of metricsPage, and gives them to promtool.
 func (f *watchedFarm) checkMetrics() {
-	documented := f.read(page)
+	documented := f.read(metricsPage)
 	rows := regexp.MustCompile("(?m)^\\| `(farm_\\w+)` \\| (\\w+) \\| ?([^|]*) \\|").FindAllStringSubmatch(documented, -1)
 	var all string
 	f.until("the metrics of a leader with a worker that is set aside", func() bool {
@@ -171,7 +171,7 @@ func (f *watchedFarm) checkMetrics() {
 	}
 	for _, m := range regexp.MustCompile(`# TYPE (farm_\w+)|limit="(\w+)"`).FindAllStringSubmatch(all, -1) {
 		if !strings.Contains(documented, " `"+m[1]+m[2]+"`") {
-			f.Errorf("%s lacks %s", page, m[0])
+			f.Errorf("%s lacks %s", metricsPage, m[0])
 		}
 	}
 }

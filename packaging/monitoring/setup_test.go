@@ -19,8 +19,9 @@ import (
 )
 
 const (
-	page      = "../../docs/monitoring.md"
-	setupPage = "../../docs/operate.md"
+	page        = "../../docs/monitoring.md"
+	metricsPage = "../../docs/reference/metrics.md"
+	setupPage   = "../../docs/operate.md"
 )
 
 // watchedFarm is a secured farm of three processes, and a Prometheus that scrapes it.

@@ -82,7 +82,7 @@ var places = []place{
 	{pkg: "packaging/monitoring", tests: shared("localfarm", "tasks")},
 	{pkg: "packaging/slurm", tests: []string{"localfarm", "tasks"}},
 	{pkg: "embedded", uses: shared("replica", "worker", "tasks"), tests: []string{"internal/sandbox"}},
-	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest"}},
+	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest", "internal/net/ports"}},
 	{pkg: "cmd/farm/internal/assist", uses: shared("cmd/farm/internal/lineedit", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
 	{pkg: "cmd/farm/internal/jupyter", uses: shared("cmd/...", "engine/cell", "localfarm", "namespace/...", "tasks"), tests: []string{"embedded", "internal/sandbox", "worker"}},
 	{pkg: "cmd/farm/internal/lineedit"},
