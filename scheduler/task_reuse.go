@@ -21,7 +21,7 @@ type WorkFingerprint struct {
 	// Sum is a hash. In a command it covers all that the scheduler cannot read: the bodies of the task and of its job. In a
 	// task it also covers the token, the attachments, and what the task asks of its worker.
 	Sum chunk.Hash
-	// Declared is a hash of the files of a command that runs in the folder of its client, or zero. It is not in Sum, so that
+	// Declared is a hash of the files and variables of a command that runs in the folder of its client, or zero. It is not in Sum, so that
 	// a run with other files ends the reuse of the earlier ones, whose outputs it replaces.
 	Declared chunk.Hash
 	// KeepsFiles and ForFold tell whether the result has the created files, and whether it was made for a fold.
@@ -193,7 +193,7 @@ type reusableTasks struct{ rec Records }
 
 const (
 	reusablePrefix = "r/"
-	// maxReusable is the number of tasks in one record. The earlier ones serve when the newest is removed or lacks files.
+	// maxReusable is the number of tasks in one record. All have the same result, and the earlier ones serve when the newest is removed.
 	maxReusable = 8
 )
 
@@ -231,8 +231,12 @@ func (l reusableTasks) put(sum chunk.Hash, ids []string) {
 // reusable reports whether a finished task can give its result to others.
 func (t *TaskRecord) reusable() bool { return t.State == Succeeded && t.Options.fingerprint() != nil }
 
-// add notes a task that has just become final, if it is reusable.
+// add notes a task that has just become final. A computed result replaces the earlier ones, because something that farm
+// cannot see may have changed. In the folder of a client, a failed run can have replaced their outputs too.
 func (l reusableTasks) add(t *TaskRecord) {
+	if f := t.Options.fingerprint(); f != nil && f.From == "" && (t.reusable() || t.Options.folder() != "") {
+		l.put(f.Sum, nil)
+	}
 	if t.reusable() {
 		sum := t.Options.Fingerprint.Sum
 		ids := append(l.list(sum), t.ID)

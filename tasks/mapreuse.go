@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -77,10 +80,30 @@ func (m *mapper) loadDeclared(ctx context.Context) (err error) {
 	if len(paths) == 0 && s.InputFiles == nil {
 		return invalid(errors.New("with --here, --reuse compares only declared files, and the job has none: name them with --files, --attach or --file"))
 	}
-	if m.declared, err = hashFiles(ctx, nil, paths); err != nil {
+	if m.declared, err = hashFiles(ctx, nil, append(paths, namedScripts(s.Command)...)); err != nil {
 		return fmt.Errorf("the shared files: %w", err)
 	}
 	return nil
+}
+
+// scriptEndings are the extensions of files that an interpreter runs.
+var scriptEndings = []string{".awk", ".bash", ".jar", ".jl", ".js", ".lua", ".m", ".php", ".pl", ".py", ".r", ".rb", ".sed", ".sh"}
+
+// namedScripts returns the scripts that a command line names, as in "python3 fit.py {}". Other files that it names
+// can be its outputs, so they count only if the user declares them.
+func namedScripts(command []string) (scripts []string) {
+	words := strings.FieldsFunc(strings.Join(command, " "), func(r rune) bool { return strings.ContainsRune(" \t\n'\"`;=|&<>()", r) })
+	for _, word := range slices.Compact(slices.Sorted(slices.Values(append(words, command...)))) {
+		info, err := os.Stat(word)
+		if err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		isProgram := info.Mode()&0o111 != 0 && strings.HasPrefix(word, "./")
+		if isProgram || slices.Contains(scriptEndings, strings.ToLower(filepath.Ext(word))) {
+			scripts = append(scripts, word)
+		}
+	}
+	return scripts
 }
 
 // declare adds the hash of all declared files to the submission of a map with Here and Reuse.

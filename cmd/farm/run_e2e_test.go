@@ -98,6 +98,7 @@ func TestRun(t *testing.T) {
 		"Attributes": f.testAttributes, "OutFolders": f.testOutFolders, "Attach": f.testAttach,
 		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits,
 		"Reuse": f.testReuse, "ReuseAfterEdits": f.testReuseAfterEdits, "ReuseHere": f.testReuseHere,
+		"ReuseIsNeverStale": f.testReuseIsNeverStale,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 	}
@@ -257,6 +258,8 @@ func (f commandFarm) testPrivateFolder(t *testing.T) {
 	f.run(t, "", "run --files kept/1 -- cp {} thumbs/{/}").has(t, exitFailed, `"thumbs" exists here`, "--here")
 	writeTree(t, f.dir, map[string]string{"read.sh": "cat kept/2"})
 	f.run(t, "", "run --file read.sh -- sh read.sh").has(t, exitFailed, "--here", "--file kept/2=kept/2")
+	writeTree(t, f.dir, map[string]string{"reads.bam": "", "reads.bam.bai": ""})
+	f.run(t, "", "run --files reads.bam --shell --", "echo no index for {} >&2; false").has(t, exitFailed, `"reads.bam.bai" exists here`)
 	if r := f.run(t, "", "run --files kept/1 -- grep word {}"); strings.Contains(r.err, "--here") {
 		t.Errorf("%+v", r)
 	}

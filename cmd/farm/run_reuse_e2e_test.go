@@ -145,7 +145,7 @@ func (f commandFarm) testReuseHere(t *testing.T) {
 		r.has(t, 0, counts)
 	}
 	check("ab", "reused 0 inputs, computed 2")
-	check("ab", "reused 2 inputs, computed 0; farm cannot see changes of installed programs or of undeclared files, and does not restore deleted outputs")
+	check("ab", "reused 2 inputs, computed 0; farm cannot see changes of installed programs or of undeclared files, and does not restore deleted or overwritten outputs")
 	for _, index := range []string{"!", ""} { // the second edit undoes the first, whose output it must replace
 		writeTree(t, f.dir, map[string]string{"local/b.in.idx": index})
 		check("ab"+index, "reused 1 input, computed 1")
@@ -155,4 +155,41 @@ func (f commandFarm) testReuseHere(t *testing.T) {
 	check("a\nb\n", "reused 0 inputs, computed 2")
 	f.run(t, "", "run --here --reuse --grid n=1 -- echo").has(t, exitUsage, "--files, --attach or --file")
 	f.run(t, "", "run --here --files local/*.in --attach {}.none -- echo").has(t, exitUsage, "there is no file")
+}
+
+func (f commandFarm) testReuseIsNeverStale(t *testing.T) {
+	const run = "run --here --reuse --files stale/in "
+	write := func(name, text string) { writeTree(t, f.dir, map[string]string{"stale/" + name: text}) }
+
+	// The retry has seen another content than its submission.
+	write("in", "bad")
+	f.run(t, "", run+"--id mended --max-failures -1 -- grep good {}").has(t, exitFailed)
+	write("in", "good")
+	f.run(t, "", "job retry mended").has(t, 0)
+	f.run(t, "", "job wait mended").has(t, 0)
+	write("in", "bad")
+	f.run(t, "", run+"-- grep good {}").has(t, exitFailed)
+
+	for _, version := range []string{"1", "2", "1"} {
+		write("undeclared.sh", "printf "+version)
+		f.run(t, "", run+"-- sh stale/undeclared.sh {}").prints(t, version)
+		f.run(t, "", run+"--env V="+version+" --shell --", "printf $V >{}.out").has(t, 0)
+		wantFile(t, f.dir+"/stale/in.out", version)
+	}
+
+	// The job of a dead client ends after a later one, and replaces its output.
+	const script = "until test -e stale/$V; do sleep 0.05; done; printf $V >{}.last"
+	f.run(t, "", run+"--id orphan --detach --env V=old --shell --", script).has(t, 0)
+	write("new", "")
+	f.run(t, "", run+"--env V=new --shell --", script).has(t, 0, "job orphan still runs this command")
+	write("old", "")
+	f.run(t, "", "job wait orphan").has(t, 0)
+	f.run(t, "", run+"--env V=new --shell --", script).has(t, 0)
+	wantFile(t, f.dir+"/stale/in.last", "new")
+
+	// A newer result without files hides an older one with files.
+	const which = " --grid n=1 --shell -- echo $FARM_TASK stale{n}"
+	f.run(t, "", "run --id older --keep-files"+which).has(t, 0)
+	f.run(t, "", "run --id newer"+which).has(t, 0)
+	f.run(t, "", "run --id newest --reuse --keep-files"+which).prints(t, "newest.0 stale1\n")
 }

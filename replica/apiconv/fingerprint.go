@@ -46,10 +46,14 @@ func fingerprintOf(s *scheduler.State, c *scheduler.Submit, q *api.Submit) (*sch
 	}
 	f := &scheduler.WorkFingerprint{KeepsFiles: w.KeepFiles, ForFold: spec.FoldCall != ""}
 	if len(w.Declared) > 0 {
-		f.Declared = chunk.HashOf(w.Declared)
+		f.Declared = chunk.HashOf(fmt.Appendf(nil, "%x %x %x", w.Declared, w.Env, spec.Here.GetEnv()))
 	}
 	k := kindOf(c.Options)
-	work, err := proto.MarshalOptions{Deterministic: true}.Marshal(comparedWork(w, k))
+	compared := comparedWork(w, k)
+	if spec.Here != nil {
+		compared.Env = nil // see Declared
+	}
+	work, err := proto.MarshalOptions{Deterministic: true}.Marshal(compared)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +78,7 @@ func comparedWork(w *api.Work, k *kinds.Kind) *api.Work {
 func comparedSpec(spec *api.JobSpec, k *kinds.Kind) *api.JobSpec {
 	switch h := spec.Here; {
 	case h != nil:
-		return &api.JobSpec{Here: &api.Here{Folder: h.Folder, Host: h.Host, Env: h.Env}}
+		return &api.JobSpec{Here: &api.Here{Folder: h.Folder, Host: h.Host}}
 	case k.Name == kinds.Command:
 		return nil
 	case spec.FoldCall != "": // a program encodes its result in the same way for all folds

@@ -225,6 +225,9 @@ func (d *OutDir) move(f *staged, name string) error {
 		return makeFolder(to)
 	}
 	if old, err := os.Stat(to); err == nil && (old.IsDir() || !old.Mode().IsRegular() && !isLink(to)) {
+		if old.IsDir() {
+			return errors.New("a folder has that name; to write into it, end its name with a slash in the command")
+		}
 		return fmt.Errorf("%s has that name; remove it", Describe(old.Mode()))
 	}
 	from := inFolder(d.path, f.temp)

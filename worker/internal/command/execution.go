@@ -365,7 +365,7 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 		case missing == nil && strings.Contains(name, "/"):
 			advice = "its interpreter or loader is missing; check the #! line of a script, also for a Windows line end"
 		case strings.ContainsAny(name, " |;<>"):
-			advice = "there is no such program: write each argument as a word of its own, or use --shell"
+			advice = "there is no such program: write each argument as a word of its own, or use --shell or --bash"
 		case x.here != nil:
 			advice = "there is no such program: check its name and your PATH, install it there, or choose workers with --label"
 		default:

@@ -70,12 +70,16 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	if err != nil {
 		bar.End()
 		if input, ok := errors.AsType[*tasks.InputError](err); ok && len(input.Input) > 0 {
+			state := "is cancelled"
+			if j, err := conn.Job(ctx, run.ID); err == nil && j.State == "failed" { // it had ended before
+				state = "has failed"
+			}
 			if o.display.failure != nil {
 				o.display.failure(input)
-				a.io.Message("job %s is cancelled", run.ID)
+				a.io.Message("job %s %s", run.ID, state)
 				err = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 			} else {
-				a.io.Message("%s failed, with the value %s; job %s is cancelled", text.Input(input.Position), shortenText(string(input.Input)), run.ID)
+				a.io.Message("%s failed, with the value %s; job %s %s", text.Input(input.Position), shortenText(string(input.Input)), run.ID, state)
 			}
 			if o.withInputs {
 				a.io.Message("with --max-failures -1 the job continues, and the output has the error beside each failed input")

@@ -18,6 +18,28 @@ import (
 	"farm/tasks"
 )
 
+// warnOfTwin warns if an unfinished job runs the same command in this folder, as after the death of its client.
+func (a *actions) warnOfTwin(ctx context.Context, conn *connect.Connection, o *jobOptions) {
+	folder, err := os.Getwd()
+	if !o.Here || err != nil {
+		return
+	}
+	line := o.Command
+	if o.Shell || o.Bash {
+		line = []string{strings.Join(o.Command, " ")} // the last argument of the shell
+	}
+	for _, state := range []string{"open", "running"} {
+		jobs, _ := conn.Jobs(ctx, tasks.JobFilter{State: state}) // the map itself reports a farm that does not answer
+		for _, j := range jobs {
+			if j.ID != o.ID && j.Folder == folder && strings.HasSuffix(" "+j.Command, " "+argv.Quote(line)) {
+				a.io.Message(`warning: job %s still runs this command in this folder, so both can write the same files; `+
+					`"farm job cancel %[1]s" ends it, and "--id %[1]s" continues it instead of starting another`, j.ID)
+				return
+			}
+		}
+	}
+}
+
 // tellOfPlace says after the end of a job how the place of its runs has affected them.
 func (a *actions) tellOfPlace(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, results *resultFile) {
 	if o.Here {
@@ -72,12 +94,28 @@ func (o *runOptions) unsentPath(failed tasks.InputResult) string {
 		own, _ := o.InputFiles(input) // the job has started with them
 		sent = append(sent, own...)
 	}
-	for _, word := range suspects[:min(len(suspects), maxSuspects)] {
+	for _, word := range append(suspects[:min(len(suspects), maxSuspects)], impliedFiles(failed.Error.Message)...) {
 		if path := o.localPath(word); path != "" && !slices.ContainsFunc(sent, func(s string) bool { return overlap(filepath.Clean(s), path) }) {
 			return path
 		}
 	}
 	return ""
+}
+
+// impliedEndings are the extensions that programs add to a name by themselves, for a module or an index.
+var impliedEndings = []string{".py", ".bai", ".crai", ".csi", ".fai", ".tbi"}
+
+// impliedFiles returns the existing files that the end of a complaint names without their extension.
+func impliedFiles(complaint string) (paths []string) {
+	words := splitWords(complaint)
+	for _, word := range words[max(len(words)-maxSuspects, 0):] {
+		for _, ending := range impliedEndings {
+			if _, err := os.Stat(word + ending); err == nil {
+				paths = append(paths, word+ending)
+			}
+		}
+	}
+	return paths
 }
 
 // splitWords splits a script or a message into the texts that can be paths.

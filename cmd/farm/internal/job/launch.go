@@ -216,6 +216,7 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 		return err
 	}
 	a.tellEarlierResults(ctx, conn, o)
+	a.warnOfTwin(ctx, conn, o)
 	if err := work.CheckLocalFarm(ctx, conn, o.kind()); err != nil {
 		return err
 	}

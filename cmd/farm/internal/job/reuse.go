@@ -25,7 +25,7 @@ func reuseText(j *tasks.Job) string {
 // unseenByReuse names the changes that do not make the inputs of a job run again.
 func unseenByReuse(j *tasks.Job) string {
 	if j.Folder != "" {
-		return "farm cannot see changes of installed programs or of undeclared files, and does not restore deleted outputs"
+		return "farm cannot see changes of installed programs or of undeclared files, and does not restore deleted or overwritten outputs"
 	}
 	return "farm cannot see changes of installed programs, or of files that do not travel with the job"
 }
