@@ -110,15 +110,37 @@ func Start(ctx context.Context, o ClusterOptions) (*Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
 	o.Binaries = slices.Clone(o.Binaries) // Upgrade changes it
-	c := &Cluster{opt: o, grace: StopTimeout}
-	if err := c.openFolder(); err != nil {
-		return nil, err
+	for try := 1; ; try++ {
+		c := &Cluster{opt: o, grace: StopTimeout}
+		if err := c.openFolder(); err != nil {
+			return nil, err
+		}
+		err := c.startAll(ctx)
+		if err == nil {
+			return c, nil
+		}
+		lost := c.lostPort()
+		err = errors.Join(err, c.Stop())
+		if !lost || try == startTries || ctx.Err() != nil {
+			return nil, err
+		}
 	}
-	err := c.startAll(ctx)
-	if err != nil {
-		return nil, errors.Join(err, c.Stop())
+}
+
+// startTries limits the starts of a farm whose ports keep being taken.
+const startTries = 3
+
+// lostPort reports whether another process listens on a port of a node that has ended. A reservation does not bind
+// other users, whose farms prefer the same ports.
+func (c *Cluster) lostPort() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i, p := range c.procs {
+		if p != nil && p.hasExited() && !(ports.IsFree(c.nodes[i].API) && ports.IsFree(c.nodes[i].Raft) && ports.IsFree(c.http[i])) {
+			return true
+		}
 	}
-	return c, nil
+	return false
 }
 
 func (c *Cluster) openFolder() error {

@@ -398,3 +398,30 @@ func TestLogIsPutAside(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestPortIsTakenDuringTheStart(t *testing.T) {
+	dir := t.TempDir()
+	var thief net.Listener
+	steal := sync.OnceFunc(func() {
+		var nodes []NodeAddresses
+		err := readJSON(filepath.Join(dir, "nodes.json"), &nodes)
+		if err == nil {
+			thief, err = net.Listen("tcp", nodes[0].API)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+	c, err := Start(t.Context(), ClusterOptions{Dir: dir, Nodes: 1, AnyPorts: true, Env: []string{nodeEnv + "=good"}, NodeArgs: func(int) []string {
+		steal()
+		return nil
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer thief.Close()
+	defer c.Stop()
+	if c.Addrs()[0] == thief.Addr().String() {
+		t.Errorf("the farm has kept the address %s", thief.Addr())
+	}
+}

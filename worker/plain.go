@@ -60,7 +60,8 @@ func (c *allowance) checkKind(kind kinds.Name) error {
 func (c *allowance) checkOpen() error {
 	switch {
 	case slices.Contains(c.kinds, kinds.Command):
-		return errors.New("an open farm never runs commands, because everybody could use this machine: give a secret or token, or remove --allow commands")
+		return errors.New("an open farm never runs commands, because everybody could use this machine: give a secret or token, or remove --allow commands. " +
+			`A worker needs --token-file with the output of "farm token create --worker"`)
 	case c.plain != nil:
 		return errors.New("an open farm never runs programs without the sandbox, because everybody could use this machine: give a secret or token")
 	}

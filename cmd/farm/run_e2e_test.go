@@ -98,7 +98,7 @@ func TestRun(t *testing.T) {
 		"Attributes": f.testAttributes, "OutFolders": f.testOutFolders, "Attach": f.testAttach,
 		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits,
 		"Reuse": f.testReuse, "ReuseAfterEdits": f.testReuseAfterEdits, "ReuseHere": f.testReuseHere,
-		"ReuseIsNeverStale": f.testReuseIsNeverStale,
+		"ReuseIsNeverStale": f.testReuseIsNeverStale, "AdviceForWaitingJobs": f.testAdviceForWaitingJobs,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 	}
@@ -243,6 +243,12 @@ func (f commandFarm) testFollowAndCancel(t *testing.T) {
 	f.run(t, "", "job cancel long").has(t, 0)
 	_, _ = io.Copy(io.Discard, out)
 	await(t, "the answer of the command to SIGTERM", func() bool { return strings.Contains(f.run(t, "", "logs long.0").out, "bye") })
+}
+
+func (f commandFarm) testAdviceForWaitingJobs(t *testing.T) {
+	f.run(t, "", "run --id unlicensed --detach --resource licence=2 -- true").has(t, 0, `"--resource licence=2"`)
+	f.run(t, "", "job retry --cpus 1 unlicensed").has(t, 0, "nothing runs again", "farm job cancel unlicensed")
+	f.run(t, "", "job cancel unlicensed").has(t, 0)
 }
 
 // A run in a private folder says when that folder is the cause of a surprise.

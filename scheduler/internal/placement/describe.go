@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"farm/internal/resources"
@@ -237,7 +238,7 @@ func (d Describer) missingFor(sub *subqueue) waiting.Reason {
 	for _, l := range lacks(g, r.Amounts) {
 		w := d.largestIn(l)
 		if l.amount(w.offer.Amounts) < l.amount(r.Amounts) {
-			return waiting.Reason{Code: l.cause(), Text: what + ", " + them + " has that much: the largest offer is " + w.offer.String(), Remedy: askForLess}
+			return waiting.Reason{Code: l.cause(), Text: what + ", " + them + " has that much: the largest offer is " + w.offer.String(), Remedy: l.remedy(r.Amounts)}
 		}
 		largest = cmp.Or(largest, w)
 	}
@@ -267,6 +268,14 @@ func lacks(g *workerGroup, asked resources.Amounts) (list []lack) {
 	}
 	list = append(list, lack{g, memoryAxis, ""}, lack{g, cpuAxis, ""})
 	return slices.DeleteFunc(list, func(l lack) bool { return l.amount(asked) == 0 })
+}
+
+// remedy names the flag for a counted resource, because even a large worker offers none by itself.
+func (l lack) remedy(asked resources.Amounts) string {
+	if l.axis != countedAxis {
+		return askForLess
+	}
+	return `start a worker with "--resource ` + l.name + "=" + strconv.FormatInt(l.amount(asked), 10) + `", or cancel the work and ask for less`
 }
 
 func (l lack) cause() waiting.Cause {

@@ -128,7 +128,7 @@ func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
 	o.token, tokenErr = cmdline.TokenFromFlags(c, "token-file")
 	o.join, joinErr = connect.SplitAddrs(c.String("join"))
 	if c.String("join") == "" {
-		joinErr = cmdline.UsageErrorf("worker: name a node of the farm with --join HOST:PORT")
+		joinErr = cmdline.UsageErrorf(`worker: name a node of the farm with --join HOST:PORT; "farm node list" shows the addresses`)
 	}
 	o.log, logErr = o.logger("worker", s)
 	o.name, o.machine = cmp.Or(o.name, uniqueName()), offer.Detect()
