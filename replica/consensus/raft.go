@@ -103,7 +103,7 @@ func start(c Config, f *folder, log hclog.Logger) (*Raft, error) {
 }
 
 // connect determines this node's address and adds acks to the transport.
-func (r *Raft) connect(t *raft.NetworkTransport) error {
+func (r *Raft) connect(t *tcpTransport) error {
 	address := r.config.Address
 	if address == "" {
 		address = string(t.LocalAddr())

@@ -149,7 +149,7 @@ func isMajority(servers []raft.Server, counts func(raft.ServerID) bool) bool {
 }
 
 // newTransport listens on bind for raft's TCP connections to this instance.
-func newTransport(bind, instance string, guard Guard, moved *moved, log hclog.Logger) (*raft.NetworkTransport, error) {
+func newTransport(bind, instance string, guard Guard, moved *moved, log hclog.Logger) (*tcpTransport, error) {
 	l, err := hosts.Listen(bind)
 	if err != nil {
 		return nil, err
@@ -158,13 +158,15 @@ func newTransport(bind, instance string, guard Guard, moved *moved, log hclog.Lo
 	if guard != nil {
 		stream.Listener, stream.guard = guard.Protect(l), guard
 	}
-	return raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:                  &scaledStream{StreamLayer: stream},
+	incoming := newReceiver(&scaledStream{StreamLayer: stream}, log)
+	outgoing := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream:                  incoming,
 		MaxPool:                 maxPooled,
 		Timeout:                 rpcTimeout,
 		Logger:                  log,
 		MsgpackUseNewTimeFormat: true,
-	}), nil
+	})
+	return &tcpTransport{outgoing, incoming}, nil
 }
 
 // peerStream opens and accepts the connections of a transport. It keeps a list of them, because raft's
@@ -197,8 +199,8 @@ type conn struct {
 	helloRead bool // the hello was correct; only the reading goroutine uses this field
 }
 
-// Read verifies the hello of an inbound connection before it returns any data. For each
-// connection, raft calls Read on only one goroutine.
+// Read verifies the hello of an inbound connection before it returns any data. Only one
+// goroutine reads a connection.
 func (c *conn) Read(b []byte) (int, error) {
 	if c.inbound && !c.helloRead {
 		err := readHello(c.Conn, c.stream.instance)
@@ -207,7 +209,7 @@ func (c *conn) Read(b []byte) (int, error) {
 		}
 		if err != nil {
 			c.stream.refuse(err)
-			return 0, io.EOF // raft would log any other error each time
+			return 0, io.EOF // the receiver would log any other error each time
 		}
 		c.helloRead = true
 	}

@@ -114,6 +114,7 @@ var outside = map[string][]string{
 	"github.com/hashicorp/go-hclog":       {"fsm", "replica/consensus"},
 	"go.etcd.io/bbolt":                    {"fsm", "replica/consensus", "internal/sys/boltfile"},
 	"github.com/hashicorp/raft-boltdb":    {"replica/consensus"},
+	"github.com/hashicorp/go-msgpack":     {"replica/consensus"},
 	"github.com/hashicorp/yamux":          {"cmd/farm/internal/remote/tunnel"},
 	"github.com/hashicorp/raft-wal":       {"replica/consensus"},
 	"github.com/traefik/yaegi":            {"engine/yaegi", "engine/typeinfo/gen/blob", "namespace/value"},
