@@ -57,19 +57,25 @@ func (c *cache) StoreLogs(logs []*raft.Log) error {
 		c.bytes += len(l.Data)
 	}
 	for len(c.entries) > c.maxEntries || c.bytes > c.maxBytes {
-		c.bytes -= len(c.entries[c.oldest].Data)
-		delete(c.entries, c.oldest)
-		c.oldest++
+		c.dropOldest()
 	}
 	return nil
 }
 
-// DeleteRange implements raft.LogStore.
+// DeleteRange implements raft.LogStore. Only the entries after last stay in memory.
 func (c *cache) DeleteRange(first, last uint64) error {
 	c.mu.Lock()
-	c.clear()
+	for len(c.entries) > 0 && c.oldest <= last {
+		c.dropOldest()
+	}
 	c.mu.Unlock()
 	return c.store.DeleteRange(first, last)
+}
+
+func (c *cache) dropOldest() {
+	c.bytes -= len(c.entries[c.oldest].Data)
+	delete(c.entries, c.oldest)
+	c.oldest++
 }
 
 func (c *cache) clear() {

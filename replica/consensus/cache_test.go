@@ -75,6 +75,9 @@ func TestCache(t *testing.T) {
 		t.Error("a deleted entry still exists")
 	}
 	store(20, "c", 16, 17, 18)
+	if err := c.DeleteRange(1, 16); err != nil || len(reads("c", 17, 18)) > 0 || c.GetLog(16, &raft.Log{}) == nil {
+		t.Errorf("after a cut of the log, %d entries are kept: %v", len(c.entries), err)
+	}
 	store(20, "d", 17)
 	if got := fmt.Sprint(reads("d", 17), reads("c", 18)); got != "[] [18]" {
 		t.Errorf("after an entry was replaced, the disk was read for %s", got)

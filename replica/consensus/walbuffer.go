@@ -8,7 +8,10 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// leanFiler creates the segments of raft-wal, and frees the write buffer of each full one. raft-wal keeps that
+// maxPassedBuffer is the size of the largest write buffer that the next segment gets.
+const maxPassedBuffer = 8 << 20
+
+// leanFiler creates the segments of raft-wal, and moves the write buffer of a full one to the next. raft-wal keeps that
 // buffer as long as the segment, and after large entries it has a good part of the segment's size. The memory of a
 // node would then grow with its log, which grows with its state.
 type leanFiler struct {
@@ -21,23 +24,36 @@ func newLeanFiler(dir string) *leanFiler {
 }
 
 // Create implements types.SegmentFiler. raft-wal calls it with the lock that also guards the writes.
-func (f *leanFiler) Create(info types.SegmentInfo) (w types.SegmentWriter, err error) {
-	if full, ok := f.newest.(*segment.Writer); ok {
-		if sealed, _, _ := full.Sealed(); sealed { // it returns no errors
-			dropBuffer(full)
+func (f *leanFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
+	var spare []byte
+	if f.newest != nil {
+		if sealed, _, _ := f.newest.Sealed(); sealed { // it returns no errors
+			spare = takeBuffer(f.newest)
 		}
 	}
-	if w, err = f.SegmentFiler.Create(info); err == nil {
-		f.newest = w
+	w, err := f.SegmentFiler.Create(info)
+	if err != nil {
+		return nil, err
 	}
-	return w, err
+	f.newest = w
+	if cap(spare) <= maxPassedBuffer {
+		buffer := bufferOf(w)
+		*buffer = append(spare, *buffer...) // the header of the segment
+	}
+	return w, nil
 }
 
-// dropBuffer frees the buffer of a segment, for which raft-wal has no method. The buffer is empty between
-// writes. TestFullSegmentsKeepNoBuffer fails if another version of raft-wal renames it.
-func dropBuffer(w *segment.Writer) {
-	buffer := reflect.ValueOf(w).Elem().FieldByName("writer").FieldByName("commitBuf")
-	if buffer.Len() == 0 {
-		reflect.NewAt(buffer.Type(), buffer.Addr().UnsafePointer()).Elem().SetZero()
+// takeBuffer removes the buffer from a segment, and returns it. The buffer is empty between writes.
+func takeBuffer(w types.SegmentWriter) (taken []byte) {
+	if buffer := bufferOf(w); len(*buffer) == 0 {
+		taken, *buffer = *buffer, nil
 	}
+	return taken
+}
+
+// bufferOf returns the write buffer of a segment, for which raft-wal has no method.
+// TestFullSegmentsKeepNoBuffer fails if another version of raft-wal renames it.
+func bufferOf(w types.SegmentWriter) *[]byte {
+	field := reflect.ValueOf(w).Elem().FieldByName("writer").FieldByName("commitBuf")
+	return reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Interface().(*[]byte)
 }

@@ -21,6 +21,7 @@ import (
 type walStore struct {
 	*raftwal.WAL
 	meta    *metadb.BoltMetaDB
+	codec   *leanCodec
 	dir     string
 	trimmed map[string]bool // segments whose unused space has been freed
 }
@@ -56,7 +57,8 @@ func openWAL(dir string, segmentSize int, log hclog.Logger) (store, error) {
 	if err != nil {
 		return nil, errors.Join(err, meta.Close())
 	}
-	s := walStore{w, meta, dir, map[string]bool{}}
+	s := walStore{w, meta, &leanCodec{}, dir, map[string]bool{}}
+	raftwal.WithCodec(s.codec)(w) // Open accepts only codecs of other formats
 	if err := s.trim(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,9 +25,22 @@ const UploadWindow = 8 << 20
 func (n *Store) Propose(cmd scheduler.Command, done func(scheduler.Result, error)) {
 	if r := validate.Command(cmd, n.LevelAndTime); r != nil {
 		done(r.Result(), nil)
-	} else if err := n.Raft.ProposeAsync(Encode(cmd), withSchedulerResult(done)); err != nil {
+	} else if err := n.proposeValid(cmd, withSchedulerResult(done)); err != nil {
 		done(scheduler.Result{}, err)
 	}
+}
+
+// uploadBuffers has memory for the encodings of chunks, which the log copies at once.
+var uploadBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+func (n *Store) proposeValid(cmd scheduler.Command, done func(consensus.Result, error)) error {
+	if _, ok := cmd.(*scheduler.Upload); !ok {
+		return n.Raft.ProposeAsync(Encode(cmd), done)
+	}
+	b := uploadBuffers.Get().(*[]byte)
+	defer uploadBuffers.Put(b)
+	*b = cmd.AppendTo((*b)[:0])
+	return n.Raft.ProposeAsync(*b, done)
 }
 
 // LevelAndTime is the validate.Farm of this node.
