@@ -21,14 +21,13 @@ const (
 	apartBytes = 16 << 10              // least size of such a chunk
 )
 
-var (
-	chunkPrefix = []byte("p/")
-	apartKey    = []byte("v") // of the only value in the bucket
-)
+const chunkPrefix = "p/"
+
+var apartKey = []byte("v") // of the only value in the bucket
 
 // putRecord stores the sealed value of a record in a state of the given feature level.
 func putRecord(records *bbolt.Bucket, key, sealed []byte, level uint64) error {
-	if len(sealed) < apartBytes || level < apartLevel || !bytes.HasPrefix(key, chunkPrefix) {
+	if len(sealed) < apartBytes || level < apartLevel || !bytes.HasPrefix(key, []byte(chunkPrefix)) {
 		return records.Put(key, sealed)
 	}
 	own, err := records.CreateBucket(key)

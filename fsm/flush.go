@@ -22,9 +22,12 @@ const (
 func (m *Machine) flusher() {
 	tick := time.NewTicker(m.opts.FlushEvery)
 	defer tick.Stop()
+	var delay flushDelay
 	for stopping := false; !stopping; {
+		skip := false
 		select {
 		case <-tick.C:
+			skip = m.skipsFlush(&delay)
 		case <-m.flushRequests:
 		case <-m.stop:
 			stopping = true
@@ -32,7 +35,11 @@ func (m *Machine) flusher() {
 		if m.failed() != nil {
 			return
 		}
-		if err := m.writeGeneration(); err != nil {
+		write := m.writeLogged
+		if !skip {
+			write, delay = m.writeGeneration, flushDelay{}
+		}
+		if err := write(); err != nil {
 			m.fail(err)
 			return
 		}

@@ -22,6 +22,9 @@ type generation struct {
 	lastKeys [1 << 8]string      // first byte of a key → greatest key that begins with it
 	groups   map[string][]string // group → its keys, to make the scan of one group fast
 	bytes    int                 // size of all keys and values ever put, an upper bound for the size of records
+	chunks   int                 // number of changes of chunks
+	// heads has the first byte of each value from PutJoined. Its record has only the rest.
+	heads map[string][]byte
 }
 
 // record is a changed record. A nil value means that the record was deleted.
@@ -41,7 +44,7 @@ func newGeneration(like *generation) *generation {
 	if like != nil {
 		capacity = min(len(like.records), maxPreallocated)
 	}
-	return &generation{indexes: make(map[string]int32, capacity), records: make([]record, 0, capacity), groups: map[string][]string{}}
+	return &generation{indexes: make(map[string]int32, capacity), records: make([]record, 0, capacity), groups: map[string][]string{}, heads: map[string][]byte{}}
 }
 
 // sorted returns the records in ascending order of their keys. The first byte of a key is the kind
@@ -86,10 +89,14 @@ func groupOf(key string) string {
 
 func (g *generation) put(key string, value []byte) {
 	g.bytes += len(key) + len(value)
+	if strings.HasPrefix(key, chunkPrefix) {
+		g.chunks++
+	}
 	if greatest := &g.lastKeys[key[0]]; key > *greatest { // true for most new records
 		*greatest = key
 	} else if i, known := g.indexes[key]; known {
 		g.records[i].value = value
+		delete(g.heads, key)
 		return
 	}
 	g.indexes[key] = int32(len(g.records))
@@ -106,10 +113,13 @@ func (g *generation) get(key string) (value []byte, known bool) {
 		return nil, false // the usual case: new IDs are greater than all existing ones
 	}
 	i, known := g.indexes[key]
-	if known {
-		value = g.records[i].value
+	if !known {
+		return nil, false
 	}
-	return value, known
+	if head := g.heads[key]; head != nil {
+		return slices.Concat(head, g.records[i].value), true
+	}
+	return g.records[i].value, true
 }
 
 // keys appends the keys that begin with prefix and are not less than from, in no particular order.
@@ -158,6 +168,13 @@ func (o *overlay) Put(key string, value []byte) {
 	}
 	o.remember(key)
 	o.current.put(key, value)
+}
+
+// PutJoined is Put for a value in two pieces. The scheduler uses it for chunks, whose bytes then stay in their log
+// entry until the flush.
+func (o *overlay) PutJoined(key string, first byte, rest []byte) {
+	o.Put(key, rest)
+	o.current.heads[key] = []byte{first}
 }
 
 // Delete implements scheduler.Records.

@@ -19,6 +19,7 @@ import (
 
 	"farm/internal/sys/boltfile"
 	"farm/internal/sys/failpoint"
+	"farm/internal/sys/scratch"
 	"farm/internal/wire"
 )
 
@@ -49,7 +50,7 @@ const (
 )
 
 // The file has two buckets. One contains the records; the CRC32C of the record follows each value.
-// The other contains the format of the file and the meta record.
+// The other contains the format of the file, the meta record, and possibly loggedKey.
 var (
 	recordsBucket = []byte("records")
 	metaBucket    = []byte("meta")
@@ -65,7 +66,8 @@ type store struct {
 	fail     func(error) // receives errors of reads while the store is live
 	live     atomic.Bool // the machine uses the store, which is no longer being opened or built
 	durable  atomic.Pointer[meta]
-	checked  bool // openStore has checked the structure of the file
+	logged   atomic.Uint64 // see Machine.writeLogged
+	checked  bool          // openStore has checked the structure of the file
 
 	mu       sync.Mutex
 	idle     []*storeReader    // unused readers of the newest commit
@@ -210,6 +212,9 @@ func (s *store) readMeta(tx *bbolt.Tx) (*meta, error) {
 	} else if v == 0 || r.Done() != nil {
 		return nil, fmt.Errorf("%w: record %q", ErrCorrupt, "format")
 	}
+	if err := s.readLogged(info); err != nil {
+		return nil, err
+	}
 	b, err := unseal("meta", info.Get(metaKey))
 	if err != nil {
 		return nil, err
@@ -275,10 +280,12 @@ func (s *store) commit(p position, changed *generation, progress func()) error {
 	if err := failpoint.Err("state.before-commit"); err != nil {
 		return fmt.Errorf("fsm: write state: %w", err)
 	}
+	var space scratch.Space
+	defer space.Release()
 	err := s.db.Update(func(tx *bbolt.Tx) error {
-		w := newWriter(tx.Bucket(recordsBucket), &m.totals, p.Level)
+		w := newWriter(tx.Bucket(recordsBucket), &m.totals, p.Level, &space)
 		for _, r := range records {
-			if err := w.write(r.key, r.value); err != nil {
+			if err := w.write(r.key, changed.heads[r.key], r.value); err != nil {
 				return err
 			}
 			if w.read >= progressBytes {

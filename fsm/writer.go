@@ -2,8 +2,11 @@ package fsm
 
 import (
 	"bytes"
+	"encoding/binary"
 
 	"go.etcd.io/bbolt"
+
+	"farm/internal/sys/scratch"
 )
 
 const (
@@ -24,23 +27,29 @@ type writer struct {
 	level   uint64 // feature level of the state
 	read    int    // bytes of previous values since the caller has reset it
 
-	key    []byte // key of the current record; bbolt copies it
-	sealed []byte // memory for stored values
+	key   []byte         // key of the current record; bbolt copies it
+	small []byte         // unused memory for small stored values
+	large *scratch.Space // memory for large ones
 	// next is the first key in the file that is not less than the key of the last search, or nil
 	// if there is none. The file has no keys between the two, so most new records need no search.
 	next      []byte
 	nextKnown bool // next is valid
 }
 
-func newWriter(records *bbolt.Bucket, t *totals, level uint64) *writer {
+func newWriter(records *bbolt.Bucket, t *totals, level uint64, large *scratch.Space) *writer {
 	records.FillPercent = flushFill
-	return &writer{records: records, cursor: records.Cursor(), totals: t, level: level}
+	return &writer{records: records, cursor: records.Cursor(), totals: t, level: level, large: large}
 }
 
-// write stores a record, or deletes it if value is nil. The error is ErrCorrupt if the previous
-// value is damaged, or an error of bbolt.
-func (w *writer) write(key string, value []byte) error {
+// write stores a record, or deletes it if value is nil. head precedes the value, and is usually empty.
+// The error is ErrCorrupt if the previous value is damaged, or an error of bbolt.
+func (w *writer) write(key string, head, value []byte) error {
 	w.key = append(w.key[:0], key...)
+	var sealed []byte
+	if value != nil {
+		sealed = w.seal(head, value)
+		value = sealed[:len(sealed)-crcBytes]
+	}
 	if old, apart := w.stored(); old != nil {
 		w.read += len(old)
 		v, err := unseal(w.key, old)
@@ -54,7 +63,7 @@ func (w *writer) write(key string, value []byte) error {
 		switch {
 		case apart:
 			err = w.records.DeleteBucket(w.key)
-		case value == nil || len(value)+crcBytes >= apartBytes: // the new value may be stored apart
+		case value == nil || len(sealed) >= apartBytes: // the new value may be stored apart
 			err = w.records.Delete(w.key)
 		}
 		if err != nil {
@@ -65,7 +74,7 @@ func (w *writer) write(key string, value []byte) error {
 		return nil
 	}
 	w.totals.add(key, value)
-	return putRecord(w.records, w.key, w.seal(value), w.level)
+	return putRecord(w.records, w.key, sealed, w.level)
 }
 
 // stored returns the stored value of the current key, or nil if the file does not contain the key.
@@ -82,13 +91,21 @@ func (w *writer) stored() (sealed []byte, apart bool) {
 	return sealedValue(w.cursor, k, v), v == nil
 }
 
-// seal returns the stored form of a value of the current key.
-func (w *writer) seal(value []byte) []byte {
-	n := len(value) + crcBytes
-	if n > cap(w.sealed)-len(w.sealed) {
-		w.sealed = make([]byte, 0, max(n, sealAllocation))
+// seal returns the stored form of a value of the current key. The value consists of head and rest.
+func (w *writer) seal(head, rest []byte) []byte {
+	value := append(append(w.take(len(head)+len(rest)+crcBytes), head...), rest...)
+	return binary.LittleEndian.AppendUint32(value, recordCRC(w.key, value))
+}
+
+// take returns an empty slice with capacity n.
+func (w *writer) take(n int) []byte {
+	if n >= scratch.MinBytes {
+		return w.large.Take(n)
 	}
-	at := len(w.sealed)
-	w.sealed = appendSealed(w.sealed, w.key, value)
-	return w.sealed[at:len(w.sealed):len(w.sealed)]
+	if n > len(w.small) {
+		w.small = make([]byte, sealAllocation)
+	}
+	taken := w.small[:0:n]
+	w.small = w.small[n:]
+	return taken
 }

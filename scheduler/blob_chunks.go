@@ -159,10 +159,24 @@ func (c *chunkStore) upload(u *Upload, now int64, limit uint64) Result {
 	if r := c.uploadFits(u, limit); r.Code != OK {
 		return r
 	}
-	c.rec.Put(chunkKey(u.Hash), append([]byte{recordVersion}, u.Bytes...))
+	c.putBytes(u)
 	c.putCount(u.Hash, counted{size: uint64(len(u.Bytes))})
 	c.startLease(&lease{hash: u.Hash, owner: u.Owner, size: uint64(len(u.Bytes))}, now)
 	return Result{Code: OK}
+}
+
+// joiningRecords are Records that take the first byte of a value and the rest separately, to save a copy.
+type joiningRecords interface {
+	PutJoined(key string, first byte, rest []byte)
+}
+
+// putBytes stores the bytes of a chunk. It copies a small one, which would keep its whole log entry in memory.
+func (c *chunkStore) putBytes(u *Upload) {
+	if rec, ok := c.rec.(joiningRecords); ok && len(u.Bytes) >= chunk.MinBytes {
+		rec.PutJoined(chunkKey(u.Hash), recordVersion, u.Bytes)
+		return
+	}
+	c.rec.Put(chunkKey(u.Hash), append([]byte{recordVersion}, u.Bytes...))
 }
 
 // renew starts the lease of a chunk again. Without a lease, the result is Duplicate.

@@ -647,6 +647,11 @@ func TestLogThatLostEntries(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		for logged, want := range map[uint64]error{5: nil, 6: ErrCorrupt} {
+			if err := prepareStart(g, fakeSnapshots{index: 4, installed: true, logged: logged}); !errors.Is(err, want) {
+				t.Errorf("%s: a node that has applied entry %d: %v", kind, logged, err)
+			}
+		}
 		for _, c := range []struct {
 			state     uint64
 			installed bool
@@ -671,12 +676,14 @@ type fakeSnapshots struct {
 	raft.SnapshotStore
 	index     uint64
 	installed bool
+	logged    uint64
 }
 
 func (s fakeSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{{Index: s.index}}, nil
 }
 func (s fakeSnapshots) Installed() bool { return s.installed }
+func (s fakeSnapshots) Logged() uint64  { return s.logged }
 
 func TestBoltFileWithoutItsEnd(t *testing.T) {
 	dir := t.TempDir()

@@ -18,6 +18,9 @@ var (
 // and no entry was applied since. Only then can the log end before the state does.
 type installedReporter interface{ Installed() bool }
 
+// loggedReporter is a snapshot store that can know an applied entry after the end of the state.
+type loggedReporter interface{ Logged() uint64 }
+
 // prepareStart repairs the log after a crash, so that raft can start. It returns ErrCorrupt if the
 // log and the state do not fit together.
 func prepareStart(g *guard, state raft.SnapshotStore) error {
@@ -57,6 +60,9 @@ func compareLog(g *guard, state raft.SnapshotStore) (index uint64, outdated bool
 	}
 	if first > index+1 {
 		return 0, false, fmt.Errorf("%w: entries are missing: the log begins with entry %d, but the state ends with entry %d", ErrCorrupt, first, index)
+	}
+	if s, ok := state.(loggedReporter); ok && s.Logged() > max(index, last) {
+		return 0, false, fmt.Errorf("%w: entries are missing: the log ends with entry %d, but the node has applied entry %d", ErrCorrupt, last, s.Logged())
 	}
 	if last >= index {
 		return index, false, nil

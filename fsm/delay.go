@@ -1,0 +1,83 @@
+package fsm
+
+import (
+	"fmt"
+
+	"go.etcd.io/bbolt"
+
+	"farm/internal/sys/failpoint"
+	"farm/internal/wire"
+)
+
+// The records of chunks have random keys, so each flush writes most of their pages again. Besides, many input
+// files are removed after a few seconds. The machine therefore skips periodic flushes while chunks keep changing.
+// The log protects the changes meanwhile, and the limits of a generation still apply.
+//
+// A node notices that its log has lost its end because the state file knows a later entry. So in place of a
+// skipped flush, the machine writes the index of the last applied entry.
+const (
+	delayLevel        = 4 // feature level from which flushes are skipped; earlier releases ignore that index
+	busyChunks        = 8 // changes of chunks in one period from which its flush is skipped
+	maxSkippedFlushes = 9 // in a row
+)
+
+var loggedKey = []byte("logged") // in the meta bucket
+
+// flushDelay describes the periods since the last flush.
+type flushDelay struct {
+	periods int
+	chunks  int // changes of chunks in them
+}
+
+// skipsFlush ends a period, and reports whether its flush should be skipped.
+func (m *Machine) skipsFlush(d *flushDelay) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	busy := m.overlay.current.chunks-d.chunks >= busyChunks
+	d.periods++
+	d.chunks = m.overlay.current.chunks
+	return busy && d.periods <= maxSkippedFlushes && m.pos.Level >= delayLevel
+}
+
+// writeLogged stores the index of the last applied entry in a synced transaction.
+func (m *Machine) writeLogged() error {
+	m.writing.Lock()
+	defer m.writing.Unlock()
+	index := m.Applied()
+	if m.failed() != nil || index <= m.store.logged.Load() {
+		return nil
+	}
+	defer m.watchCommit(1, 0)()
+	err := failpoint.Err("state.before-commit")
+	if err == nil {
+		err = m.store.db.Update(func(tx *bbolt.Tx) error {
+			return tx.Bucket(metaBucket).Put(loggedKey, appendSealed(nil, loggedKey, wire.AppendUint(nil, index)))
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("fsm: write state: %w", err)
+	}
+	m.store.logged.Store(index)
+	return nil
+}
+
+// readLogged reads the index of writeLogged, if the meta bucket has one.
+func (s *store) readLogged(info *bbolt.Bucket) error {
+	sealed := info.Get(loggedKey)
+	if sealed == nil {
+		return nil
+	}
+	b, err := unseal(loggedKey, sealed)
+	if err == nil {
+		s.logged.Store(wire.NewReader(b).Uint())
+	}
+	return err
+}
+
+// Logged returns the index of an entry that this node has applied, or 0. Unless the state on disk contains that
+// entry, the log must have it.
+func (s *snapshots) Logged() uint64 {
+	s.m.mu.RLock()
+	defer s.m.mu.RUnlock()
+	return s.m.store.logged.Load()
+}
