@@ -11124,12 +11124,15 @@ type Complete struct {
 	// Tasks that the attempt submits. The farm accepts them together with the attempt's success, or
 	// not at all. Their field wait is ignored. Their IDs can be derived from the ID of this task
 	// (docs/develop/format.md).
-	Submits       []*Submit  `protobuf:"bytes,40,rep,name=submits,proto3" json:"submits,omitempty"`
-	Access        *Access    `protobuf:"bytes,260,opt,name=access,proto3" json:"access,omitempty"`                              // for a transaction, instead of put and delete
-	Condition     *Condition `protobuf:"bytes,261,opt,name=condition,proto3" json:"condition,omitempty"`                        // with BLOCKED or SUCCESS; ignored below feature level 3
-	LargeResult   *Manifest  `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
-	Usage         *Usage     `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"`                                // ignored below feature level 3
-	Files         *Manifest  `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`                                // with SUCCESS and Work.keep_files, or a failure and keep_failed_files: bundle of the created files; nil if there are none
+	Submits     []*Submit  `protobuf:"bytes,40,rep,name=submits,proto3" json:"submits,omitempty"`
+	Access      *Access    `protobuf:"bytes,260,opt,name=access,proto3" json:"access,omitempty"`                              // for a transaction, instead of put and delete
+	Condition   *Condition `protobuf:"bytes,261,opt,name=condition,proto3" json:"condition,omitempty"`                        // with BLOCKED or SUCCESS; ignored below feature level 3
+	LargeResult *Manifest  `protobuf:"bytes,150,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // as in Task, but the Outcome also has encoded and result_type
+	Usage       *Usage     `protobuf:"bytes,470,opt,name=usage,proto3" json:"usage,omitempty"`                                // ignored below feature level 3
+	Files       *Manifest  `protobuf:"bytes,500,opt,name=files,proto3" json:"files,omitempty"`                                // with SUCCESS and Work.keep_files, or a failure and keep_failed_files: bundle of the created files; nil if there are none
+	// The only chunk of files, if the worker has not uploaded it; see Welcome.bundle_bytes. A leader that does not
+	// store it answers with Instruction.missing.
+	Bundle        []byte `protobuf:"bytes,501,opt,name=bundle,proto3" json:"bundle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11286,6 +11289,13 @@ func (x *Complete) GetUsage() *Usage {
 func (x *Complete) GetFiles() *Manifest {
 	if x != nil {
 		return x.Files
+	}
+	return nil
+}
+
+func (x *Complete) GetBundle() []byte {
+	if x != nil {
+		return x.Bundle
 	}
 	return nil
 }
@@ -12183,8 +12193,9 @@ func (*Instruction_Pace) isInstruction_Do() {}
 
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Lease         int64                  `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"` // a worker that sends nothing for this time is considered lost
-	Beat          int64                  `protobuf:"varint,2,opt,name=beat,proto3" json:"beat,omitempty"`   // interval in which the worker must send a message
+	Lease         int64                  `protobuf:"varint,1,opt,name=lease,proto3" json:"lease,omitempty"`                                // a worker that sends nothing for this time is considered lost
+	Beat          int64                  `protobuf:"varint,2,opt,name=beat,proto3" json:"beat,omitempty"`                                  // interval in which the worker must send a message
+	BundleBytes   int64                  `protobuf:"varint,3,opt,name=bundle_bytes,json=bundleBytes,proto3" json:"bundle_bytes,omitempty"` // greatest size of Complete.bundle; only in the first instruction of a stream
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12229,6 +12240,13 @@ func (x *Welcome) GetLease() int64 {
 func (x *Welcome) GetBeat() int64 {
 	if x != nil {
 		return x.Beat
+	}
+	return 0
+}
+
+func (x *Welcome) GetBundleBytes() int64 {
+	if x != nil {
+		return x.BundleBytes
 	}
 	return 0
 }
@@ -15559,7 +15577,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\xd2\x04\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\xeb\x04\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -15579,7 +15597,8 @@ const file_farm_proto_rawDesc = "" +
 	"\tcondition\x18\x85\x02 \x01(\v2\x12.farm.v1.ConditionR\tcondition\x125\n" +
 	"\flarge_result\x18\x96\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12%\n" +
 	"\x05usage\x18\xd6\x03 \x01(\v2\x0e.farm.v1.UsageR\x05usage\x12(\n" +
-	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\"\x96\x01\n" +
+	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x17\n" +
+	"\x06bundle\x18\xf5\x03 \x01(\fR\x06bundle\"\x96\x01\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +
 	"\bguard_in\x18\x02 \x01(\tR\aguardIn\x12\x18\n" +
@@ -15638,10 +15657,11 @@ const file_farm_proto_rawDesc = "" +
 	"checkpoint\x18\xb8\x03 \x01(\v2\x18.farm.v1.CheckpointReplyH\x00R\n" +
 	"checkpoint\x12'\n" +
 	"\x04pace\x18\xa5\x03 \x01(\v2\x10.farm.v1.WelcomeH\x00R\x04paceB\x04\n" +
-	"\x02do\"3\n" +
+	"\x02do\"V\n" +
 	"\aWelcome\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
-	"\x04beat\x18\x02 \x01(\x03R\x04beat\"\xc9\a\n" +
+	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
+	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\"\xc9\a\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +

@@ -11,6 +11,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
 	"farm/scheduler"
@@ -109,6 +110,39 @@ func TestAttachmentsAndOutputFiles(t *testing.T) {
 		}
 		if room := cl.call(&api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}}).GetStatus().GetFileRoom(); room != scheduler.MaxFileBytes-uint64(len("exesharedoutput")) {
 			t.Errorf("the room for files is %d", room)
+		}
+	})
+}
+
+// The leader stores the bundle of a report, unless it is too large or the worker has no task.
+func TestBundlesInReports(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		c, ctx := startWithoutWork(newFakeCluster(t)), testContext(t)
+		user := c.channel(0, c.token(tasks.TokenOptions{Role: tasks.RoleRun, Allow: []string{"program"}}))
+		cl, parts := client{t, api.NewFarmClient(user)}, api.NewPartsClient(user)
+		assigned, reports := c.manualWorker("m", c.token(tasks.TokenOptions{Role: tasks.RoleWorker}), "arch:arm64", "kind:program")
+		report := func(bundle string, wantStored bool) {
+			t.Helper()
+			reports <- &api.Complete{Task: "t", Attempt: 1, Ending: api.Ending_SUCCESS, Files: manifestOfText(bundle), Bundle: []byte(bundle)}
+			time.Sleep(time.Second)
+			found, err := parts.Get(ctx, &api.GetParts{Hashes: manifestOfText(bundle).Hashes})
+			c.must(err)
+			if stored := string(found.Parts[0]) == bundle; stored != wantStored {
+				t.Fatalf("%.20s is stored: %v", bundle, stored)
+			}
+		}
+		report("without a task", false)
+		_, err := parts.Put(ctx, &api.PutParts{Parts: [][]byte{[]byte("exe")}})
+		c.must(err)
+		program := &api.Attachments{Program: []*api.Executable{{Arch: "arm64", Content: manifestOfText("exe")}}}
+		if r := cl.call(&api.Call{Op: &api.Call_Submit{Submit: &api.Submit{Id: "t", Kind: "program", Attached: program, Work: &api.Work{KeepFiles: true}}}}); r.Error != nil {
+			t.Fatal(r.Error)
+		}
+		<-assigned
+		report(strings.Repeat("x", transfer.CarriedBytes+1), false)
+		report("output", true)
+		if task := cl.call(&api.Call{Op: &api.Call_Wait{Wait: &api.Wait{Id: "t"}}}).GetTask(); !proto.Equal(task.GetFiles(), manifestOfText("output")) {
+			t.Errorf("the task is %v", task)
 		}
 	})
 }

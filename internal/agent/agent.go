@@ -83,6 +83,7 @@ type Agent struct {
 	connected bool
 	awaySince time.Time // when the agent lost the leader; zero while it has one
 	lease     time.Duration
+	maxBundle int64         // size up to which the leader takes a bundle in its report
 	heardAt   time.Time     // arrival of the leader's last message
 	warnedAt  time.Time     // see warnUnanswered
 	patience  time.Duration // Config.Patience, after the leader has confirmed it

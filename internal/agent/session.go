@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/chunk/transfer"
 	"farm/internal/leaderstream"
 )
 
@@ -71,6 +72,7 @@ func (g session) Handle(m *api.ToWorker) (ok bool) {
 // the lock.
 func (g *Agent) resume(w *api.Welcome) {
 	g.setPace(w)
+	g.maxBundle = min(w.BundleBytes, transfer.CarriedBytes)
 	g.awaySince = time.Time{}
 	g.outbox.Open()
 	if g.isolation != "" {

@@ -68,9 +68,14 @@ func (g *Agent) upload(ctx context.Context, group []*attempts.Attempt) {
 	for i, a := range group {
 		g.mu.Lock()
 		up := a.Upload()
+		carried := a.CanCarry(g.maxBundle) && !g.tracker.Draining // a drain waits longer for uploads than for reports
 		g.mu.Unlock()
 		errs[i] = u.AddChunks(up.Chunks...)
-		if errs[i] == nil && up.Files != nil {
+		switch {
+		case errs[i] != nil:
+		case carried:
+			files[i], errs[i] = g.carry(a, up.Files)
+		case up.Files != nil:
 			files[i], errs[i] = u.Add(wholeFile{up.Files})
 		}
 	}
@@ -88,6 +93,20 @@ func (g *Agent) upload(ctx context.Context, group []*attempts.Attempt) {
 		}
 	}
 	g.signalDrain()
+}
+
+// carry puts a bundle of one chunk into the report of its attempt, and returns its manifest. That saves two
+// requests and a log entry.
+func (g *Agent) carry(a *attempts.Attempt, files *io.SectionReader) (*api.Manifest, error) {
+	bundle := make([]byte, files.Size())
+	if n, err := files.ReadAt(bundle, 0); n < len(bundle) {
+		return nil, err
+	}
+	m, _ := chunk.Split(bundle)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	a.Carry(bundle)
+	return transfer.EncodeManifest(&m), nil
 }
 
 // putPatiently uploads chunks for a group of attempts, as long as one of them has the state. It fails only if ctx ends, or with errUnwanted.

@@ -113,6 +113,29 @@ func TestFilesAreUploadedBeforeTheReportAndAgainIfTheyAreLost(t *testing.T) {
 	})
 }
 
+func TestSmallBundlesTravelInTheirReports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newUploadRig(t, 0)
+		w := welcome()
+		w.GetWelcome().BundleBytes = 5
+		r.leader.say(w)
+		r.create("a", "files", 5)
+		want := chunk.HashOf([]byte("files"))
+		if c := r.leader.awaitReports("a")[0]; string(c.Bundle) != "files" || !bytes.Equal(c.Files.GetHashes(), want[:]) {
+			t.Fatalf("the report is %v", c)
+		}
+		r.leader.say(&api.Instruction{Do: &api.Instruction_Missing{Missing: &api.AttemptRef{Task: "a", Attempt: 1}}})
+		r.expectPut("files").answer <- nil
+		r.leader.awaitReports("a", "a")
+
+		r.create("b", "larger", 6)
+		r.expectPut("larger").answer <- nil
+		if c := r.leader.awaitReports("a", "a", "b")[2]; c.Bundle != nil {
+			t.Errorf("the report is %v", c)
+		}
+	})
+}
+
 func TestSmallUploadsShareRequestsAndPassALargeOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newUploadRig(t, 0)

@@ -275,7 +275,7 @@ func (o *Outbox) removeFinished(m *api.FromWorker) {
 
 // reportSize estimates the size of a report in a message.
 func reportSize(c *api.Complete) int {
-	n := elementBytes
+	n := elementBytes + len(c.Bundle)
 	for _, it := range c.Put {
 		n += len(it.Key) + len(it.Value) + 8
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/chunk/transfer"
 	"farm/internal/net/pace"
 	"farm/scheduler"
 )
@@ -62,6 +63,7 @@ func (r *Roster) welcome(s *scheduler.State, x *Session, h *api.Hello) {
 		x.pace = sessionPace{factor: r.pace.factor, follows: h.Paced}
 	}
 	w := r.timesWith(x.pace.factor)
+	w.BundleBytes = transfer.CarriedBytes
 	x.pace.lease = time.Duration(w.Lease)
 	x.link.Push(&api.Instruction{Do: &api.Instruction_Welcome{Welcome: w}})
 }

@@ -89,6 +89,19 @@ func (t *Tracker) Uploaded(a *Attempt, files *api.Manifest) {
 	t.sendReport(a)
 }
 
+// CanCarry reports whether the report can contain its bundle, given the limit of the leader. A report that
+// has been sent cannot: the leader has missed its files, and only an upload waits until the farm has room.
+func (a *Attempt) CanCarry(limit int64) bool {
+	return a.report.Files != nil && a.report.Files.Size() <= limit && a.report.Complete.Files == nil
+}
+
+// Carry puts the bundle into a report that has not been sent.
+func (a *Attempt) Carry(bundle []byte) {
+	if a.State == Reported {
+		a.report.Bundle = bundle
+	}
+}
+
 // CountUploads returns the number of reports whose chunks are not uploaded.
 func (t *Tracker) CountUploads() (n int) {
 	for _, a := range t.attempts {

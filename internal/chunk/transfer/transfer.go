@@ -23,6 +23,9 @@ const (
 	MaxChunks    = 64      // chunks in one message
 )
 
+// CarriedBytes is the greatest size of a bundle that travels in the report of its attempt, without an upload.
+const CarriedBytes = 32 << 10
+
 // RefusedError is returned if the farm refused a request. The connection still works.
 type RefusedError struct{ Err *api.Error }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"farm/api"
+	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/replica/apiconv"
 	"farm/replica/internal/values"
@@ -61,6 +62,34 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 		return c, nil
 	}
 	return c, err
+}
+
+// proposeBundle proposes the chunk that a report contains, and does not wait, so that both can share a log entry.
+// If the farm does not store the chunk, the report is refused for it, and the worker uploads it.
+func (x *session) proposeBundle(c *api.Complete) error {
+	if len(c.Bundle) == 0 || len(c.Bundle) > transfer.CarriedBytes || c.Files == nil || x.HasHandlers() {
+		return nil
+	}
+	upload := &scheduler.Upload{Owner: x.Worker(), Hash: chunk.HashOf(c.Bundle), Bytes: c.Bundle}
+	wanted := false
+	x.d.store.FSM.View(func(s *scheduler.State) { wanted = x.mayUpload(s) && s.Needed(upload.Hash) })
+	if !wanted {
+		return nil
+	}
+	return x.d.store.ProposeInTurn(x.d.life.Ctx, upload, func(_ scheduler.Result, err error) { x.endIfFailed(err) })
+}
+
+// mayUpload reports whether the worker has a task, and its token is still valid.
+func (x *session) mayUpload(s *scheduler.State) bool {
+	w := s.Worker(x.Worker())
+	if w == nil || w.Assigned() == 0 {
+		return false
+	}
+	if x.token == "" {
+		return true
+	}
+	_, r := s.ValidToken(x.token)
+	return r.Code == scheduler.OK && w.By == x.token
 }
 
 // traceChildren lets the tasks that an attempt submits continue its trace.

@@ -184,7 +184,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 	if err != nil {
 		return err
 	}
-	for _, cmd := range cmds {
+	for i, cmd := range cmds {
 		done := func(_ scheduler.Result, err error) { x.endIfFailed(err) }
 		if c, ok := cmd.(*scheduler.Complete); ok {
 			done = func(r scheduler.Result, err error) { x.handleRefusal(c, r, err) }
@@ -205,6 +205,9 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 				d.store.FSM.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
 			}
 			cmd = scheduler.WithToken(x.token, c)
+			if err := x.proposeBundle(m.Completes[i]); err != nil { // the commands of the reports come first
+				return err
+			}
 			failpoint.Here("complete.before-propose")
 		}
 		// While the log is overloaded, the node reads no further messages of this worker. Other
