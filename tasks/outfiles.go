@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -25,6 +26,9 @@ const (
 	savedResults, savedBytes = 512, 64 << 20
 	// waitingValues is the size in bytes of the values of all these results, unless one has more.
 	waitingValues = 32 << 20
+	// saveInterval is the time between two downloads while results keep arriving. The files of one download share
+	// their request and their wait for the disk.
+	saveInterval = 50 * time.Millisecond
 )
 
 // ErrFileConflict is the last error of results in which several inputs have created different files with the same
@@ -131,13 +135,14 @@ func (c *Client) deliverFiles(ctx context.Context, o ResultOptions, keeps bool, 
 	if err != nil {
 		return err
 	}
-	s := &saver{c: c, dir: dir, ends: make(chan inputEnd, savedResults), room: semaphore.NewWeighted(waitingValues)}
+	s := &saver{c: c, dir: dir, ends: make(chan inputEnd, savedResults), room: semaphore.NewWeighted(waitingValues), complete: make(chan struct{})}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	sourceEnded := make(chan error, 1)
 	go func() {
 		sourceEnded <- source(ctx, func(x inputEnd) bool { return s.offer(ctx, x) })
 		close(s.ends)
+		close(s.complete)
 	}()
 	more, err := s.run(ctx, yield)
 	interrupted := ctx.Err() != nil
@@ -167,6 +172,9 @@ type saver struct {
 	ends chan inputEnd
 	room *semaphore.Weighted // for the values of results
 
+	complete     chan struct{} // closed after the last result
+	nextDownload time.Time
+
 	conflicts     int
 	firstConflict string // its path
 }
@@ -191,12 +199,7 @@ func (s *saver) offer(ctx context.Context, x inputEnd) bool {
 // run saves and yields all results. It returns false for more if the consumer wants no more.
 func (s *saver) run(ctx context.Context, yield func(InputResult, error) bool) (more bool, err error) {
 	for first := range s.ends {
-		batch := []inputEnd{first}
-		// A failure ends the batch, so a consumer that stops there gets no files of later inputs.
-		for x, bytes := first, first.created.GetSize(); x.Error == nil && len(s.ends) > 0 && len(batch) < savedResults && bytes < savedBytes; {
-			x = <-s.ends
-			batch, bytes = append(batch, x), bytes+x.created.GetSize()
-		}
+		batch := s.gather(first)
 		n, err := s.save(ctx, batch)
 		conflicts, flushErr := s.flush()
 		if flushErr != nil {
@@ -219,6 +222,27 @@ func (s *saver) run(ctx context.Context, yield func(InputResult, error) bool) (m
 		}
 	}
 	return true, nil
+}
+
+// gather returns the results whose files share a download with those of first. If the previous download left no
+// result behind, gather waits for further ones until saveInterval has passed since its start.
+func (s *saver) gather(first inputEnd) []inputEnd {
+	if first.created != nil && first.Error == nil {
+		select {
+		case <-time.After(time.Until(s.nextDownload)):
+		case <-s.complete:
+		}
+	}
+	batch := []inputEnd{first}
+	// A failure ends the batch, so a consumer that stops there gets no files of later inputs.
+	for x, bytes := first, first.created.GetSize(); x.Error == nil && len(s.ends) > 0 && len(batch) < savedResults && bytes < savedBytes; {
+		x = <-s.ends
+		batch, bytes = append(batch, x), bytes+x.created.GetSize()
+	}
+	if len(s.ends) == 0 && len(batch) < savedResults {
+		s.nextDownload = time.Now().Add(saveInterval)
+	}
+	return batch
 }
 
 // save downloads and writes the files of some results. It returns the number of results before the first error.
