@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"slices"
 	"syscall"
 	"time"
 
@@ -38,6 +39,8 @@ const (
 	// for shrinkPause, so that data which comes and goes does not keep the disk busy.
 	shrinkEvery = time.Second
 	shrinkPause = 5 * time.Second
+	// The space must have been free at lastingChecks checks in a row, because the next input files of a job fill it again.
+	lastingChecks = 5
 )
 
 // Disk describes the space for the data of one node.
@@ -87,10 +90,25 @@ func (f *Folder) LogSpace() (free, reserve uint64) {
 	return free, ToResume(neededOn(size))
 }
 
+// unusedSpace has the free bytes in the state file at the last checks.
+type unusedSpace [lastingChecks]uint64
+
+// lasts adds a check, and reports whether at least half of its bytes were free at all of them.
+func (u *unusedSpace) lasts(bytes uint64) bool {
+	copy(u[1:], u[:])
+	u[0] = bytes
+	return slices.Min(u[:]) >= bytes/2
+}
+
 // ShrinkState returns the space of removed data to the file system, until ctx ends.
 func (f *Folder) ShrinkState(ctx context.Context, state *fsm.Machine, log *slog.Logger) {
+	var unused unusedSpace
 	for wait := shrinkEvery; background.Sleep(ctx, wait); {
-		free, _ := f.LogSpace()
+		free, reserve := f.LogSpace()
+		if !unused.lasts(state.FreeBytes()) && free > 2*reserve { // a disk that is almost full cannot wait
+			wait = shrinkEvery
+			continue
+		}
 		freed, err := state.Shrink(ctx, free/2)
 		wait = shrinkPause
 		switch {
