@@ -254,8 +254,8 @@ func (p *proposer) abandon() {
 	}
 }
 
-// keptBuffer is the size of the largest buffer, in bytes, that is reused.
-const keptBuffer = 4 << 20
+// keptBuffer is the size of the largest buffer, in bytes, that is reused. It has room for all chunks of running uploads.
+const keptBuffer = 16 << 20
 
 func (b *buffer) len() int { return len(b.done) - b.taken }
 
