@@ -142,9 +142,9 @@ func (m *Machine) RunMain(ctx context.Context, pkg *ssa.Package) error {
 	r := &run{}
 	m.currentRun.Store(r)
 	defer context.AfterFunc(ctx, func() { r.fail(context.Cause(ctx)) })()
-	err := m.runFirst(r, pkg.Func("init"))
+	err := m.runFirst(r, pkg.Func("init"), nil)
 	if f := pkg.Func("main"); err == nil && f != nil {
-		err = m.runFirst(r, f)
+		err = m.runFirst(r, f, nil)
 	}
 	if errors.Is(err, ErrGoexit) {
 		err = r.waitAfterGoexit()
@@ -159,8 +159,8 @@ func (m *Machine) RunMain(ctx context.Context, pkg *ssa.Package) error {
 	return err
 }
 
-// runFirst calls a function without parameters and results as the first goroutine of a run.
-func (m *Machine) runFirst(r *run, fn *ssa.Function) (err error) {
+// runFirst calls a function without parameters and results as the first goroutine of a run. again is as in CallOptions.
+func (m *Machine) runFirst(r *run, fn *ssa.Function, again func() bool) (err error) {
 	t := m.threads.Get().(*thread)
 	t.run, t.isCallback, t.isFirst = r, false, true
 	defer func() {
@@ -173,10 +173,19 @@ func (m *Machine) runFirst(r *run, fn *ssa.Function) (err error) {
 		}
 	}()
 	r.firstReturned.Store(false)
-	t.call(target{code: m.codeOf(fn)})
+	callee := target{code: m.codeOf(fn)}
+	t.call(callee)
+	for again != nil && r.likeNew() && again() {
+		t.call(callee)
+	}
 	t.isFirst = false
 	t.release()
 	return nil
+}
+
+// likeNew reports whether the run continues, has had only one goroutine, and has not concerned its deadlockDetector.
+func (r *run) likeNew() bool {
+	return !r.stop.Load() && r.mapUses.Load() == nil && r.timers.Load() == 0 && r.transitions.Load() == 0
 }
 
 // waitAfterGoexit waits for the other goroutines after the first one has called runtime.Goexit.
@@ -226,6 +235,9 @@ type CallOptions struct {
 	// code does not end. In this case another goroutine calls OnStuck with the result, and Call
 	// never returns.
 	OnStuck func(CallResult)
+	// Again, if it is not nil, makes Call repeat the function for as long as Again returns true. Call does not
+	// ask after the function has failed, started a goroutine, or left a timer that can start one. Again must not use the machine.
+	Again func() bool
 }
 
 // CallResult is the result of Machine.Call.
@@ -245,7 +257,7 @@ type CallResult struct {
 // function have ended, or when it has stopped them because ctx ended. Only one call may run at a
 // time.
 func (m *Machine) Call(ctx context.Context, fn *ssa.Function, opt CallOptions) CallResult {
-	return m.runAndWait(ctx, opt, func(r *run) error { return m.runFirst(r, fn) })
+	return m.runAndWait(ctx, opt, func(r *run) error { return m.runFirst(r, fn, opt.Again) })
 }
 
 // Text returns the text of v as in the message of a panic. It may call methods of v until ctx ends.

@@ -394,40 +394,6 @@ func (t *tx) invalidateVars() {
 	}
 }
 
-// callEach calls the function once for each input.
-func (t *tx) callEach(ctx context.Context, u *unit) ([]ns.CallResult, error) {
-	n := len(t.run.Inputs)
-	if n == 0 && len(u.In) == 0 || t.run.Message {
-		n = 1
-	}
-	if n > 1 {
-		defer t.inst.eng.Watch(ctx)()
-	}
-	out := make([]ns.CallResult, 0, n)
-	for i := range n {
-		if next := t.live.opt.NextInput; i > 0 && next != nil {
-			next()
-		}
-		mark := t.submissions.mark()
-		r, err := t.call(ctx, u, i, !t.run.Last || i == n-1)
-		switch {
-		case err == nil:
-			out = append(out, r)
-			continue
-		case !t.run.Discard || ctx.Err() != nil || errors.Is(err, ns.ErrWait) || t.broken && len(t.live.guests.used) > 0:
-			return nil, &ns.CallError{Func: t.run.Call, Input: i, Err: err}
-		}
-		out = append(out, ns.CallResult{Error: err.Error()})
-		t.submissions.truncate(mark)
-		if t.failed {
-			if err := t.rerunCell(ctx); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return out, nil
-}
-
 // rerunCell restores the variables after a failed call, so that the remaining calls can
 // continue. It runs the cell again, in a new engine instance if the old one is broken.
 // Tasks that the cell submits again are ignored.
@@ -457,21 +423,8 @@ func (t *tx) rerunCell(ctx context.Context) error {
 	return t.runUnit(ctx, main, noInput, nil)
 }
 
-// call calls the function with input i. It returns the function's result if wanted is true.
-func (t *tx) call(ctx context.Context, u *unit, i int, wanted bool) (ns.CallResult, error) {
-	err := t.runUnit(ctx, u, i, func() error { return t.setArgs(ctx, u, i) })
-	if err != nil {
-		return ns.CallResult{}, exitError(err)
-	}
-	outs := valueResults(u)
-	if len(outs) < len(u.Out) {
-		if e := t.inst.vars[u.Out[len(outs)].Name].v; !e.IsZero() {
-			return ns.CallResult{}, &ns.ReturnedError{Message: t.inst.eng.ErrorText(ctx, e)}
-		}
-	}
-	if len(outs) == 0 || !wanted {
-		return ns.CallResult{JSON: json.RawMessage("null")}, nil
-	}
+// callResults converts the values that a function has returned.
+func (t *tx) callResults(ctx context.Context, outs []cell.Var) (ns.CallResult, error) {
 	var list []json.RawMessage
 	for _, v := range outs {
 		r, err := t.callResult(ctx, v)

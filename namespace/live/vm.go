@@ -53,6 +53,8 @@ type vmEngine struct {
 
 	guests      map[string]*vmEngine    // imported namespaces, by alias
 	ownPackages map[*types.Package]bool // packages of this namespace's loaded units
+
+	again func() bool // lets Run repeat its unit, see batch; can be nil
 }
 
 func emptyVMEngine(comp *cell.Compiler) *vmEngine {
@@ -262,7 +264,7 @@ func (m *vmEngine) Vars(names []string) (map[string]reflect.Value, error) {
 func (m *vmEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, s *submissions) runStatus {
 	m.hostPackages.beginRun(task, s)
 	m.unit, m.inCall = u.Number, u.Generated
-	end := m.parts.Call(ctx, m.parts.Func(m.unitFuncs[u.Number]), vm.CallOptions{Program: u.Program, Grace: goroutineGrace, StopTimeout: stopGrace, OnStuck: m.onStuck})
+	end := m.parts.Call(ctx, m.parts.Func(m.unitFuncs[u.Number]), vm.CallOptions{Program: u.Program, Grace: goroutineGrace, StopTimeout: stopGrace, OnStuck: m.onStuck, Again: m.again})
 	m.stuck = m.stuck || end.Stuck
 	err := m.TranslateError(end.Err)
 	if err == nil && end.Unfinished > 0 {

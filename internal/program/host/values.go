@@ -11,6 +11,7 @@ import (
 
 	"farm/internal/program/protocol"
 	"farm/internal/program/userpackage"
+	"farm/internal/text/directjson"
 	"farm/internal/text/plainjson"
 	"farm/namespace/value"
 )
@@ -34,6 +35,9 @@ type caller struct {
 	values   int             // results without a final error
 	options  value.ReadOptions
 	forFold  bool
+
+	directArgs    *directjson.Arguments // can be nil
+	directResults *directjson.Results   // can be nil
 }
 
 func newCaller(req *protocol.Request) (*caller, error) {
@@ -61,6 +65,10 @@ func newCaller(req *protocol.Request) (*caller, error) {
 		if other := unknownToFold(t.Out(0), map[reflect.Type]bool{}); other != nil {
 			return nil, fmt.Errorf("the fold would not recognise the type %v in the results of %s: declare a named type for its type argument", other, req.Call)
 		}
+	}
+	c.directArgs = directjson.NewArguments(c.args)
+	if c.values == 1 {
+		c.directResults = directjson.NewResults(t.Out(0), c.forFold)
 	}
 	return c, nil
 }
@@ -150,6 +158,9 @@ func (c *caller) call(input []byte) protocol.Result {
 	case 0:
 		return protocol.Result{JSON: []byte("null")}
 	case 1:
+		if j := c.directResults.JSON(out[0]); j != nil {
+			return protocol.Result{JSON: j}
+		}
 		return encode(out[0], c.forFold)
 	}
 	list := make([][]byte, c.values)
@@ -165,6 +176,9 @@ func (c *caller) call(input []byte) protocol.Result {
 
 // setArgs decodes one value for a single parameter, or an array for several.
 func (c *caller) setArgs(input []byte) error {
+	if c.directArgs.Set(input) {
+		return nil
+	}
 	switch len(c.args) {
 	case 0:
 		return nil
