@@ -5,10 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"google.golang.org/protobuf/proto"
-
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/wire/bulk"
 )
 
 // finalInfo returns the description of a finished task with its whole result and output. farm keeps
@@ -35,7 +34,7 @@ func (c *Client) finalResult(ctx context.Context, t *api.Task) (*Info, error) {
 func (c *Client) readWholeOutput(ctx context.Context, t *api.Task) {
 	b, err := c.downloadValue(ctx, t.Whole)
 	var o api.Outcome
-	if err != nil || proto.Unmarshal(b, &o) != nil {
+	if err != nil || bulk.Unmarshal(b, &o) != nil {
 		return
 	}
 	t.Stdout, t.Stderr, t.StdoutCut, t.StderrCut = o.Stdout, o.Stderr, o.StdoutCut, o.StderrCut
@@ -55,7 +54,7 @@ func (c *Client) readResult(ctx context.Context, t *api.Task) error {
 	}
 	var o api.Outcome
 	if err == nil {
-		err = proto.Unmarshal(b, &o)
+		err = bulk.Unmarshal(b, &o)
 	}
 	if err != nil {
 		return fmt.Errorf("result of task %s: %w", t.Id, err)

@@ -5,6 +5,8 @@ import (
 	_ "google.golang.org/grpc/encoding/proto" // registers the codec that codec uses
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
+
+	"farm/internal/wire/bulk"
 )
 
 // codec encodes messages as gRPC does by default. It repairs a message that cannot be
@@ -27,4 +29,15 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 		return c.CodecV2.Marshal(c.repair(m))
 	}
 	return data, err
+}
+
+// Unmarshal implements encoding.CodecV2.
+func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
+	m, ok := v.(proto.Message)
+	if !ok {
+		return c.CodecV2.Unmarshal(data, v)
+	}
+	buf := data.MaterializeToBuffer(mem.DefaultBufferPool())
+	defer buf.Free()
+	return bulk.Unmarshal(buf.ReadOnlyData(), m)
 }

@@ -11,6 +11,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk/transfer"
 	"farm/internal/resources"
+	"farm/internal/wire/bulk"
 	"farm/internal/work/kinds"
 	"farm/internal/work/wording"
 	"farm/scheduler"
@@ -23,7 +24,7 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 	showOptions(v, t)
 	v.Cpu, v.PeakMemory = usageFigures(t.Usage)
 	var o api.Outcome
-	if err := proto.Unmarshal(t.Outcome, &o); err != nil {
+	if err := bulk.Unmarshal(t.Outcome, &o); err != nil {
 		v.Error = &api.TaskError{Kind: "internal", Message: "cannot read the stored outcome"}
 		return v
 	}

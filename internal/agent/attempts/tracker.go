@@ -7,9 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"farm/api"
+	"farm/internal/wire/bulk"
 )
 
 // MaxNameBytes is the greatest size of the names of all attempts, in bytes. The first
@@ -144,7 +143,7 @@ func (t *Tracker) assign(in *api.Assign) bool {
 	}
 	t.attempts[a.Key] = a
 	t.nameBytes += a.nameBytes()
-	if proto.Unmarshal(in.Work, a.Work) != nil {
+	if bulk.Unmarshal(in.Work, a.Work) != nil {
 		a.Work = nil // the attempt will fail when its turn comes
 	}
 	if in.Namespace != "" && !t.placeInNamespace(a) {
