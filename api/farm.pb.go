@@ -1805,8 +1805,9 @@ type Work struct {
 	Encoded   [][]byte `protobuf:"bytes,261,rep,name=encoded,proto3" json:"encoded,omitempty"`                       // for a message: the inputs in farm's own encoding
 	// Set for the tasks of a map: if the inputs cannot succeed together, the farm may divide it. The task then
 	// keeps the first inputs, and new tasks with the IDs JOB.POSITION get the others.
-	Divisible    bool   `protobuf:"varint,320,opt,name=divisible,proto3" json:"divisible,omitempty"`
-	DividedAfter uint32 `protobuf:"varint,321,opt,name=divided_after,json=dividedAfter,proto3" json:"divided_after,omitempty"` // number of the attempt after which the farm divided the task; 0 if it did not
+	Divisible    bool        `protobuf:"varint,320,opt,name=divisible,proto3" json:"divisible,omitempty"`
+	DividedAfter uint32      `protobuf:"varint,321,opt,name=divided_after,json=dividedAfter,proto3" json:"divided_after,omitempty"` // number of the attempt after which the farm divided the task; 0 if it did not
+	FoldPart     *InputRange `protobuf:"bytes,322,opt,name=fold_part,json=foldPart,proto3" json:"fold_part,omitempty"`              // for a part of a divided fold task: the results that it folds; needs level:4
 	// Log index that the leader has pinned (see ReadVariables). The cell gets its imports as they were
 	// there, and changes nothing. 0: the present. From feature level 3.
 	ReadAt uint64 `protobuf:"varint,262,opt,name=read_at,json=readAt,proto3" json:"read_at,omitempty"`
@@ -1950,6 +1951,13 @@ func (x *Work) GetDividedAfter() uint32 {
 		return x.DividedAfter
 	}
 	return 0
+}
+
+func (x *Work) GetFoldPart() *InputRange {
+	if x != nil {
+		return x.FoldPart
+	}
+	return nil
 }
 
 func (x *Work) GetReadAt() uint64 {
@@ -14685,7 +14693,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\x8c\x06\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xbf\x06\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
@@ -14701,7 +14709,8 @@ const file_farm_proto_rawDesc = "" +
 	"is_message\x18\x84\x02 \x01(\bR\tisMessage\x12\x19\n" +
 	"\aencoded\x18\x85\x02 \x03(\fR\aencoded\x12\x1d\n" +
 	"\tdivisible\x18\xc0\x02 \x01(\bR\tdivisible\x12$\n" +
-	"\rdivided_after\x18\xc1\x02 \x01(\rR\fdividedAfter\x12\x18\n" +
+	"\rdivided_after\x18\xc1\x02 \x01(\rR\fdividedAfter\x121\n" +
+	"\tfold_part\x18\xc2\x02 \x01(\v2\x13.farm.v1.InputRangeR\bfoldPart\x12\x18\n" +
 	"\aread_at\x18\x86\x02 \x01(\x04R\x06readAt\x12\x13\n" +
 	"\x04argv\x18\xf4\x03 \x03(\tR\x04argv\x12\x11\n" +
 	"\x03env\x18\xf5\x03 \x03(\tR\x03env\x12\x1e\n" +
@@ -16158,194 +16167,195 @@ var file_farm_proto_depIdxs = []int32{
 	167, // 82: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	33,  // 83: farm.v1.Work.set:type_name -> farm.v1.SetKey
 	168, // 84: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	8,   // 85: farm.v1.Submit.work:type_name -> farm.v1.Work
-	21,  // 86: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	169, // 87: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	120, // 88: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	14,  // 89: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	7,   // 90: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	9,   // 91: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	15,  // 92: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	15,  // 93: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	24,  // 94: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	24,  // 95: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	26,  // 96: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	24,  // 97: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	24,  // 98: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	27,  // 99: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	119, // 100: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	118, // 101: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	43,  // 102: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	170, // 103: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	120, // 104: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	171, // 105: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	44,  // 106: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	45,  // 107: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	45,  // 108: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	58,  // 109: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	60,  // 110: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	60,  // 111: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	119, // 112: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	119, // 113: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	103, // 114: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	57,  // 115: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	9,   // 116: farm.v1.Task.options:type_name -> farm.v1.Submit
-	119, // 117: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	58,  // 118: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	111, // 119: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	58,  // 120: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	60,  // 121: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	60,  // 122: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	119, // 123: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	58,  // 124: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	62,  // 125: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	58,  // 126: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	56,  // 127: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	64,  // 128: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	31,  // 129: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	172, // 130: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	68,  // 131: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	69,  // 132: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	70,  // 133: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	69,  // 134: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	73,  // 135: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	111, // 136: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	8,   // 137: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	173, // 138: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	120, // 139: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	78,  // 140: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	79,  // 141: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	119, // 142: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	83,  // 143: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	86,  // 144: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	87,  // 145: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	118, // 146: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	85,  // 147: farm.v1.History.versions:type_name -> farm.v1.Version
-	43,  // 148: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	89,  // 149: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	88,  // 150: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	96,  // 151: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	98,  // 152: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	26,  // 153: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	151, // 154: farm.v1.Status.security:type_name -> farm.v1.Security
-	93,  // 155: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	97,  // 156: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	143, // 157: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	94,  // 158: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	110, // 159: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	110, // 160: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	99,  // 161: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	102, // 162: farm.v1.Event.output:type_name -> farm.v1.Output
-	103, // 163: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	56,  // 164: farm.v1.Event.task:type_name -> farm.v1.Task
-	109, // 165: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	116, // 166: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	115, // 167: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	115, // 168: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	102, // 169: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	103, // 170: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	108, // 171: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	105, // 172: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	107, // 173: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	119, // 174: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	7,   // 175: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	119, // 176: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	115, // 177: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	115, // 178: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	110, // 179: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	174, // 180: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 181: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	118, // 182: farm.v1.Complete.put:type_name -> farm.v1.Item
-	59,  // 183: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	9,   // 184: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	137, // 185: farm.v1.Complete.access:type_name -> farm.v1.Access
-	117, // 186: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	119, // 187: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	111, // 188: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	119, // 189: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	119, // 190: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	121, // 191: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	119, // 192: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	119, // 193: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	119, // 194: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	7,   // 195: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	7,   // 196: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	7,   // 197: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	129, // 198: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	130, // 199: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	131, // 200: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	115, // 201: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	115, // 202: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	115, // 203: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	115, // 204: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	106, // 205: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	130, // 206: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	43,  // 207: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	133, // 208: farm.v1.Assign.load:type_name -> farm.v1.Load
-	134, // 209: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	119, // 210: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	132, // 211: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	110, // 212: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	120, // 213: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	119, // 214: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	118, // 215: farm.v1.Load.items:type_name -> farm.v1.Item
-	135, // 216: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	115, // 217: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	136, // 218: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	118, // 219: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	136, // 220: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	138, // 221: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	33,  // 222: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	118, // 223: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	137, // 224: farm.v1.Commit.access:type_name -> farm.v1.Access
-	32,  // 225: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	136, // 226: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	136, // 227: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	142, // 228: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	81,  // 229: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	7,   // 230: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	143, // 231: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	143, // 232: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	7,   // 233: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	152, // 234: farm.v1.Security.token:type_name -> farm.v1.Token
-	152, // 235: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	152, // 236: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	160, // 237: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	3,   // 238: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	5,   // 239: farm.v1.Farm.One:input_type -> farm.v1.Call
-	100, // 240: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	165, // 241: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	104, // 242: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	112, // 243: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	114, // 244: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	122, // 245: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	124, // 246: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	126, // 247: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	144, // 248: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	145, // 249: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	147, // 250: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	146, // 251: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	149, // 252: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	4,   // 253: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	6,   // 254: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	101, // 255: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	166, // 256: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	128, // 257: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	113, // 258: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	114, // 259: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	123, // 260: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	125, // 261: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	127, // 262: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	96,  // 263: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	148, // 264: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	148, // 265: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	148, // 266: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	150, // 267: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	253, // [253:268] is the sub-list for method output_type
-	238, // [238:253] is the sub-list for method input_type
-	238, // [238:238] is the sub-list for extension type_name
-	238, // [238:238] is the sub-list for extension extendee
-	0,   // [0:238] is the sub-list for field type_name
+	64,  // 85: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	8,   // 86: farm.v1.Submit.work:type_name -> farm.v1.Work
+	21,  // 87: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	169, // 88: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	120, // 89: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	14,  // 90: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	7,   // 91: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	9,   // 92: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	15,  // 93: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	15,  // 94: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	24,  // 95: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	24,  // 96: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	26,  // 97: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	24,  // 98: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	24,  // 99: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	27,  // 100: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	119, // 101: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	118, // 102: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	43,  // 103: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	170, // 104: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	120, // 105: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	171, // 106: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	44,  // 107: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	45,  // 108: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	45,  // 109: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	58,  // 110: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	60,  // 111: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	60,  // 112: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	119, // 113: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	119, // 114: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	103, // 115: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	57,  // 116: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	9,   // 117: farm.v1.Task.options:type_name -> farm.v1.Submit
+	119, // 118: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	58,  // 119: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	111, // 120: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	58,  // 121: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	60,  // 122: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	60,  // 123: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	119, // 124: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	58,  // 125: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	62,  // 126: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	58,  // 127: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	56,  // 128: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	64,  // 129: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	31,  // 130: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	172, // 131: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	68,  // 132: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	69,  // 133: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	70,  // 134: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	69,  // 135: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	73,  // 136: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	111, // 137: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	8,   // 138: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	173, // 139: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	120, // 140: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	78,  // 141: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	79,  // 142: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	119, // 143: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	83,  // 144: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	86,  // 145: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	87,  // 146: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	118, // 147: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	85,  // 148: farm.v1.History.versions:type_name -> farm.v1.Version
+	43,  // 149: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	89,  // 150: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	88,  // 151: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	96,  // 152: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	98,  // 153: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	26,  // 154: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	151, // 155: farm.v1.Status.security:type_name -> farm.v1.Security
+	93,  // 156: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	97,  // 157: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	143, // 158: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	94,  // 159: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	110, // 160: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	110, // 161: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	99,  // 162: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	102, // 163: farm.v1.Event.output:type_name -> farm.v1.Output
+	103, // 164: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	56,  // 165: farm.v1.Event.task:type_name -> farm.v1.Task
+	109, // 166: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	116, // 167: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	115, // 168: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	115, // 169: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	102, // 170: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	103, // 171: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	108, // 172: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	105, // 173: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	107, // 174: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	119, // 175: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	7,   // 176: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	119, // 177: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	115, // 178: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	115, // 179: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	110, // 180: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	174, // 181: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 182: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	118, // 183: farm.v1.Complete.put:type_name -> farm.v1.Item
+	59,  // 184: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	9,   // 185: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	137, // 186: farm.v1.Complete.access:type_name -> farm.v1.Access
+	117, // 187: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	119, // 188: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	111, // 189: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	119, // 190: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	119, // 191: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	121, // 192: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	119, // 193: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	119, // 194: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	119, // 195: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	7,   // 196: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	7,   // 197: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	7,   // 198: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	129, // 199: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	130, // 200: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	131, // 201: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	115, // 202: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	115, // 203: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	115, // 204: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	115, // 205: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	106, // 206: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	130, // 207: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	43,  // 208: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	133, // 209: farm.v1.Assign.load:type_name -> farm.v1.Load
+	134, // 210: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	119, // 211: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	132, // 212: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	110, // 213: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	120, // 214: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	119, // 215: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	118, // 216: farm.v1.Load.items:type_name -> farm.v1.Item
+	135, // 217: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	115, // 218: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	136, // 219: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	118, // 220: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	136, // 221: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	138, // 222: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	33,  // 223: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	118, // 224: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	137, // 225: farm.v1.Commit.access:type_name -> farm.v1.Access
+	32,  // 226: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	136, // 227: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	136, // 228: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	142, // 229: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	81,  // 230: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	7,   // 231: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	143, // 232: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	143, // 233: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	7,   // 234: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	152, // 235: farm.v1.Security.token:type_name -> farm.v1.Token
+	152, // 236: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	152, // 237: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	160, // 238: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	3,   // 239: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	5,   // 240: farm.v1.Farm.One:input_type -> farm.v1.Call
+	100, // 241: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	165, // 242: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	104, // 243: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	112, // 244: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	114, // 245: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	122, // 246: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	124, // 247: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	126, // 248: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	144, // 249: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	145, // 250: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	147, // 251: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	146, // 252: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	149, // 253: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	4,   // 254: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	6,   // 255: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	101, // 256: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	166, // 257: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	128, // 258: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	113, // 259: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	114, // 260: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	123, // 261: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	125, // 262: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	127, // 263: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	96,  // 264: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	148, // 265: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	148, // 266: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	148, // 267: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	150, // 268: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	254, // [254:269] is the sub-list for method output_type
+	239, // [239:254] is the sub-list for method input_type
+	239, // [239:239] is the sub-list for extension type_name
+	239, // [239:239] is the sub-list for extension extendee
+	0,   // [0:239] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }

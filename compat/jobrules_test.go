@@ -21,6 +21,8 @@ func F(n int) (int, error) {
 
 var total int
 
+func Picky(n int) { total += 12 / (n - 4) * n }
+
 func Add(n int) int { total += n * (1 + len(farm.Arg("more"))); return total }`
 
 // The farm applies the rules of jobs only when all nodes know them. The client of the release works before and after that.
@@ -43,6 +45,8 @@ func TestFailureLimitsWaitForTheUpgrade(t *testing.T) {
 		expect(current, "map --grid n=1..4 --detach --max-failures 0", false, "feature level 4")
 		expect(current, "map --grid n=1..4 --detach --id old", true, "continues after failed inputs")
 		expect(current, "map --grid n=3..4 --fold sum:Add --arg more=x", true, "7\n")
+		expect(current, "map --grid n=3..5 --chunk 3 --fold picky:Picky", false, "divide by zero")
+		expect(current, "exec picky total==0", true, "true")
 	}
 	m.compare()
 
@@ -55,6 +59,8 @@ func TestFailureLimitsWaitForTheUpgrade(t *testing.T) {
 	expect(current, "map --grid n=1..4 --id new", false, "input 1 (the 2nd) failed")
 	expect(m.old, "job wait new", false, "job new cancelled")
 	expect(m.old, "map --grid n=1..4 --id new", false, "input 1 (the 2nd) failed")
+	expect(m.old, "map --grid n=3..5 --chunk 3 --fold picky:Picky", false, "divide by zero")
+	expect(current, "exec picky total==24", true, "true")
 	m.compare()
 	m.replay()
 }

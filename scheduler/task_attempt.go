@@ -59,6 +59,8 @@ func (s *State) complete(c *Complete) Result {
 	switch {
 	case s.divides(t, c.Status, parts):
 		s.divide(t, c, parts)
+	case dividesFold(s, t, c.Status, parts):
+		divideFold(s, t, c, parts)
 	case rerun:
 		s.rerun(t, c, rerunBy)
 	default:

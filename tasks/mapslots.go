@@ -65,12 +65,15 @@ func (m *mapper) largestBatch() int {
 	return MaxChunk
 }
 
-// suitsTrials reports whether the map can use large batches. farm cannot divide the task of a fold, and
-// calls with grants should not be repeated without need.
+// suitsTrials reports whether the map can use large batches. Calls with grants should not be repeated without need.
 func (m *mapper) suitsTrials(ctx context.Context) bool {
-	if m.chunk > 0 || m.spec.FoldCall != "" || len(m.spec.Grants) > 0 {
+	if m.chunk > 0 || len(m.spec.Grants) > 0 {
 		return false
 	}
-	ok, _ := m.c.conn.SeemsAtLevel(ctx, batches.Level) // other calls of the map report the errors
+	level := uint64(batches.Level)
+	if m.spec.FoldCall != "" {
+		level = batches.FoldLevel
+	}
+	ok, _ := m.c.conn.SeemsAtLevel(ctx, level) // other calls of the map report the errors
 	return ok
 }

@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 
-	"google.golang.org/protobuf/proto"
-
 	"farm/api"
 	"farm/internal/agent"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/sys/failpoint"
+	"farm/internal/wire/bulk"
 	"farm/worker/internal/subprocess"
 )
 
@@ -75,7 +74,7 @@ func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, re
 			return res, false
 		}
 		a := &api.Assign{}
-		transfer.FoldInputs(a, o)
+		transfer.FoldInputs(a, o, cr.attempt.Work.GetFoldPart())
 		cr.request.inputs, cr.request.encoded, cr.request.inputType = a.Results, a.Encoded, a.ResultType
 	}
 	for _, d := range in.After {
@@ -124,5 +123,5 @@ func (e *cellExecutor) fetchOutcome(ctx context.Context, m *api.Manifest) (*api.
 		return nil, err
 	}
 	o := &api.Outcome{}
-	return o, proto.Unmarshal(b, o)
+	return o, bulk.Unmarshal(b, o)
 }

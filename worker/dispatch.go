@@ -200,7 +200,7 @@ func newRequest(a *runner.Attempt) *request {
 	}
 	switch {
 	case a.Assign.Fold:
-		req.fold = true
+		req.fold, req.first = true, wk.First
 		req.source, req.call, req.inputs = a.JobSpec.GetSource(), a.JobSpec.GetFoldCall(), a.Assign.Results
 		req.encoded, req.inputType = a.Assign.Encoded, a.Assign.ResultType
 		req.engine = a.JobSpec.GetEngine()

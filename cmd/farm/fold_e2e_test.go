@@ -68,3 +68,32 @@ func TestSetArgumentWithAnyKey(t *testing.T) {
 		t.Errorf("the field is %+v, want 3", r)
 	}
 }
+
+// A fold that fails for one result takes all others in their order, also if the results are stored in chunks.
+func TestFoldFailsForOneResult(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	startFarm(t, dir)
+	const source = `import ("farm"; "strconv"; "strings")
+type R struct { N int; Pad string }
+func F(n int) R { size, _ := strconv.Atoi(farm.Arg("pad")); return R{n, strings.Repeat("x", size)} }
+var count, last int
+func Add(r R) int {
+	count++
+	if r.N == 5 || r.N < last || farm.Arg("pad") == "" { panic("five") }
+	last = r.N
+	return count
+}`
+	if err := os.WriteFile(filepath.Join(dir, "f.go"), []byte(source), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, pad := range []string{"0", "70000"} {
+		r := runProcess(t, dir, "", "map", "--call", "F", "--grid", "n=0..44", "--chunk", "20", "--arg", "pad="+pad, "--fold", "sum:Add", "f.go")
+		if r.code != exitFailed || !strings.Contains(r.err, "input 5") {
+			t.Errorf("pad %s: %+v", pad, r)
+		}
+		if r := runProcess(t, dir, "", "get", "sum", "count"); r.out != "44\n" {
+			t.Errorf("pad %s: the count is %+v, want 44", pad, r)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package apiconv
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -22,12 +23,13 @@ func MayDivide(c *scheduler.Complete) bool {
 	case scheduler.Failure, scheduler.Permanent, scheduler.Blocked:
 		return true
 	case scheduler.Success:
-		return c.InputsDone > 1 && (len(c.Submits) > 0 || c.Access != nil && len(c.Access.Writes) > 0)
+		several := c.InputsDone > 1 || strings.HasSuffix(c.Task, foldSuffix)
+		return several && (len(c.Submits) > 0 || c.Access != nil && len(c.Access.Writes) > 0)
 	}
 	return false
 }
 
-// AddParts adds the parts to a report into which the scheduler divides a task of a map. It adds none
+// AddParts adds the parts to a report into which the scheduler divides a task of a map or of its fold. It adds none
 // if the report has the final outcome of each input. A failed trial becomes a report that puts the task off, so
 // that no input fails even if the scheduler cannot divide the task now. AddParts also adds the failed inputs.
 func AddParts(s *scheduler.State, c *scheduler.Complete) {
@@ -36,6 +38,10 @@ func AddParts(s *scheduler.State, c *scheduler.Complete) {
 		return
 	}
 	j := s.Job(t.Job)
+	if t.FoldOf != "" {
+		c.Parts = partsOfFold(s, j, t)
+		return
+	}
 	addFailedInputs(s, c)
 	work, err := Work(t)
 	if err != nil || !work.Divisible || len(work.Inputs) < 2 || t.ID != mapTaskID(t.Job, work.First) {

@@ -13,6 +13,7 @@ import (
 	"farm/internal/resources"
 	"farm/internal/taskopts"
 	"farm/internal/text"
+	"farm/internal/wire/bulk"
 	"farm/scheduler"
 )
 
@@ -107,7 +108,7 @@ func incomplete(j *scheduler.Job) string {
 // Work decodes the work of a task.
 func Work(t *scheduler.TaskRecord) (*api.Work, error) {
 	work := &api.Work{}
-	if err := proto.Unmarshal(t.Body, work); err != nil {
+	if err := bulk.Unmarshal(t.Body, work); err != nil {
 		return nil, fmt.Errorf("cannot read the work of task %s: %w", t.ID, err)
 	}
 	return work, nil
@@ -173,7 +174,7 @@ func retryTasks(t *scheduler.TaskRecord, round uint64) ([]scheduler.Replacement,
 	}
 	base := withoutRound(t.ID)
 	if t.FoldOf != "" {
-		return []scheduler.Replacement{{ID: fmt.Sprintf("%s/r%d", base, round)}}, nil
+		return []scheduler.Replacement{{ID: fmt.Sprintf("%s/r%d", base, round), Body: t.Body}}, nil
 	}
 	work, err := Work(t)
 	if err != nil {

@@ -48,6 +48,8 @@ type jobWorld struct {
 	folded      []uint64
 	pending     *api.RetryJob
 	steps       []*scheduler.Replace // next steps of pending
+
+	unfoldable map[uint64]bool // results for which the fold fails
 }
 
 func newJobWorld(t *testing.T, seed, level uint64) *jobWorld {
@@ -133,7 +135,7 @@ func (w *jobWorld) work() bool {
 	case t.Cancelling && (t.FoldOf != "" || w.rnd.IntN(2) == 0):
 		c.Status = scheduler.Stopped
 	case t.FoldOf != "":
-		w.fold(w.Task(t.FoldOf))
+		w.fold(t, c)
 	default:
 		w.call(t, c)
 	}
@@ -146,15 +148,21 @@ func (w *jobWorld) work() bool {
 	return true
 }
 
-func (w *jobWorld) fold(of *scheduler.TaskRecord) {
+func (w *jobWorld) fold(t *scheduler.TaskRecord, c *scheduler.Complete) {
 	var o api.Outcome
 	var a api.Assign
-	if err := proto.Unmarshal(of.Outcome, &o); err != nil {
+	if err := proto.Unmarshal(w.Task(t.FoldOf).Outcome, &o); err != nil {
 		w.Fatal(err)
 	}
-	transfer.FoldInputs(&a, &o)
+	work, _ := Work(t)
+	transfer.FoldInputs(&a, &o, work.FoldPart)
+	before := w.folded
 	for _, r := range a.Results {
 		n, _ := strconv.ParseUint(string(r), 10, 64)
+		if w.unfoldable[n] {
+			w.folded, c.Status = before, scheduler.Failure
+			return
+		}
 		w.folded = append(w.folded, n)
 	}
 }

@@ -1,6 +1,7 @@
 package apiconv
 
 import (
+	"slices"
 	"strconv"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -62,17 +63,18 @@ const (
 	workArgsField = 4
 )
 
-// FoldWork returns the encoded Work of a fold task, which has only the arguments of its job. It copies them from the job's
+// FoldWork returns the encoded Work of a fold task, with the arguments of its job. It copies them from the job's
 // body, because decoding that would also copy the code and the files for each task.
 func FoldWork(s *scheduler.State, t *scheduler.TaskRecord) (work []byte) {
 	j := s.Job(t.Job)
-	if j == nil || len(t.Body) > 0 {
+	if j == nil {
 		return t.Body
 	}
+	work = slices.Clip(t.Body)
 	for rest := j.Body; len(rest) > 0; {
 		field, _, size := protowire.ConsumeField(rest)
 		if size < 0 {
-			return nil
+			return t.Body
 		}
 		if field == foldArgsField {
 			work = protowire.AppendTag(work, workArgsField, protowire.BytesType)

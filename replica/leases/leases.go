@@ -24,7 +24,6 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
-	"farm/internal/text/plainjson"
 	"farm/internal/work/argv"
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
@@ -521,21 +520,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		}
 	}
 	if t.FoldOf != "" {
-		a.Fold, a.Work = true, apiconv.FoldWork(s, t)
-		var o api.Outcome
-		switch from := s.InputOf(t, t.FoldOf); {
-		case from == nil:
-		case from.LargeResult != nil:
-			a.LargeResult = transfer.EncodeManifest(from.LargeResult)
-		case proto.Unmarshal(from.Outcome, &o) == nil:
-			if valueIsResult(s, from) {
-				o.Results = [][]byte{plainjson.OrNull(o.Value)}
-				if from.ReusedFrom() != "" { // the command may have run in a job without a fold
-					o.ResultType = argv.OutputType
-				}
-			}
-			transfer.FoldInputs(a, &o)
-		}
+		addFoldInputs(s, t, a)
 	}
 	if !x.hasHandlers { // handlers read results and variables through the API
 		a.After = dependencies(s, t)

@@ -1,10 +1,13 @@
 package transfer
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/taskopts/batches"
 	"farm/internal/work/argv"
 )
 
@@ -18,8 +21,8 @@ func CutOutcome(o *api.Outcome) (*api.Manifest, []chunk.Chunk, error) {
 	return EncodeManifest(&m), parts, nil
 }
 
-// FoldInputs gives a fold the results of a task, except for inputs that failed.
-func FoldInputs(a *api.Assign, o *api.Outcome) {
+// FoldInputs gives a fold the results of a task, except for inputs that failed. part is Work.FoldPart.
+func FoldInputs(a *api.Assign, o *api.Outcome, part *api.InputRange) {
 	missing := map[int]bool{} // results without JSON
 	for _, m := range o.Missing {
 		missing[int(m.Index)] = true
@@ -29,8 +32,9 @@ func FoldInputs(a *api.Assign, o *api.Outcome) {
 		a.Results = [][]byte{o.Value} // a command has one input
 		return
 	}
+	a.Results = slices.Grow(a.Results, len(o.Results))
 	for i, r := range o.Results {
-		if len(r) == 0 {
+		if len(r) == 0 || !batches.InPart(part, i) {
 			continue
 		}
 		if missing[i] {

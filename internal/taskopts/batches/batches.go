@@ -20,6 +20,11 @@ const (
 	TrialTime = 2 * time.Second
 	// Level is the feature level from which all workers and leaders know trials.
 	Level = 3
+	// FoldLevel is the feature level from which the farm divides fold tasks that fail. Jobs with a fold need it for trials.
+	FoldLevel = 4
+	// MaxFoldFailures is the number of failed fold tasks of a job from which no more are divided. A function
+	// that always fails would otherwise get a task for each result.
+	MaxFoldFailures = 100
 	// maxTrials is the number of attempts after which a large batch runs like any other. It ends the
 	// trials of a task that the farm cannot divide.
 	maxTrials = 3
@@ -28,4 +33,9 @@ const (
 // IsTrial reports whether the attempt with this number is a trial.
 func IsTrial(w *api.Work, attempt uint32) bool {
 	return w.GetDivisible() && len(w.GetInputs()) > Usual && attempt <= maxTrials
+}
+
+// InPart reports whether the input of a batch with this index belongs to a part of its fold. nil is the whole batch.
+func InPart(part *api.InputRange, index int) bool {
+	return part == nil || part.First <= uint64(index) && uint64(index) < part.First+part.Count
 }

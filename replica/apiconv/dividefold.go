@@ -1,0 +1,64 @@
+package apiconv
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/taskopts/batches"
+	"farm/scheduler"
+)
+
+const (
+	// foldSuffix ends the ID of each fold task that does not replace a failed one.
+	foldSuffix = "/fold"
+	// foldParts is the number of parts into which a fold task is divided.
+	foldParts = 16
+)
+
+// partsOfFold returns the parts of a fold task that has failed, or nil if it has only one result. The first
+// element is the task itself, with the last results.
+func partsOfFold(s *scheduler.State, j *scheduler.Job, t *scheduler.TaskRecord) (parts []scheduler.Part) {
+	from := s.Task(t.FoldOf)
+	if s.Level < batches.FoldLevel || j == nil || from == nil || !strings.HasSuffix(t.ID, foldSuffix) || j.FoldFailed >= batches.MaxFoldFailures {
+		return nil
+	}
+	first, indexes := foldedInputs(t, from)
+	if len(indexes) < 2 {
+		return nil
+	}
+	for part := range slices.Chunk(indexes, (len(indexes)+foldParts-1)/foldParts) {
+		low, high := part[0], part[len(part)-1]
+		span := scheduler.Span{First: first + low, Count: high - low + 1}
+		body, err := proto.Marshal(&api.Work{First: span.First, FoldPart: &api.InputRange{First: low, Count: span.Count}})
+		if err != nil {
+			return nil
+		}
+		parts = append(parts, scheduler.Part{ID: fmt.Sprintf("%s/%d-%d%s", from.ID, low, high, foldSuffix), Body: body, Span: span})
+	}
+	own := parts[len(parts)-1]
+	own.ID = t.ID
+	return slices.Insert(parts[:len(parts)-1], 0, own)
+}
+
+// foldedInputs returns the position of the first input of task from, and the indexes of those whose results t folds.
+func foldedInputs(t, from *scheduler.TaskRecord) (first uint64, indexes []uint64) {
+	batch, err := Work(from)
+	if err != nil {
+		return 0, nil
+	}
+	own, err := Work(t)
+	if err != nil {
+		return 0, nil
+	}
+	failed := missing(Task(from), len(batch.Inputs))
+	for i := range batch.Inputs {
+		if !slices.Contains(failed, i) && batches.InPart(own.FoldPart, i) {
+			indexes = append(indexes, uint64(i))
+		}
+	}
+	return batch.First, indexes
+}

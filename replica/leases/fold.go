@@ -1,0 +1,45 @@
+package leases
+
+import (
+	"slices"
+
+	"farm/api"
+	"farm/internal/chunk/transfer"
+	"farm/internal/taskopts/batches"
+	"farm/internal/text/plainjson"
+	"farm/internal/wire/bulk"
+	"farm/internal/work/argv"
+	"farm/internal/work/kinds"
+	"farm/replica/apiconv"
+	"farm/scheduler"
+)
+
+// unreadableWork is no valid message, so every worker lets its attempt fail.
+const unreadableWork = "\xff"
+
+// addFoldInputs gives the assignment of a fold task its work and the results that it folds.
+func addFoldInputs(s *scheduler.State, t *scheduler.TaskRecord, a *api.Assign) {
+	a.Fold, a.Work = true, apiconv.FoldWork(s, t)
+	own, _ := apiconv.Work(t) // the worker reports unreadable work
+	var o api.Outcome
+	switch from := s.InputOf(t, t.FoldOf); {
+	case from == nil:
+	case from.LargeResult != nil && own.GetFoldPart() != nil && !knowsFoldParts(s.Worker(t.Worker)):
+		a.Work = []byte(unreadableWork) // the worker would fold the results of the other parts too
+	case from.LargeResult != nil:
+		a.LargeResult = transfer.EncodeManifest(from.LargeResult)
+	case bulk.Unmarshal(from.Outcome, &o) == nil:
+		if valueIsResult(s, from) {
+			o.Results = [][]byte{plainjson.OrNull(o.Value)}
+			if from.ReusedFrom() != "" { // the command may have run in a job without a fold
+				o.ResultType = argv.OutputType
+			}
+		}
+		transfer.FoldInputs(a, &o, own.GetFoldPart())
+	}
+}
+
+// knowsFoldParts reports whether a worker can select a part of a large result.
+func knowsFoldParts(w *scheduler.Worker) bool {
+	return w != nil && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(batches.FoldLevel)))
+}

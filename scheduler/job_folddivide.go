@@ -1,0 +1,56 @@
+package scheduler
+
+import (
+	"bytes"
+	"strings"
+)
+
+// A fold task takes the results of a batch in one transaction. If that fails, the task is divided, so that in the end
+// only single results fail. The attempt has no effect, and uses no retry.
+//
+// New tasks get the first results. The task itself keeps the last ones, because the farm keeps the results for as long as
+// it is live. It moves behind the new tasks, and so do the later fold tasks of the job.
+
+// dividesFold reports whether an attempt that ends with the given status divides a fold task.
+func dividesFold(s *State, t *TaskRecord, status Status, parts []Part) bool {
+	switch {
+	case t.FoldOf == "" || len(parts) < 2 || len(parts) > MaxParts || s.Level < JobRules:
+		return false
+	case status != Failure && status != Permanent, t.Cancelling:
+		return false
+	case s.jobs[t.Job] == nil || parts[0].ID != t.ID || len(s.tasks)+len(parts) > maxLive(s.Level):
+		return false
+	}
+	taken := map[string]bool{}
+	for i, p := range parts {
+		named := strings.HasPrefix(p.ID, t.FoldOf+"/") && strings.HasSuffix(p.ID, foldID(""))
+		if len(p.Body) > MaxBodyBytes || i > 0 && (!named || taken[p.ID] || s.Task(p.ID) != nil) {
+			return false
+		}
+		taken[p.ID] = true
+	}
+	return true
+}
+
+// divideFold ends an attempt without effect, and queues the parts of its task.
+func divideFold(s *State, t *TaskRecord, c *Complete, parts []Part) {
+	s.finished.observe().Reported(t, &Complete{Status: Incomplete, Duration: c.Duration})
+	s.blocked.dropCondition(t)
+	s.requeueWithSuccessors(t)
+	t.Body = bytes.Clone(parts[0].Body)
+	j := s.jobs[t.Job]
+	behind := s.live.where(func(x *TaskRecord) bool {
+		return x.Job == j.ID && x.FoldOf != "" && x.Order >= t.Order && x.State == Queued && !x.isDelayed()
+	})
+	j.Folds += uint64(len(parts) - 1)
+	s.touchJob(j)
+	for _, p := range parts[1:] {
+		s.addTask(s.copyTask(t, p.ID, p.Body))
+	}
+	for _, x := range behind {
+		s.dequeue(x)
+		s.renew(x)
+		s.touch(x)
+		s.enqueue(x)
+	}
+}
