@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -423,6 +424,7 @@ func newInfo(t *api.Task) *Info {
 	if len(i.Value) == 0 {
 		i.Value = nil
 	}
+	i.Results = slices.Grow(i.Results, len(t.GetResults()))
 	for _, r := range t.GetResults() {
 		if len(r) == 0 {
 			r = nil

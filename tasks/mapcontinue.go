@@ -14,7 +14,6 @@ import (
 	"farm/api"
 	"farm/internal/taskopts/batches"
 	"farm/internal/text"
-	"farm/tasks/internal/conn"
 )
 
 // A map with the ID of an existing job continues that job. It walks through the job's tasks, whose IDs follow
@@ -57,7 +56,7 @@ func (m *mapper) checkReceived(ctx context.Context) error {
 // continueJob takes the inputs of the tasks that the job already has, and calls submit for each of
 // these batches as the current one. The inputs must be the same as before. Existing tasks keep their
 // size, even if Chunk has changed.
-func (m *mapper) continueJob(ctx context.Context, inputs <-chan mapInput, submit func(context.Context) error) error {
+func (m *mapper) continueJob(ctx context.Context, inputs *inputFeed, submit func(context.Context) error) error {
 	if m.job.Total == 0 {
 		return m.refuseExtraInputs(ctx, inputs)
 	}
@@ -85,7 +84,7 @@ func (m *mapper) continueJob(ctx context.Context, inputs <-chan mapInput, submit
 }
 
 // takeMissingInputs takes a batch of the inputs before the job's next task, if there is such a task.
-func (m *mapper) takeMissingInputs(ctx context.Context, inputs <-chan mapInput) error {
+func (m *mapper) takeMissingInputs(ctx context.Context, inputs *inputFeed) error {
 	n, err := m.inputsToNextTask(ctx)
 	if err != nil {
 		return err
@@ -98,7 +97,7 @@ func (m *mapper) takeMissingInputs(ctx context.Context, inputs <-chan mapInput) 
 }
 
 // refuseExtraInputs returns ErrConflict if inputs remain although the job accepts no more tasks.
-func (m *mapper) refuseExtraInputs(ctx context.Context, inputs <-chan mapInput) error {
+func (m *mapper) refuseExtraInputs(ctx context.Context, inputs *inputFeed) error {
 	if m.job.State != "running" && m.job.Finished.IsZero() {
 		return nil
 	}
@@ -182,22 +181,19 @@ func (m *mapper) inputsToNextTask(ctx context.Context) (int, error) {
 }
 
 // takeInputs takes the next n inputs, or fewer if the inputs end.
-func (m *mapper) takeInputs(ctx context.Context, inputs <-chan mapInput, n int) error {
-	for len(m.batch) < n && !m.inputsEnded {
-		select {
-		case in, ok := <-inputs:
-			if err := m.addInput(in, ok); err != nil {
-				return err
-			}
-		case <-ctx.Done():
-			return conn.ContextError(ctx)
+func (m *mapper) takeInputs(ctx context.Context, inputs *inputFeed, n int) error {
+	for len(m.batch) < n {
+		input, err := inputs.next(ctx, nil)
+		if input == nil || err != nil {
+			return err
 		}
+		m.extendBatch(input)
 	}
 	return nil
 }
 
 // takeInputsOf takes the inputs of an existing task. It returns ErrConflict if they differ.
-func (m *mapper) takeInputsOf(ctx context.Context, inputs <-chan mapInput, t *api.Task) error {
+func (m *mapper) takeInputsOf(ctx context.Context, inputs *inputFeed, t *api.Task) error {
 	if err := m.takeInputs(ctx, inputs, len(t.GetInputs())); err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func (m *mapper) listFiles(ctx context.Context) (*inputFiles, error) {
 	inputs, stop := feed(ctx, m.inputs)
 	defer stop()
 	f, seen, size := &inputFiles{}, map[chunk.Hash]bool{}, 0
-	for in := range inputs {
+	for in := range inputs.all(ctx) {
 		if in.err != nil {
 			return nil, in.err
 		}

@@ -101,7 +101,7 @@ func (m *mapper) noteProgress(job *api.Job) {
 	m.adaptBatchSize()
 }
 
-// adaptBatchSize changes the batch size so that a task takes taskTimeAim on its slot. It at most
+// adaptBatchSize changes the batch size so that a task takes taskTimeAim on its slot. Beyond provenSize it at most
 // doubles the size at a time, because small batches make the farm look slower than it is. When the
 // size is right, it lets the map submit further ahead. The caller holds growth.mu.
 func (m *mapper) adaptBatchSize() {
@@ -128,6 +128,9 @@ func (m *mapper) adaptBatchSize() {
 	old := int(m.batchSize.Load())
 	target := min(max(aim, 1), 2*old, m.largestBatch())
 	early := target == 2*old && g.round.tasks >= roundWindows*max(minWindow, windowPerSlot*int(slots))
+	if leap := min(aim, m.provenSize(done, slots)); leap >= 2*old {
+		target, early = leap, true
+	}
 	if passed < adaptInterval && !early {
 		return
 	}
@@ -141,4 +144,17 @@ func (m *mapper) adaptBatchSize() {
 	if g.rightRounds >= steadyRounds {
 		m.flow.widen(maxAhead)
 	}
+}
+
+// provenSize returns the size to which batches can grow at once if the map uses trials: a window of tasks has as many
+// inputs as are done. Beyond the usual size a wrong guess costs only a trial.
+func (m *mapper) provenSize(done, slots int64) int {
+	if !m.growth.trials {
+		return 0
+	}
+	size := done / max(minWindow, windowPerSlot*slots)
+	if size >= MaxChunk {
+		return m.largestBatch()
+	}
+	return min(int(size), m.largestBatch())
 }

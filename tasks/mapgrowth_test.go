@@ -60,3 +60,15 @@ func TestBatchesGrowOnABusyFarm(t *testing.T) {
 		}
 	}
 }
+
+// Each task costs two commands in the log, and one more with a fold.
+func TestTasksForAMillionInputs(t *testing.T) {
+	const budget = 400
+	inputs := 0
+	for _, n := range batchSizes(t, budget, time.Microsecond, 0, true) {
+		inputs += n
+	}
+	if inputs < 1_000_000 {
+		t.Errorf("%d tasks have only %d inputs", budget, inputs)
+	}
+}

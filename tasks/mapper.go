@@ -27,7 +27,7 @@ import (
 //		                        ▲                    │
 //		                        └─ flow, batchSize ──┘
 //
-//	  - The reader (feed) ranges over the inputs, because that can block.
+//	  - The reader (mapfeed.go) ranges over the inputs, because that can block.
 //	  - The submitter (mapsubmit.go) first takes the batches that the job already has (mapcontinue.go). It then
 //	    cuts the other inputs into batches of batchSize, and submits them while flow has room. After the last
 //	    one it seals the job, which then needs no client.
@@ -84,7 +84,6 @@ type mapper struct {
 	maxBytes    int             // size of a batch that has several inputs
 	leftOver    json.RawMessage // input that did not fit into the current batch
 	first       uint64
-	inputsEnded bool // there are no more inputs
 	tasks       int
 	foundTasks  uint64    // number of these tasks that the job already had
 	foundInputs uint64    // number of their inputs

@@ -6,13 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
-	"sync"
 	"time"
 
 	"farm/api"
-	"farm/internal/text/plainjson"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/conn"
 )
@@ -25,51 +22,6 @@ const (
 	// maxBatchWait is how long an incomplete batch waits for more inputs.
 	maxBatchWait = 20 * time.Millisecond
 )
-
-type mapInput struct {
-	json json.RawMessage
-	err  error
-}
-
-// feed reads inputs on its own goroutine, because reading can block. stop waits for the end of that goroutine.
-func feed(ctx context.Context, inputs iter.Seq2[json.RawMessage, error]) (_ <-chan mapInput, stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	out := make(chan mapInput, MaxChunk)
-	var feeder sync.WaitGroup
-	feeder.Go(func() { readInputs(ctx, inputs, out) })
-	return out, func() {
-		cancel()
-		feeder.Wait()
-	}
-}
-
-func readInputs(ctx context.Context, inputs iter.Seq2[json.RawMessage, error], out chan<- mapInput) {
-	defer close(out)
-	n := 0
-	for j, err := range inputs {
-		if err == nil && !plainjson.Valid(j) {
-			err = fmt.Errorf("%w: input %d is not JSON", ErrInvalid, n)
-		}
-		n++
-		if !passInput(ctx, out, mapInput{j, err}) || err != nil {
-			return
-		}
-	}
-}
-
-// passInput sends an input, and reports false if ctx has ended.
-func passInput(ctx context.Context, out chan<- mapInput, in mapInput) bool {
-	if len(out) < cap(out) { // there is no other sender, and a select costs much more
-		out <- in
-		return ctx.Err() == nil
-	}
-	select {
-	case out <- in:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
 
 // submitAll submits all inputs in batches, as far ahead of the results as flow allows. m.sent has
 // the submitted tasks, also after an error.
@@ -99,27 +51,20 @@ func (m *mapper) submitAll(ctx context.Context) error {
 
 // fillBatch adds inputs to the current batch until it is full or the inputs have ended. If the map has a
 // timer, it also stops when the first input has waited for maxBatchWait.
-func (m *mapper) fillBatch(ctx context.Context, inputs <-chan mapInput) error {
-	for !m.inputsEnded && !m.full() {
-		if len(m.batch) > 0 && len(inputs) > 0 { // there is no other receiver, and a select costs much more
-			if err := m.offerInput(<-inputs, true); err != nil {
-				return err
-			}
-			continue
-		}
+func (m *mapper) fillBatch(ctx context.Context, inputs *inputFeed) error {
+	for !m.full() {
 		var late <-chan time.Time
 		if len(m.batch) > 0 && m.chunk == 0 && m.timer != nil {
 			late = m.timer.C
 		}
-		select {
-		case in, ok := <-inputs:
-			if err := m.offerInput(in, ok); err != nil {
-				return err
-			}
-		case <-late:
-			return nil
-		case <-ctx.Done():
-			return conn.ContextError(ctx)
+		input, err := inputs.next(ctx, late)
+		switch {
+		case input == nil || err != nil:
+			return err
+		case len(m.batch) > 0 && m.batchBytes+len(input) > m.maxBytes:
+			m.leftOver = input
+		default:
+			m.extendBatch(input)
 		}
 	}
 	return nil
@@ -127,28 +72,6 @@ func (m *mapper) fillBatch(ctx context.Context, inputs <-chan mapInput) error {
 
 func (m *mapper) full() bool {
 	return len(m.batch) >= int(m.batchSize.Load()) || m.batchBytes >= m.maxBytes || m.leftOver != nil
-}
-
-// offerInput adds an input to the current batch, or keeps it for the next one if it does not fit.
-func (m *mapper) offerInput(in mapInput, ok bool) error {
-	if in.err == nil && len(m.batch) > 0 && m.batchBytes+len(in.json) > m.maxBytes {
-		m.leftOver = in.json
-		return nil
-	}
-	return m.addInput(in, ok)
-}
-
-// addInput adds an input to the current batch.
-func (m *mapper) addInput(in mapInput, ok bool) error {
-	if !ok {
-		m.inputsEnded = true
-		return nil
-	}
-	if in.err != nil {
-		return in.err
-	}
-	m.extendBatch(in.json)
-	return nil
 }
 
 func (m *mapper) extendBatch(input json.RawMessage) {

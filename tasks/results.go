@@ -178,9 +178,10 @@ func (c *Client) taskResults(ctx context.Context, i *Info, known []json.RawMessa
 	i.valueAsResult()
 	if i.State == Succeeded {
 		first := firstInput(i.ID)
+		var x inputEnd
+		x.setTask(i)
 		for k, j := range i.Results {
-			x := inputEnd{InputResult: InputResult{Position: first + uint64(k), Value: j, Error: i.whyNotJSON(k)}}
-			x.setTask(i)
+			x.Position, x.Input, x.Value, x.Error = first+uint64(k), nil, j, i.whyNotJSON(k)
 			if k < len(known) {
 				x.Input = known[k]
 			}

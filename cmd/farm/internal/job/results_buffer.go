@@ -10,6 +10,9 @@ import (
 // maxLineDelay is the time for which a result can wait in a lineBuffer.
 const maxLineDelay = 5 * time.Millisecond
 
+// lineBufferBytes is the size of a lineBuffer, and the usual one of a pipe.
+const lineBufferBytes = 64 << 10
+
 // lineBuffer joins lines that follow each other closely into one write, because a write costs more than a short call.
 // It never divides the bytes of one Write.
 type lineBuffer struct {
@@ -18,7 +21,9 @@ type lineBuffer struct {
 	due   bool          // a timer will write the lines
 }
 
-func newLineBuffer(w io.Writer) *lineBuffer { return &lineBuffer{lines: bufio.NewWriter(w)} }
+func newLineBuffer(w io.Writer) *lineBuffer {
+	return &lineBuffer{lines: bufio.NewWriterSize(w, lineBufferBytes)}
+}
 
 func (b *lineBuffer) Write(line []byte) (int, error) {
 	b.mu.Lock()

@@ -139,7 +139,8 @@ func (o *Reader) OpenInputs(ctx context.Context) (in Inputs, err error) {
 	if !regular {
 		return Inputs{Lines: untilDone(ctx, o.Records(true))}, nil
 	}
-	for _, err := range o.Records(true) {
+	var kept keptRecords
+	for record, err := range o.Records(true) {
 		if err == nil {
 			err = context.Cause(ctx)
 		}
@@ -147,8 +148,12 @@ func (o *Reader) OpenInputs(ctx context.Context) (in Inputs, err error) {
 			return in, err
 		}
 		in.Total++
+		kept.add(record)
 	}
-	in.Lines = o.Records(false)
+	in.Lines = kept.all
+	if kept.tooMany {
+		in.Lines = o.Records(false)
+	}
 	return in, nil
 }
 
