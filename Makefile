@@ -121,8 +121,9 @@ test-search: command ## run the generated cases with a new seed; SEED=N repeats 
 # TestAllNodesMove runs only without the race detector. When the address of a member changes, hashicorp/raft
 # writes the member's unchanged ID again, which its function updateLastAppended reads without the lock.
 # TestConformanceOfLimits and TestOldKernelWithoutTheSandbox exhaust the memory, where the race detector ends a process by itself.
+# The budgets of large chunks and entries rely on sync.Pool, which drops memory at random under the race detector.
 # The others in this list mostly wait, or repeat one path with many values. "make test" and "make test-long" run them.
-NO_RACE := TestAllNodesMove|TestConformanceOfLimits|TestOldestKernel|TestOldKernelWithoutTheSandbox|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestFullFarmRecoversAfterARemoval|TestLargeValue|TestMachineRunsEveryCell
+NO_RACE := TestAllNodesMove|TestBudgetOfLargeChunks|TestBudgetsOfLargeEntries|TestConformanceOfLimits|TestOldestKernel|TestOldKernelWithoutTheSandbox|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestFullFarmRecoversAfterARemoval|TestLargeValue|TestMachineRunsEveryCell
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector
 	$(GO) test -race $(QUICK) -short -vet=off -timeout 30m -skip '^($(NO_RACE))$$' $(RACE)
