@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"bytes"
+	"strconv"
 	"strings"
 )
 
@@ -30,6 +31,17 @@ func dividesFold(s *State, t *TaskRecord, status Status, parts []Part) bool {
 		taken[p.ID] = true
 	}
 	return true
+}
+
+// lastFolded orders the fold tasks of one batch. The ID of a part ends with "/FIRST-LAST/fold", which are indexes in the
+// batch, and LAST stays true if the part is divided again. The original task comes after all parts.
+func lastFolded(t *TaskRecord) uint64 {
+	_, last, _ := strings.Cut(strings.TrimPrefix(t.ID, t.FoldOf), "-")
+	index, err := strconv.ParseUint(strings.TrimSuffix(last, foldID("")), 10, 64)
+	if err != nil {
+		return lastPosition
+	}
+	return index
 }
 
 // divideFold ends an attempt without effect, and queues the parts of its task.

@@ -115,7 +115,7 @@ func (s *State) CancelledFolds(j *Job) (list []*TaskRecord) {
 	if !j.Ordered || j.FoldFailed == 0 {
 		return nil
 	}
-	position := map[*TaskRecord]uint64{}
+	position, within := map[*TaskRecord]uint64{}, map[*TaskRecord]uint64{}
 	s.rec.Scan("e/"+j.ID+"/", "", func(key string, value []byte) bool {
 		u := mustUnfinished(key, value)
 		if !strings.HasSuffix(u.Task, foldID("")) {
@@ -124,12 +124,14 @@ func (s *State) CancelledFolds(j *Job) (list []*TaskRecord) {
 		if t := s.TaskToRetry(u); t != nil && t.State == Cancelled {
 			list, position[t] = append(list, t), lastPosition
 			if span := s.Task(t.FoldOf).span(); span.Count > 0 {
-				position[t] = span.First
+				position[t], within[t] = span.First, lastFolded(t)
 			}
 		}
 		return uint64(len(list)) < j.FoldFailed
 	})
-	slices.SortStableFunc(list, func(a, b *TaskRecord) int { return cmp.Compare(position[a], position[b]) })
+	slices.SortStableFunc(list, func(a, b *TaskRecord) int {
+		return cmp.Or(cmp.Compare(position[a], position[b]), cmp.Compare(within[a], within[b]))
+	})
 	return list
 }
 
