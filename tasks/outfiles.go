@@ -227,9 +227,9 @@ func (s *saver) run(ctx context.Context, yield func(InputResult, error) bool) (m
 // gather returns the results whose files share a download with those of first. If the previous download left no
 // result behind, gather waits for further ones until saveInterval has passed since its start.
 func (s *saver) gather(first inputEnd) []inputEnd {
-	if first.created != nil && first.Error == nil {
+	if wait := time.Until(s.nextDownload); wait > 0 && first.created != nil && first.Error == nil {
 		select {
-		case <-time.After(time.Until(s.nextDownload)):
+		case <-time.After(wait):
 		case <-s.complete:
 		}
 	}

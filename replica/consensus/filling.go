@@ -48,7 +48,7 @@ func (p *proposer) fill() {
 	if len(p.inFlight) == 0 && time.Since(f.lastCommit) >= 2*f.patience() {
 		f.peak = 0
 	}
-	if f.expected() >= minAwaited && !p.full() && p.busy() {
+	if f.expected() >= minAwaited && f.patience() > 0 && !p.full() && p.busy() {
 		p.awaitFull(f.patience())
 	}
 	unanswered := p.waiting
