@@ -103,10 +103,11 @@ func (r *reads) runRound() error {
 // the term. All code that can make the condition true or end the term must call recheck afterwards.
 func (r *reads) await(term uint64, condition func() bool) error {
 	for {
+		met := condition() // first, so that the term is known to have lasted until then
 		if now, ok := r.leads(); !ok || now != term {
 			return ErrNotLeader
 		}
-		if condition() {
+		if met {
 			return nil
 		}
 		select {

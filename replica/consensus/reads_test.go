@@ -106,6 +106,17 @@ func TestReadRoundWaitsForEachCondition(t *testing.T) {
 	}
 }
 
+func TestRoundFailsIfItsTermEndsWhileItLooks(t *testing.T) {
+	s := newScripted(t)
+	s.reads.applied = func() uint64 {
+		s.set(func() { s.term = 6 })
+		return 10
+	}
+	if err := s.runRound(); !errors.Is(err, ErrNotLeader) {
+		t.Errorf("round: %v, want %v", err, ErrNotLeader)
+	}
+}
+
 // A read reads the commit index before its round begins, so that it does not wait for later
 // entries.
 func TestRoundNotesTheCommitIndexFirst(t *testing.T) {
