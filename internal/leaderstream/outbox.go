@@ -21,6 +21,8 @@ const (
 	// While further reports keep coming, messages wait for up to maxDelays times sendDelay. That is less than the work
 	// which a worker gets in advance. Otherwise each short command would cost a log entry.
 	maxDelays = 4
+	// Less output than delayedOutputBytes is not urgent. Its message would take the waiting reports along.
+	delayedOutputBytes = 16 << 10
 )
 
 // Outbox collects messages for the leader. It needs no limit for reports and returns,
@@ -224,6 +226,10 @@ func (o *Outbox) Output(p *api.Output) {
 	}
 	o.outputBytes += len(p.Data) + elementBytes
 	o.next.Outputs = append(o.next.Outputs, p)
+	if o.outputBytes < delayedOutputBytes {
+		o.signalSoon()
+		return
+	}
 	o.signal()
 }
 
