@@ -102,8 +102,11 @@ func nextMessage(m protoreflect.Message, f protoreflect.FieldDescriptor) protore
 func appendElements(list *[][]byte, b []byte) []byte {
 	_, _, tagSize := protowire.ConsumeTag(b)
 	count, end := 0, 0
-	for bytes.HasPrefix(b[end:], b[:tagSize]) {
-		_, size := protowire.ConsumeBytes(b[end+tagSize:])
+	for beginsWith(b[end:], b[:tagSize]) {
+		size := shortSize(b[end+tagSize:])
+		if size == 0 {
+			_, size = protowire.ConsumeBytes(b[end+tagSize:])
+		}
 		if size < 0 {
 			break
 		}
@@ -112,10 +115,35 @@ func appendElements(list *[][]byte, b []byte) []byte {
 	}
 	elements, own := slices.Grow(*list, count), bytes.Clone(b[:end])
 	for range count {
-		element, size := protowire.ConsumeBytes(own[tagSize:])
+		own = own[tagSize:]
+		var element []byte
+		size := shortSize(own)
+		if size > 0 {
+			element = own[1:size]
+		} else {
+			element, size = protowire.ConsumeBytes(own)
+		}
 		elements = append(elements, slices.Clip(element))
-		own = own[tagSize+size:]
+		own = own[size:]
 	}
 	*list = elements
 	return b[end:]
+}
+
+// beginsWith is bytes.HasPrefix without a call, for the one or two bytes of a tag.
+func beginsWith(b, tag []byte) bool {
+	for i, c := range tag {
+		if i == len(b) || b[i] != c {
+			return false
+		}
+	}
+	return true
+}
+
+// shortSize returns the size of a complete element with its length, if that length has one byte. Otherwise it returns 0.
+func shortSize(b []byte) int {
+	if len(b) == 0 || b[0] >= 0x80 || int(b[0]) >= len(b) {
+		return 0
+	}
+	return 1 + int(b[0])
 }
