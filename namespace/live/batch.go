@@ -81,7 +81,10 @@ func (b *batch) findVars() {
 	for _, v := range b.unit.In {
 		params = append(params, b.inst.vars[v.Name].v)
 	}
-	b.args = directjson.NewArguments(params)
+	keepsType := b.run.InputType != "" && len(params) == 1 && params[0].Kind() == reflect.Interface // see setEncodedArg
+	if !keepsType {
+		b.args = directjson.NewArguments(params)
+	}
 	if b.values == 1 && min(b.live.lim.Value, b.live.lim.Result) >= minDirectLimit {
 		b.writer = directjson.NewResults(b.outs[0].v.Type(), b.run.Fold)
 	}

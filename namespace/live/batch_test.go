@@ -59,6 +59,25 @@ func TestBatchKeepsMethodsAndEarlierInputs(t *testing.T) {
 	}
 }
 
+func TestBatchKeepsTheRulesOfInterfaces(t *testing.T) {
+	for _, c := range []struct{ source, inputType, want string }{
+		{`func F(x any) bool { return x == 1.0 }`, "", `true`},
+		{`func F(x any) bool { return x == int8(1) }`, "int8", `true`},
+		{`type N int; func (N) MarshalText() ([]byte, error) { return []byte("n"), nil }; func F(n int) any { return map[N]any{1: N(n)} }`, "", `{"n":"n"}`},
+		{`type E struct{}; func (E) Error() string { return "e" }; func F(int) any { return []any{E{}} }`, "", `["e"]`},
+		{`type L struct{ Next *L }; func F(int) any { return L{&L{}} }`, "", `{"Next":{"Next":null}}`},
+		{`type S interface{ M() }; func F(s S) int { return 1 }`, "", ``},
+		{`func F(s interface{ M() }) int { return 1 }`, "", ``},
+		{`func F(int) (x any) { x = &x; return x }`, "", ``},
+	} {
+		run := ns.Run{Source: c.source, Call: "F", Discard: true, InputType: c.inputType, Inputs: []json.RawMessage{[]byte("1"), []byte("1")}}
+		res, err := New(LoadOptions{}).Run(t.Context(), run)
+		if err != nil || string(res.Results[0].JSON) != c.want || string(res.Results[1].JSON) != c.want {
+			t.Errorf("%s: %s, %v", c.source, res.Results, err)
+		}
+	}
+}
+
 func TestAllocationsForEachInput(t *testing.T) {
 	const inputs = 2000
 	for _, c := range []struct {
@@ -70,6 +89,9 @@ func TestAllocationsForEachInput(t *testing.T) {
 		{"func F(s string) string { return s }", `"text"`, 1},
 		{"func F(x []int) []int { return x }", `[1,2,3]`, 1},
 		{"type R struct { N int `json:\"count\"`; S string }; func F(r R) R { return r }", `{"count":1,"S":"text"}`, 1},
+		{"type P struct{ X, Y float64 }; func F(p *P) *P { return p }", `{"X":1e-9}`, 1},
+		{"func F(m map[string]int) map[string]int { return m }", `{"one":1,"two":2}`, 11},
+		{"func F(x any) bool { return x == nil }", `1.5`, 2},
 	} {
 		l := New(LoadOptions{})
 		run := ns.Run{Source: c.source, Call: "F", Discard: true, Fold: true, Inputs: slices.Repeat([]json.RawMessage{[]byte(c.input)}, inputs)}

@@ -64,14 +64,14 @@ func MarshalBasic(typ types.Type, v reflect.Value, maxBytes int) (j json.RawMess
 	case v.CanUint():
 		j = bytes.Clone(strconv.AppendUint(buf[:0], v.Uint(), 10))
 	case v.CanFloat():
-		j = bytes.Clone(appendJSONFloat(buf[:0], v.Float(), v.Type().Bits()))
+		j = bytes.Clone(plainjson.AppendFloat(buf[:0], v.Float(), v.Type().Bits()))
 		if j[0] == '"' { // not finite
 			return nil, false
 		}
 	case v.Kind() == reflect.Bool:
 		j = strconv.AppendBool(nil, v.Bool())
 	case v.Len() <= maxBytes:
-		j = appendJSONText(make([]byte, 0, v.Len()+len(`""`)), v.String())
+		j = plainjson.AppendText(make([]byte, 0, v.Len()+len(`""`)), v.String())
 		if bytes.Contains(j, []byte(`\ufffd`)) { // not UTF-8
 			return nil, false
 		}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"farm/internal/text/plainjson"
 )
 
 // maxTextDepth is the nesting, in levels, down to which DisplayWithMethods looks for methods.
@@ -160,7 +162,7 @@ func (w *textWriter) show(v reflect.Value, step string) error {
 func (w *textWriter) showAccessible(v reflect.Value) error {
 	t, pointer := v.Type(), v.Addr()
 	if text, ok := textOf(v); ok {
-		w.out = appendJSONText(w.out, text[:min(len(text), w.maxBytes)])
+		w.out = plainjson.AppendText(w.out, text[:min(len(text), w.maxBytes)])
 		return nil
 	}
 	switch k := t.Kind(); {
@@ -199,7 +201,7 @@ func (w *textWriter) showReference(v reflect.Value) error {
 	}
 	ref := referenceOf(v)
 	if steps, ok := w.open[ref]; ok {
-		w.out = append(appendJSONText(append(w.out, `{"$ref":`...), strings.Join(w.path[:steps], "")), '}')
+		w.out = append(plainjson.AppendText(append(w.out, `{"$ref":`...), strings.Join(w.path[:steps], "")), '}')
 		return nil
 	}
 	w.open[ref] = len(w.path)
@@ -249,7 +251,7 @@ func (w *textWriter) showStruct(v reflect.Value) error {
 		if err != nil || f.omitEmpty && isEmptyField(field) || f.omitZero && isZeroField(field) {
 			continue
 		}
-		w.out = append(appendJSONText(w.out, f.name), ':')
+		w.out = append(plainjson.AppendText(w.out, f.name), ':')
 		if err := w.show(field, "."+f.name); err != nil {
 			return err
 		}

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"farm/internal/text/plainjson"
 )
 
 // jsonBuilder encodes a unit from JSON. It numbers objects and types as Encode does.
@@ -421,7 +423,7 @@ func (b *jsonBuilder) mapObject(pl *plan, n int) {
 
 // keyFromText encodes the key of a JSON object as a map key of a type.
 func (b *jsonBuilder) keyFromText(pl *plan, k string) []byte {
-	quoted := func() []byte { return b.key(pl, parseJSON(appendJSONText(nil, k)), 0) }
+	quoted := func() []byte { return b.key(pl, parseJSON(plainjson.AppendText(nil, k)), 0) }
 	switch {
 	case pl.kind == kString:
 		return appendString(nil, k)

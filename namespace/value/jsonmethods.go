@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"farm/internal/text/plainjson"
 )
 
 // This file converts values whose types have JSON methods. It calls only the methods through
@@ -110,7 +112,7 @@ func (w *methodWriter) value(v reflect.Value, step string) error {
 			return w.text(v.String())
 		}
 	case reflect.Float32, reflect.Float64:
-		w.out = appendJSONFloat(w.out, v.Float(), v.Type().Bits())
+		w.out = plainjson.AppendFloat(w.out, v.Float(), v.Type().Bits())
 		return nil
 	case reflect.Complex64, reflect.Complex128:
 		return w.standard(strconv.FormatComplex(v.Complex(), 'g', -1, v.Type().Bits()))
@@ -184,14 +186,14 @@ func (w *methodWriter) object(v reflect.Value) error {
 		if err != nil || f.omitEmpty && isEmptyField(field) || f.omitZero && isZeroField(field) {
 			continue
 		}
-		w.out = append(appendJSONText(w.out, f.name), ':')
+		w.out = append(plainjson.AppendText(w.out, f.name), ':')
 		from := len(w.out)
 		if err := w.value(field, "."+f.name); err != nil {
 			return err
 		}
 		if f.quoted && !marshalsItself(receiver(field).Type()) {
 			if text := string(w.out[from:]); text != "null" && (text[0] != '"' || !reflect.Indirect(field).CanFloat()) {
-				w.out = appendJSONText(w.out[:from], text)
+				w.out = plainjson.AppendText(w.out[:from], text)
 			}
 		}
 		w.out = append(w.out, ',')

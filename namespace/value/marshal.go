@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"farm/internal/text/plainjson"
 )
 
 // Marshal returns root index of a unit as JSON. The JSON is complete, and equals the output of
@@ -269,7 +271,7 @@ func (w *jsonWriter) basic(d *typeDesc) {
 	case kFloat64:
 		w.number(w.float(kFloat64), 64)
 	case kString:
-		w.out = appendJSONText(w.out, w.checkText(w.bytes(w.count(1))))
+		w.out = plainjson.AppendText(w.out, w.checkText(w.bytes(w.count(1))))
 	case kInt, kInt16, kInt32, kInt64:
 		w.out = strconv.AppendInt(w.out, w.varint(), 10)
 	default:
@@ -288,7 +290,7 @@ func (w *jsonWriter) float(k kind) float64 {
 func (w *jsonWriter) number(f float64, bits int) {
 	w.nonstandard = w.nonstandard || math.IsNaN(f) || math.IsInf(f, 0)
 	w.oddNumber(floatPlan, f)
-	w.out = appendJSONFloat(w.out, f, bits)
+	w.out = plainjson.AppendFloat(w.out, f, bits)
 }
 
 func (w *jsonWriter) complex(d *typeDesc) {
@@ -311,7 +313,7 @@ func (w *jsonWriter) function() {
 		return
 	}
 	w.put(`{"$func":`)
-	w.out = append(appendJSONText(w.out, name), '}')
+	w.out = append(plainjson.AppendText(w.out, name), '}')
 }
 
 // list writes n consecutive values of type t as an array.
@@ -387,7 +389,7 @@ func (w *jsonWriter) field(f *jsonFieldInfo, addressable bool) bool {
 	from := len(w.out)
 	w.value(f.typ, addressable)
 	if text := string(w.out[from:]); f.quoted && text != "null" && !(f.float && text[0] == '"') {
-		w.out = appendJSONText(w.out[:from], text)
+		w.out = plainjson.AppendText(w.out[:from], text)
 	}
 	return true
 }
@@ -449,7 +451,7 @@ func (w *jsonWriter) referenceTarget(d *typeDesc) {
 	case r.tag == tagNil:
 		w.put("null")
 	case r.tag == tagStd && (w.display || w.opt.Result && isStdError(r.name)):
-		w.out = appendJSONText(w.out, stdText(r.name))
+		w.out = plainjson.AppendText(w.out, stdText(r.name))
 	case r.tag == tagStd: // an error or a time zone, which have no exported fields
 		w.put("{}")
 	case d.kind == kMap:
@@ -478,7 +480,7 @@ func (w *jsonWriter) withCycleCheck(r valueKey, write func()) {
 		return
 	}
 	if to, there := w.open[r]; there && w.display {
-		w.out = append(appendJSONText(append(w.out, `{"$ref":`...), w.pathText(to)), '}')
+		w.out = append(plainjson.AppendText(append(w.out, `{"$ref":`...), w.pathText(to)), '}')
 		return
 	} else if there {
 		panic(&CycleError{Path: w.pathText(len(w.path)), To: w.pathText(to)})
@@ -595,7 +597,7 @@ func (w *jsonWriter) mapObject(obj int) {
 		if i > 0 {
 			w.out = append(w.out, ',')
 		}
-		w.out = append(appendJSONText(w.out, e.key), ':')
+		w.out = append(plainjson.AppendText(w.out, e.key), ':')
 		if w.open != nil {
 			w.path[len(w.path)-1] = "[" + strconv.Quote(e.key) + "]"
 		}
@@ -770,7 +772,7 @@ func (w *jsonWriter) typeInfo(t int) *jsonTypeInfo {
 		fields = w.withPrivateFields(t, fields)
 	}
 	for _, f := range fields {
-		x := jsonFieldInfo{jsonField: f, text: string(appendJSONText(nil, f.name)) + ":"}
+		x := jsonFieldInfo{jsonField: f, text: string(plainjson.AppendText(nil, f.name)) + ":"}
 		at := t
 		for _, i := range f.path[:len(f.path)-1] {
 			at = w.descs[at].fields[i].typ
@@ -813,7 +815,7 @@ func (w *jsonWriter) jsonPackageValue(d *typeDesc) bool {
 		if c := s[0]; (c == '-' || '0' <= c && c <= '9') && json.Valid([]byte(s)) && s[len(s)-1] > ' ' {
 			w.put(s)
 		} else {
-			w.out = appendJSONText(w.out, s)
+			w.out = plainjson.AppendText(w.out, s)
 		}
 		return true
 	}
@@ -973,7 +975,7 @@ func (w *jsonWriter) opaque(d *typeDesc) {
 	}
 	switch x := shown.(type) {
 	case string:
-		w.out = appendJSONText(w.out, x)
+		w.out = plainjson.AppendText(w.out, x)
 	case json.RawMessage:
 		w.out = append(w.out, x...)
 	default:

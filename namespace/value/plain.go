@@ -9,6 +9,8 @@ import (
 	"reflect"
 	"strconv"
 	"sync"
+
+	"farm/internal/text/plainjson"
 )
 
 // Most variables that programs read often are single numbers, texts or booleans. Their units begin
@@ -57,11 +59,11 @@ func marshalPlain(data []byte) (json.RawMessage, bool) {
 			return strconv.AppendInt(nil, n, 10), size > 0 && size == len(b)
 		case types.Float64:
 			if len(b) == 8 {
-				return appendJSONFloat(nil, math.Float64frombits(binary.LittleEndian.Uint64(b)), 64), true
+				return plainjson.AppendFloat(nil, math.Float64frombits(binary.LittleEndian.Uint64(b)), 64), true
 			}
 		case types.String:
 			if n, size := binary.Uvarint(b); size > 0 && n == uint64(len(b)-size) {
-				return appendJSONText(nil, b[size:]), true
+				return plainjson.AppendText(nil, b[size:]), true
 			}
 		case types.Bool:
 			if len(b) == 1 && b[0] <= 1 {

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"strings"
 	"unicode/utf8"
+
+	"farm/internal/text/plainjson"
 )
 
 // The JSON of a result is often all that remains of its value. So it differs from that of encoding/json where that
@@ -55,7 +57,7 @@ func (w *jsonWriter) emptiedValue(t int) bool {
 		return false
 	case w.specialValue(t, true):
 	case d.kind == kOpaque && isBuilder(d):
-		w.out = appendJSONText(w.out, w.checkText(w.bytes(w.count(1))))
+		w.out = plainjson.AppendText(w.out, w.checkText(w.bytes(w.count(1))))
 	case len(d.fields) > 0 && errorStructs[d.pkg+"."+d.name]:
 		w.value(d.fields[0].typ, false)
 		w.off = begin
@@ -88,7 +90,7 @@ func (w *methodWriter) text(s string) error {
 	if w.result && !utf8.ValidString(s) {
 		return &textError{s}
 	}
-	w.out = appendJSONText(w.out, s)
+	w.out = plainjson.AppendText(w.out, s)
 	return nil
 }
 

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"farm/internal/text/plainjson"
 )
 
 // TypeString returns the type of root index as Go source, with package names in place of import
@@ -178,14 +180,14 @@ func (v *view) float(f float64, bits int) {
 func (v *view) text(s string) {
 	room := max(v.lim.MaxBytes-len(v.out), 0)
 	if len(s) <= room {
-		v.out = appendJSONText(v.out, s)
+		v.out = plainjson.AppendText(v.out, s)
 		return
 	}
 	for room > 0 && !utf8.RuneStart(s[room]) {
 		room--
 	}
 	v.put(`{"$string":`)
-	v.out = appendJSONText(v.out, s[:room])
+	v.out = plainjson.AppendText(v.out, s[:room])
 	v.put(`,"$truncated":true}`)
 }
 
@@ -275,7 +277,7 @@ func (v *view) members(d *typeDesc, path string, depth int) bool {
 			v.put(`"$truncated":true`)
 			return false
 		}
-		v.out = appendJSONText(v.out, names[i])
+		v.out = plainjson.AppendText(v.out, names[i])
 		v.put(":")
 		v.show(f.typ, path+"."+names[i], depth+1)
 	}
@@ -319,7 +321,7 @@ func stdText(name string) string {
 func (v *view) refToShown(e shownPart, path string) bool {
 	if was, ok := v.seen[e]; ok {
 		v.put(`{"$ref":`)
-		v.out = appendJSONText(v.out, was)
+		v.out = plainjson.AppendText(v.out, was)
 		v.put("}")
 		return true
 	}
@@ -414,7 +416,7 @@ func (v *view) showMap(obj int, path string, depth int) {
 			break
 		}
 		if basic {
-			v.out = appendJSONText(v.out, e.name)
+			v.out = plainjson.AppendText(v.out, e.name)
 			v.put(":")
 			v.off = e.val
 			v.show(d.elem, path+"["+strconv.Quote(e.name)+"]", depth+1)

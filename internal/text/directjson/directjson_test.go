@@ -44,7 +44,10 @@ func checkResult(t *testing.T, v reflect.Value) bool {
 func TestAgreesWithPackageValue(t *testing.T) {
 	for text, example := range map[string]any{
 		`-120`: int8(0), `18446744073709551615`: uint64(0), `10.25e10`: 0.0, `-0.5`: float32(0), `"<é>"`: "", `true`: false, `[[1, 0],[]]`: [][]int{},
-		`{"name": "a", "id":100,"Sizes":[0.1,20,3,4,5],"Inner":{"OK":false,"N":0}}`: row{},
+		`{"name": "a", "id":100,"Sizes":[0.1,20,3,4,5],"Inner":{"OK":false,"N":0}}`:               row{},
+		`{"b":[1,"\ud83d\ude00\n",true,null],"a":{"a":999999999999999,"aa":0.12345678901234567}}`: map[string]any{},
+		`{"10":[1,2],"-9":null,"1":[3,4]}`:                                                        map[int8]*[2]int{},
+		`"2026-01-02T03:04:05.6Z"`:                                                                time.Time{},
 	} {
 		got := reflect.New(reflect.TypeOf(example)).Elem()
 		args := NewArguments([]reflect.Value{got})
@@ -73,10 +76,14 @@ func TestUnusualResults(t *testing.T) {
 	shared := []int{1, 2}
 	for _, x := range []any{
 		math.NaN(), math.Inf(-1), 1e21, 1e-7, math.Copysign(0, -1), "\xff", "\u2028", "\"\n", "\x7f", []int(nil), shared[:1], []byte{1}, [][]int{shared, shared},
+		time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC), time.Unix(0, 0).In(time.FixedZone("", 61)), map[string]int{"\xff": 1},
 		time.Second, json.Number("1"), struct{ A, b int }{}, struct{ A, B []int }{shared, shared},
 		struct {
 			A int `json:"a,omitempty"`
 		}{},
+		struct {
+			A float64 `json:",omitempty"`
+		}{math.Copysign(0, -1)},
 		struct {
 			A int `json:"-"`
 		}{},

@@ -2,8 +2,11 @@ package directjson
 
 import (
 	"bytes"
+	"encoding/json"
 	"reflect"
 	"strconv"
+	"strings"
+	"time"
 	"unicode/utf8"
 
 	"farm/internal/text/plainjson"
@@ -37,7 +40,7 @@ func (a *Arguments) Set(input []byte) bool {
 	if a == nil {
 		return false
 	}
-	r := reader{input}
+	r := reader{rest: input}
 	if len(a.vars) == 1 {
 		return r.value(a.codecs[0], a.vars[0]) && len(r.rest) == 0
 	}
@@ -51,7 +54,10 @@ func (a *Arguments) Set(input []byte) bool {
 	return r.take("]") && len(r.rest) == 0
 }
 
-type reader struct{ rest []byte }
+type reader struct {
+	rest  []byte
+	depth int // interfaces around the current value
+}
 
 func (r *reader) skipSpaces() {
 	for len(r.rest) > 0 && r.rest[0] == ' ' {
@@ -70,12 +76,30 @@ func (r *reader) take(token string) bool {
 }
 
 func (r *reader) value(c *codec, v reflect.Value) bool {
+	if c.hasNil() && r.take("null") {
+		v.SetZero()
+		return true
+	}
+	if c == timeCodec {
+		return r.time(v)
+	}
 	switch c.kind {
 	case reflect.Bool:
 		v.SetBool(r.take("true"))
 		return v.Bool() || r.take("false")
 	case reflect.String:
-		return r.text(v)
+		s, ok := r.text()
+		v.SetString(s)
+		return ok
+	case reflect.Array:
+		return r.array(c.elem, v)
+	case reflect.Map:
+		return r.entries(c, v)
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		return r.value(c.elem, v.Elem())
+	case reflect.Interface:
+		return r.heldValue(v)
 	case reflect.Slice:
 		return r.list(c.elem, v)
 	case reflect.Struct:
@@ -86,21 +110,16 @@ func (r *reader) value(c *codec, v reflect.Value) bool {
 }
 
 func (r *reader) number(c *codec, v reflect.Value) bool {
-	r.skipSpaces()
-	size := 0
-	for size < len(r.rest) && isInNumber(r.rest[size]) {
-		size++
-	}
-	text := r.rest[:size]
-	r.rest = r.rest[size:]
+	text := r.peekNumber()
+	r.rest = r.rest[len(text):]
 	if !plainjson.Valid(text) {
 		return false
 	}
 	switch c.kind {
 	case reflect.Int:
-		n, err := strconv.ParseInt(string(text), 10, c.bits)
-		v.SetInt(n)
-		return err == nil
+		n, err := strconv.Atoi(string(text)) // much faster than ParseInt
+		v.SetInt(int64(n))
+		return err == nil && v.Int() == int64(n)
 	case reflect.Uint:
 		n, err := strconv.ParseUint(string(text), 10, c.bits)
 		v.SetUint(n)
@@ -112,24 +131,137 @@ func (r *reader) number(c *codec, v reflect.Value) bool {
 	}
 }
 
+func (r *reader) peekNumber() []byte {
+	r.skipSpaces()
+	size := 0
+	for size < len(r.rest) && isInNumber(r.rest[size]) {
+		size++
+	}
+	return r.rest[:size]
+}
+
 func isInNumber(c byte) bool {
 	return '0' <= c && c <= '9' || c == '-' || c == '.' || c == 'e' || c == 'E' || c == '+'
 }
 
-// text reads a string without escapes.
-func (r *reader) text(v reflect.Value) bool {
+// text reads a string that is valid Unicode.
+func (r *reader) text() (string, bool) {
+	quoted := r.rest
 	if !r.take(`"`) {
-		return false
+		return "", false
 	}
-	text, rest, closed := bytes.Cut(r.rest, []byte(`"`))
-	for _, c := range text {
-		if c < ' ' || c == '\\' {
-			return false
+	escapes := false
+	for i := 0; i < len(r.rest) && r.rest[i] >= ' '; i++ {
+		switch r.rest[i] {
+		case '\\':
+			escapes = true
+			i++
+		case '"':
+			text := r.rest[:i]
+			r.rest = r.rest[i+1:]
+			if escapes {
+				return unquote(quoted[:len(quoted)-len(r.rest)])
+			}
+			return string(text), utf8.Valid(text)
 		}
 	}
-	r.rest = rest
-	v.SetString(string(text))
-	return closed && utf8.Valid(text)
+	return "", false
+}
+
+func unquote(quoted []byte) (string, bool) {
+	var s string
+	err := json.Unmarshal(quoted, &s)
+	return s, err == nil && !strings.ContainsRune(s, utf8.RuneError)
+}
+
+// time reads a time in UTC. Package value has its own instances of other zones.
+func (r *reader) time(v reflect.Value) bool {
+	r.skipSpaces()
+	quoted := r.rest
+	s, ok := r.text()
+	t, _ := reflect.TypeAssert[*time.Time](v.Addr())
+	return ok && strings.HasSuffix(s, "Z") && t.UnmarshalJSON(quoted[:len(quoted)-len(r.rest)]) == nil
+}
+
+// heldType is a type that an interface can get from JSON.
+type heldType struct {
+	typ   reflect.Type
+	codec *codec
+}
+
+func heldTypeFor[T any]() heldType {
+	return heldType{reflect.TypeFor[T](), codecOf(reflect.TypeFor[T]())}
+}
+
+var (
+	heldNumber = heldTypeFor[float64]()
+	// heldByStart has the other types by the first byte of their JSON.
+	heldByStart = map[byte]heldType{
+		't': heldTypeFor[bool](), 'f': heldTypeFor[bool](), '"': heldTypeFor[string](),
+		'[': heldTypeFor[[]any](), '{': heldTypeFor[map[string]any](),
+	}
+)
+
+// floatDigits is the length up to which a float64 holds every integer.
+const floatDigits = 15
+
+// heldValue reads the value for an interface.
+func (r *reader) heldValue(v reflect.Value) bool {
+	number := r.peekNumber()
+	if len(r.rest) == 0 || r.depth == maxDepth || len(number) > floatDigits && !bytes.ContainsRune(number, '.') {
+		return false
+	}
+	t, ok := heldByStart[r.rest[0]]
+	if !ok {
+		t = heldNumber
+	}
+	held := reflect.New(t.typ).Elem()
+	r.depth++
+	ok = r.value(t.codec, held)
+	r.depth--
+	v.Set(held)
+	return ok
+}
+
+func (r *reader) array(elem *codec, v reflect.Value) bool {
+	before := "["
+	for i := range v.Len() {
+		if !r.take(before) || !r.value(elem, v.Index(i)) {
+			return false
+		}
+		before = ","
+	}
+	return r.take("]")
+}
+
+// entries reads an object into a map.
+func (r *reader) entries(c *codec, v reflect.Value) bool {
+	if !r.take("{") {
+		return false
+	}
+	v.Set(reflect.MakeMap(v.Type()))
+	key := reflect.New(v.Type().Key()).Elem()
+	elem := reflect.New(v.Type().Elem()).Elem()
+	for !r.take("}") {
+		if v.Len() > 0 && !r.take(",") {
+			return false
+		}
+		if !r.mapKey(c.key, key) || !r.take(":") || !r.value(c.elem, elem) {
+			return false
+		}
+		v.SetMapIndex(key, elem)
+	}
+	return true
+}
+
+func (r *reader) mapKey(c *codec, v reflect.Value) bool {
+	if c.kind == reflect.String {
+		return r.value(c, v)
+	}
+	text, ok := r.text()
+	n, err := strconv.ParseInt(text, 10, c.bits)
+	v.SetInt(n)
+	return ok && err == nil
 }
 
 // firstElements is the number of elements for which a slice gets room at once.
@@ -156,12 +288,15 @@ func (r *reader) list(elem *codec, v reflect.Value) bool {
 	return r.take("]")
 }
 
-// object reads an object that has each field once, and nothing else.
+// object reads an object that has each field at most once, and nothing else.
 func (r *reader) object(fields []field, v reflect.Value) bool {
 	var seen uint64
-	before := "{"
-	for range fields {
-		if !r.take(before) {
+	if !r.take("{") {
+		return false
+	}
+	v.SetZero()
+	for !r.take("}") {
+		if seen != 0 && !r.take(",") {
 			return false
 		}
 		i := 0
@@ -172,9 +307,8 @@ func (r *reader) object(fields []field, v reflect.Value) bool {
 			return false
 		}
 		seen |= 1 << i
-		before = ","
 	}
-	return r.take("}")
+	return true
 }
 
 // key is like take, but ignores the case of letters.

@@ -1,4 +1,4 @@
-package value
+package plainjson
 
 import (
 	"math"
@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// appendJSONText appends a string as encoding/json writes it if it does not escape HTML.
-func appendJSONText[S ~string | ~[]byte](b []byte, s S) []byte {
+// AppendText appends a string as encoding/json writes it if it does not escape HTML.
+func AppendText[S ~string | ~[]byte](b []byte, s S) []byte {
 	const hex = "0123456789abcdef"
 	b = append(b, '"')
 	start := 0
@@ -54,9 +54,9 @@ func appendJSONText[S ~string | ~[]byte](b []byte, s S) []byte {
 	return append(append(b, s[start:]...), '"')
 }
 
-// appendJSONFloat appends a number as encoding/json writes it. JSON has no NaN and no infinities,
+// AppendFloat appends a number as encoding/json writes it. JSON has no NaN and no infinities,
 // so it appends them as strings.
-func appendJSONFloat(b []byte, f float64, bits int) []byte {
+func AppendFloat(b []byte, f float64, bits int) []byte {
 	switch {
 	case math.IsNaN(f):
 		return append(b, `"NaN"`...)
