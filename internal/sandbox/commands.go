@@ -13,7 +13,6 @@ import (
 	"syscall"
 
 	"farm/internal/sandbox/confine"
-	"farm/internal/sys/timerslack"
 )
 
 // CheckCommands is like CheckPrograms, for commands.
@@ -137,7 +136,7 @@ func startPair(protected protection) (*pair, error) {
 	}
 	protected.MaxLandlock = maxLandlock
 	p := &pair{guard: roleCommand(guardRole, guardAttr(protected), theirs), link: l, protected: protected}
-	err = timerslack.Without(p.guard.Start) // commands inherit the slack
+	err = p.guard.Start()
 	_ = theirs.Close()
 	if err != nil {
 		l.close()

@@ -15,6 +15,7 @@ import (
 
 	"farm/internal/sandbox/confine"
 	"farm/internal/sandbox/procfs"
+	"farm/internal/sys/timerslack"
 )
 
 // order is a message to a supervisor. It ignores Stop and Kill if no command runs.
@@ -293,7 +294,10 @@ func (r *running) live() {
 	}
 	first, err := 0, r.err
 	if err == nil {
-		first, err = r.start()
+		err = timerslack.Without(func() (err error) {
+			first, err = r.start()
+			return err
+		})
 	}
 	_, _ = unix.Close(r.output[0]), unix.Close(r.output[1])
 	close(r.started)

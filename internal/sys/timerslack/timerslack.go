@@ -13,7 +13,7 @@ package timerslack
 
 import "time"
 
-// NodeSlack is the timer slack of a node and of the child processes in which cells run.
+// NodeSlack is the timer slack of a node and of its own child processes.
 const NodeSlack = time.Millisecond
 
 // restartedVariable is the environment variable that marks a restarted process, so that it
