@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
@@ -33,6 +34,34 @@ if __name__ == "__main__":
     print(sum(squares) if sys.argv[1:] else "\n".join(map(str, squares)))
 END`
 
+const records = `seq 200000 | sed 's/.*/{"id":&,"tags":{"a":true,"b":"x"}}/' >records.jsonl
+cat >count.go <<END
+package main
+
+type Record struct {
+	ID   int
+	Tags map[string]any
+}
+
+func Count(r *Record) map[string]int { return map[string]int{"id": r.ID, "tags": len(r.Tags)} }
+END
+mkdir -p count
+echo 'module count; go 1.26' | tr ';' '\n' >count/go.mod
+{ cat count.go; echo 'func main() {}'; } >count/main.go
+cat >count.py <<END
+import json, multiprocessing
+
+def count(line):
+    r = json.loads(line)
+    return json.dumps({"id": r["id"], "tags": len(r["tags"])})
+
+if __name__ == "__main__":
+    with multiprocessing.Pool() as pool:
+        print("\n".join(pool.map(count, open("records.jsonl"))))
+END`
+
+const sameCounts = `test "$(tr -d ' ' <got | cksum)" = "$(seq 200000 | sed 's/.*/{"id":&,"tags":2}/' | cksum)"`
+
 // newFiles returns a script that fills the folder "in" with files that no farm has stored.
 func newFiles(count, size int) string {
 	return fmt.Sprintf("rm -rf in out; mkdir -p in out/in; head -c %d /dev/urandom | split -b %d -a 4 - in/; sync", count*size, size)
@@ -56,6 +85,22 @@ var jobs = map[string]job{
 		peerName: "Python",
 		peer:     "python3 pool.py sum",
 		check:    "grep -x 333333833333500000 got",
+	},
+	"records": {
+		title:    "a map of 200,000 records",
+		prepare:  records,
+		farm:     `"$farm" map --call Count --in records.jsonl count.go`,
+		peerName: "Python",
+		peer:     "python3 count.py",
+		check:    sameCounts,
+	},
+	"program": {
+		title:    "a map of 200,000 records with a compiled program",
+		prepare:  records + "\n" + `test -z "$farm" || head -1 records.jsonl | "$farm" map --call Count ./count`,
+		farm:     `"$farm" map --call Count --in records.jsonl ./count`,
+		peerName: "Python",
+		peer:     "python3 count.py",
+		check:    sameCounts,
 	},
 	"commands": {
 		title:    "2,000 short commands",
@@ -127,6 +172,7 @@ func (s *settings) compareJob(ctx context.Context, j job) error {
 				return err
 			}
 		}
+		slices.Reverse(contenders[:len(contenders)-1]) // so that each farm follows the peer as often
 	}
 	return t.print()
 }

@@ -5,13 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
 // taskTime is the length of one measurement of tasks.
 const taskTime = 2 * time.Second
 
-// taskFigures has the names of "farm bench --json". The processor time is that of the servers.
+// taskFigures has the names of "farm bench --json". Only the servers count for the processor time.
 type taskFigures struct {
 	Case      string  `json:"case"`
 	PerSecond float64 `json:"per_second"`
@@ -26,8 +27,9 @@ func (s *settings) compareTasks(ctx context.Context) error {
 		for _, kind := range []string{"handler", "cell"} {
 			tables[kind] = newTable(fmt.Sprintf("%ss, %d in flight", kind, inFlight), "per second", "median ms", "processor seconds for 10,000")
 		}
+		farms := slices.Clone(s.farms)
 		for range s.rounds {
-			for _, farm := range s.farms {
+			for _, farm := range farms {
 				results, err := measureFarm(ctx, s.dir, farm, inFlight)
 				if err != nil {
 					return err
@@ -36,6 +38,7 @@ func (s *settings) compareTasks(ctx context.Context) error {
 					tables[f.Case].add(farm.name, f.PerSecond, f.Median, f.CPU)
 				}
 			}
+			slices.Reverse(farms) // so that each farm follows NATS as often
 			f, err := measureNATS(ctx, s.dir, inFlight)
 			if err != nil {
 				return fmt.Errorf("NATS: %w", err)

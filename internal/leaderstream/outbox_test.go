@@ -80,6 +80,23 @@ func TestOutboxWakesOnce(t *testing.T) {
 	})
 }
 
+func TestOnlyLittleOutputWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := opened()
+		o.Output(&api.Output{Data: []byte("a line\n")})
+		<-time.After(sendDelay + 1)
+		if !o.due() {
+			t.Fatal("a line is not sent after the delay")
+		}
+		<-o.wake
+		o.take()
+		o.Output(&api.Output{Data: make([]byte, delayedOutputBytes)})
+		if !o.due() {
+			t.Error("much output waits")
+		}
+	})
+}
+
 // TestSteadyReportsShareMessages checks the budget for short commands, and that no report waits for long.
 func TestSteadyReportsShareMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -87,6 +104,7 @@ func TestSteadyReportsShareMessages(t *testing.T) {
 		o := opened()
 		for range 3 {
 			for !o.due() {
+				o.Output(&api.Output{Task: "a", Data: []byte("a line\n")})
 				o.ReportSoon(report("a"))
 				<-time.After(gap)
 			}

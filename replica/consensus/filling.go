@@ -12,8 +12,8 @@ import (
 // to spare, as with many cores or a slow link: entries that overlap are then faster than full ones.
 const (
 	minAwaited      = 8         // a wait for fewer commands gains nothing
-	maxAwaited      = 512       // the cost of an entry is small beside that of so many commands
-	maxAwaitedBytes = 256 << 10 // or of so many bytes
+	maxAwaited      = 512       // so many commands cost much more than their entry
+	maxAwaitedBytes = 256 << 10 // and so do so many bytes
 	maxFillTime     = 10 * time.Millisecond
 )
 
