@@ -9,6 +9,9 @@ import (
 	"farm/internal/wire/bulk"
 )
 
+// buffers has more sizes than gRPC's own pool, which clears 1 MiB for each message of more than 32 KiB.
+var buffers = mem.NewTieredBufferPool(4<<10, 16<<10, 32<<10, 64<<10, 128<<10, 256<<10, 512<<10, 1<<20, 2<<20)
+
 // codec encodes messages as gRPC does by default. It repairs a message that cannot be
 // encoded, because gRPC would close the stream.
 type codec struct {
@@ -24,11 +27,27 @@ func NewCodec(repair func(proto.Message) proto.Message) encoding.CodecV2 {
 
 // Marshal implements encoding.CodecV2.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
-	data, err := c.CodecV2.Marshal(v)
-	if m, ok := v.(proto.Message); ok && err != nil {
-		return c.CodecV2.Marshal(c.repair(m))
+	m, ok := v.(proto.Message)
+	if !ok {
+		return c.CodecV2.Marshal(v)
 	}
-	return data, err
+	data, err := encode(m)
+	if err != nil {
+		return encode(c.repair(m))
+	}
+	return data, nil
+}
+
+func encode(m proto.Message) (mem.BufferSlice, error) {
+	size := proto.Size(m)
+	measured := proto.MarshalOptions{UseCachedSize: true}
+	if mem.IsBelowBufferPoolingThreshold(size) {
+		b, err := measured.Marshal(m)
+		return mem.BufferSlice{mem.SliceBuffer(b)}, err
+	}
+	b := buffers.Get(size)
+	_, err := measured.MarshalAppend((*b)[:0], m)
+	return mem.BufferSlice{mem.NewBuffer(b, buffers)}, err
 }
 
 // Unmarshal implements encoding.CodecV2.
@@ -37,7 +56,7 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if !ok {
 		return c.CodecV2.Unmarshal(data, v)
 	}
-	buf := data.MaterializeToBuffer(mem.DefaultBufferPool())
+	buf := data.MaterializeToBuffer(buffers)
 	defer buf.Free()
 	return bulk.Unmarshal(buf.ReadOnlyData(), m)
 }
