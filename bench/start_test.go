@@ -66,6 +66,34 @@ func BenchmarkSubmit(b *testing.B) {
 	})
 }
 
+// BenchmarkRestart measures the start of three nodes that store a million finished tasks, and the memory of one:
+//
+//	go test ./bench -run XXX -bench Restart -benchtime 3x
+func BenchmarkRestart(b *testing.B) {
+	dir, binary := b.TempDir(), buildFarm(b)
+	writeFile(b, dir, "ones", []byte(strings.Repeat("1\n", 1_000_000)))
+	writeFile(b, dir, "f.go", []byte("func F(n int) int { return n }"))
+	timedCommand{dir: dir, name: binary, args: strings.Fields("map --call F --chunk 1 --in ones f.go")}.run(b)
+	var seconds, memory []float64
+	for b.Loop() {
+		begun := time.Now()
+		cluster, err := localfarm.Start(b.Context(), localfarm.ClusterOptions{Dir: filepath.Join(dir, ".farm"), Binary: binary})
+		if err != nil {
+			b.Fatal(err)
+		}
+		seconds = append(seconds, time.Since(begun).Seconds())
+		memory = append(memory, float64(readStats()[cluster.PID(0)].rss>>20))
+		if err := cluster.Stop(); err != nil {
+			b.Fatal(err)
+		}
+	}
+	slices.Sort(seconds)
+	slices.Sort(memory)
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(median(seconds), "s")
+	b.ReportMetric(median(memory), "MiB")
+}
+
 // buildFarm builds the command, and keeps it away from the user's own farms.
 func buildFarm(t testing.TB) (binary string) {
 	t.Helper()

@@ -42,3 +42,25 @@ func BenchmarkStore(b *testing.B) {
 		})
 	})
 }
+
+// BenchmarkLargeValue measures whole commands on a namespace with a list of 20 MB:
+//
+//	go test ./bench -run XXX -bench LargeValue -benchtime 5x
+func BenchmarkLargeValue(b *testing.B) {
+	dir, binary := b.TempDir(), buildFarm(b)
+	runFarmIn(b, dir, binary)
+	farm := func(args ...string) timedCommand {
+		return timedCommand{dir: dir, name: binary, args: args}
+	}
+	cell := func(source string) timedCommand { return farm("submit", "--ns", "list", "-c", source) }
+	newName := func() string { return "n" + strings.ToLower(rand.Text()) }
+	measure := func(name string, next func() timedCommand) {
+		b.Run(name, func(b *testing.B) { reportMedian(b, next) })
+	}
+	cell("n := 0; x := make([]float64, 2_500_000); for i := range x { x[i] = float64(i) }").run(b)
+	farm("ns", "export", "list", "x.farm").run(b)
+	measure("import again", func() timedCommand { return farm("ns", "import", newName(), "x.farm") })
+	measure("export", func() timedCommand { return farm("ns", "export", "list", "-") })
+	measure("change", func() timedCommand { return cell("x[7]++") })
+	measure("other variable", func() timedCommand { return cell("n++") })
+}

@@ -18,6 +18,9 @@ import (
 // natsSlots is the number of tasks that the worker handles at once.
 const natsSlots = 256
 
+// untilStreamAnswers repeats a message that no server has received. A new stream can take some seconds to answer.
+var untilStreamAnswers = jetstream.WithRetryAttempts(100)
+
 // natsQueue does what a task of farm does. The client stores a task in a work queue. A worker stores the result in
 // another stream and acknowledges the task. The task counts when the client has read the stored result.
 type natsQueue struct {
@@ -106,7 +109,7 @@ func (q *natsQueue) work(ctx context.Context) error {
 	_, err = worker.Consume(func(m jetstream.Msg) {
 		slots <- struct{}{}
 		go func() {
-			_, err := q.js.Publish(ctx, "results", m.Data())
+			_, err := q.js.Publish(ctx, "results", m.Data(), untilStreamAnswers)
 			if err := errors.Join(err, m.Ack()); err != nil {
 				q.fail(err)
 			}
@@ -121,7 +124,7 @@ func (q *natsQueue) call(ctx context.Context) {
 	id := strconv.FormatInt(q.lastID.Add(1), 10)
 	done := make(chan struct{})
 	q.waiters.Store(id, done)
-	if _, err := q.js.Publish(ctx, "tasks", []byte(id)); err != nil {
+	if _, err := q.js.Publish(ctx, "tasks", []byte(id), untilStreamAnswers); err != nil {
 		q.fail(err)
 	}
 	select {
