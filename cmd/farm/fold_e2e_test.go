@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,6 +16,7 @@ func TestFoldsInOneNamespace(t *testing.T) {
 	for name, source := range map[string]string{
 		"sum.go":   "func Id(n int) int { return n }\nvar total int\nfunc Add(n int) int { total += n; return total }",
 		"sum2.go":  "func Id(n int) int { return n + 0 }\nvar total int\nfunc Add(n int) int { total += n; return total }",
+		"busy.go":  "import \"time\"\ntime.Sleep(time.Hour)",
 		"count.go": "func Id(n int) int { return n }\nvar count int\nfunc Count(int) int { count++; return count }",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(source), 0o600); err != nil {
@@ -29,16 +31,21 @@ func TestFoldsInOneNamespace(t *testing.T) {
 		}
 	}
 	const stops, whole = "1\n2\nx\n", "1\n2\n3\n"
-	interrupt := func(id string) {
-		expect(stops, "map --call Id --chunk 1 --id "+id+" --fold "+id+":Add sum.go", exitUsage, "--id "+id)
-	}
 
-	interrupt("a")
+	interruptFold(t, dir, "a")
 	expect(whole, "map --call Id --id a2 --fold a:Add sum.go", 0, "6")
 	expect(whole, "map --call Id --id a --fold a:Add sum.go", exitRefused, "job a2 has used its variables in namespace a")
 	expect("", "job wait a2", 0, "6")
 
-	interrupt("b")
+	// This job stops before it has reset its variables, because their namespace is busy. So it can still continue.
+	expect("", "submit --detach --id busy --ns d busy.go", 0, "busy")
+	expect(stops, "map --call Id --chunk 1 --id d --fold d:Add sum.go", exitUsage, "--id d")
+	runProcess(t, dir, "", "task", "cancel", "busy")
+	expect("10\n", "map --call Id --id d2 --fold d:Add sum.go", 0, "10")
+	expect(whole, "map --call Id --id d --fold d:Add sum.go", 0, "6")
+	expect("", "job wait d2", 0, "10")
+
+	interruptFold(t, dir, "b")
 	expect(whole, "map --call Id --fold b:Count count.go", 0, "3")
 	expect(whole, "map --call Id --id b --fold b:Add sum.go", 0, "6")
 	expect(whole, "map --call Id --fold b:Add sum.go", 0, "6")
@@ -55,6 +62,33 @@ func TestFoldsInOneNamespace(t *testing.T) {
 	expect("", "set switch Open true", 0, "")
 	runProcess(t, dir, "", "job", "retry", "c")
 	expect("", "job wait c", exitRefused, "job c2 has used")
+}
+
+// interruptFold starts a map of the inputs 1 and 2, and stops it with an invalid input after its fold has begun.
+// The job and the namespace of the fold are both named id.
+func interruptFold(t *testing.T, dir, id string) {
+	t.Helper()
+	cmd := farmProcess(t.Context(), dir, "map", "--call", "Id", "--chunk", "1", "--id", id, "--fold", id+":Add", "sum.go")
+	stdin, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.WriteString(stdin, "1\n2\n"); err != nil {
+		t.Fatal(err)
+	}
+	await(t, "the fold of both inputs", func() bool { return runProcess(t, dir, "", "get", id, "total").out == "3\n" })
+	if _, err := io.WriteString(stdin, "x\n"); err != nil {
+		t.Fatal(err)
+	}
+	if err := stdin.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != exitUsage {
+		t.Fatalf("the map ends with %v, want exit code %d", err, exitUsage)
+	}
 }
 
 // The argument of "farm set" fills the same fields as a file with the same JSON.
