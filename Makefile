@@ -48,7 +48,7 @@ CHECKPTR := -gcflags=./engine/vm/...=-d=checkptr
 QUICK  := -gcflags='all=-l -dwarf=false' -gcflags=std=-dwarf=false -gcflags=./engine/vm/...=-dwarf=false
 # Packages whose results depend on the Go version.
 VERSIONED := ./engine/vm/... ./engine/cell ./engine/internal/... ./engine/yaegi/... ./namespace ./namespace/value ./namespace/live ./worker ./tasks \
-  ./internal/sandbox/confine ./cmd/farm/internal/data/records ./internal/taskopts ./internal/text/unicode15
+  ./internal/sandbox/confine ./cmd/farm/internal/data/records ./internal/taskopts ./internal/text/unicode15 ./internal/text/directjson ./internal/text/plainjson
 
 .DEFAULT_GOAL := help
 

@@ -90,7 +90,7 @@ func TestAllocationsForEachInput(t *testing.T) {
 		{"func F(x []int) []int { return x }", `[1,2,3]`, 1},
 		{"type R struct { N int `json:\"count\"`; S string }; func F(r R) R { return r }", `{"count":1,"S":"text"}`, 1},
 		{"type P struct{ X, Y float64 }; func F(p *P) *P { return p }", `{"X":1e-9}`, 1},
-		{"func F(m map[string]int) map[string]int { return m }", `{"one":1,"two":2}`, 11},
+		{"func F(m map[string]int) map[string]int { return m }", `{"one":1,"two":2}`, 9},
 		{"func F(x any) bool { return x == nil }", `1.5`, 2},
 	} {
 		l := New(LoadOptions{})

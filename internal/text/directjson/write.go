@@ -17,6 +17,8 @@ const (
 	MaxBytes = 16 << 10
 	// maxBlock is the greatest size of a piece of memory that many results share.
 	maxBlock = 32 << 10
+	// fewEntries is the size up to which the entries of a map are sorted on the stack.
+	fewEntries = 8
 )
 
 // Results writes the JSON of many values with few allocations.
@@ -147,9 +149,11 @@ func (w *Results) entries(c *codec, v reflect.Value) bool {
 	if v.Len() > MaxBytes/len(`"":0,`) {
 		return false
 	}
-	entries := make([]entry, 0, v.Len())
+	entries := slices.Grow(make([]entry, 0, fewEntries), v.Len())
+	key := reflect.New(v.Type().Key()).Elem()
 	for it := v.MapRange(); it.Next(); {
-		entries = append(entries, entry{keyText(it.Key()), it.Value()})
+		key.SetIterKey(it)
+		entries = append(entries, entry{keyText(key), it.Value()})
 	}
 	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.key, b.key) })
 	w.out = append(w.out, '{')
