@@ -44,17 +44,8 @@ func main() {
 	a := &app{streams, connect.New(streams)}
 	a.io.ReportFailedWrites(cancel)
 	go func() {
-		for s := range signals {
-			switch {
-			case a.io.PassInterrupt(s):
-			case ctx.Err() != nil: // a second Ctrl-C. Nodes that this process started end with it
-				os.Exit(cmdline.ExitInterrupted)
-			case s == syscall.SIGTERM:
-				cancel(cmdline.ErrTerminated)
-			default:
-				cancel(cmdline.ErrInterrupted)
-			}
-		}
+		followSignals(ctx, cancel, signals, a.io.PassInterrupt)
+		os.Exit(cmdline.ExitInterrupted) // nodes that this process started end with it
 	}()
 	os.Exit(a.run(context.WithValue(ctx, node.OwnProcess{}, true), os.Args))
 }
