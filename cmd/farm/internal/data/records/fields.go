@@ -271,12 +271,12 @@ func (b *tableReader) matchFields(sample []row) error {
 	case b.header == 0 && len(filled) == 0 && b.numbered:
 		return at(1, "begins a table of %d columns without names, and %s needs %d: a field can choose its column with a tag such as `json:\"column1\"`", len(b.columns), b.typ.Name, len(b.typ.Fields))
 	case b.typ.Tuple || len(filled) == 0:
-		b.noFields = at(max(b.header, 1), "is the header of a table: %s%s", what, b.suggestHeader(sample))
+		b.noFields = at(max(b.header, 1), "is the header of a table: %s%s", what, b.suggestHeader(sample, len(filled)))
 		if !b.onlyNulls(sample) {
 			return b.noFields
 		}
 	default:
-		b.r.note("%s%s", what, b.suggestHeader(sample))
+		b.r.note("%s%s", what, b.suggestHeader(sample, len(filled)))
 	}
 	return nil
 }
@@ -287,16 +287,27 @@ func (b *tableReader) onlyNulls(sample []row) bool {
 	return len(b.columns) == 1 && b.columns[0].name == valueColumn && len(rows) > 0 && !slices.ContainsFunc(rows, func(r row) bool { return !r.empty() })
 }
 
-// suggestHeader returns advice about --header for a table whose header lacks fields, or "".
-func (b *tableReader) suggestHeader(sample []row) string {
+// suggestHeader returns advice about --header for a table whose header has filled only some fields, or "".
+func (b *tableReader) suggestHeader(sample []row, filled int) string {
 	for i := range sample {
 		r := &sample[i]
 		if r.line == b.header && b.guessed && !b.titled && r.hasNumber() && !b.namesField(r) && len(r.cells) == len(b.typ.Fields) {
 			return "; if the table has no names, --header none fills the fields in their order"
 		}
-		if r.line > b.header && !b.schema && b.namesField(r) {
+		if r.line > b.header && !b.schema && b.namedFields(r) > filled {
 			return fmt.Sprintf("; --header %d takes the names from line %d", r.line, r.line)
 		}
 	}
 	return ""
+}
+
+// namedFields returns the number of cells of r that have the name of a field.
+func (b *tableReader) namedFields(r *row) int {
+	n := 0
+	for _, c := range r.cells {
+		if b.known(c.Text) {
+			n++
+		}
+	}
+	return n
 }

@@ -468,3 +468,15 @@ func TestRowOfSumsIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyABetterHeaderIsSuggested(t *testing.T) {
+	for text, want := range map[string]bool{"a,b\nx,C\n": false, "a,z\nb,c\nx,y\n": true} {
+		_, r, err := read("t.csv", text, ReaderOptions{Header: 1, Type: typeOf(t, "struct{A, B, C string}{}")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if notes := strings.Join(r.Notes(), "\n"); strings.Contains(notes, "--header 2") != want {
+			t.Errorf("%q has the notes %q; advice about line 2 is wanted: %v", text, notes, want)
+		}
+	}
+}
