@@ -123,7 +123,7 @@ func Add(r R) int {
 	}
 	for _, pad := range []string{"0", "70000"} {
 		r := runProcess(t, dir, "", "map", "--call", "F", "--grid", "n=0..44", "--chunk", "20", "--arg", "pad="+pad, "--fold", "sum:Add", "f.go")
-		if r.code != exitFailed || !strings.Contains(r.err, "input 5") {
+		if r.code != exitFailed || !strings.Contains(r.err, "input 5") || !strings.Contains(r.err, `in namespace sum is incomplete; "farm job retry `) {
 			t.Errorf("pad %s: %+v", pad, r)
 		}
 		if r := runProcess(t, dir, "", "get", "sum", "count"); r.out != "44\n" {

@@ -122,7 +122,8 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	info, err := run.Fold(ctx)
 	bar.End()
 	if _, failed := errors.AsType[*tasks.TaskError](err); failed {
-		a.io.Message("the fold %s of job %s failed", o.FoldCall, run.ID)
+		a.io.Message(`the fold %s of job %s failed, so its total in namespace %s is incomplete; "farm job retry %[2]s" folds the missing results`,
+			o.FoldCall, run.ID, o.FoldNamespace)
 	}
 	if err != nil {
 		return a.mapFailed(ctx, conn, src, run, err)
