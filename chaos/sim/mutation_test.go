@@ -150,7 +150,7 @@ var mutations = []mutation{
 			s.enqueue(t)
 		}
 	}
-}`}}, []string{"live"}, "1"},
+}`}}, []string{"live"}, "6"},
 	{"the calendar time is never corrected", false, []edit{{"replica/logtime/logtime.go",
 		`	case low > Tolerance:`,
 		`	case true:
@@ -225,7 +225,7 @@ func (p *position) applyClaim`,
 func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 	{"a worker does not learn of removed items", false, []edit{{"replica/leases/leases.go",
 		` && have >= n.Cleared`,
-		``}}, []string{"once"}, "1"},
+		``}}, []string{"once"}, "10"},
 	{"a new leader does not send earlier assignments", false, []edit{{"replica/leases/leases.go",
 		`			x.assign(s, t)
 			continue`,
@@ -376,7 +376,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`false {`}}, []string{"patience"}, "1"},
 	{"the age of a task includes the tasks before it", false, []edit{{"scheduler/task_life.go",
 		`s.restartAge(n.tasks[1])`,
-		``}}, []string{"patience"}, "1"},
+		``}}, []string{"patience"}, "young-behind-long.txt"},
 	{"a restart forgets that a worker is silent", false, []edit{{"scheduler/worker_patience.go",
 		`w.Patience, w.awaited = r.Int(), readAwaited(r)`,
 		`w.Patience, _ = r.Int(), readAwaited(r)`}}, []string{"replicas", "disk", "patience"}, "1"},
