@@ -151,8 +151,10 @@ func (w *Results) entries(c *codec, v reflect.Value) bool {
 	}
 	entries := slices.Grow(make([]entry, 0, fewEntries), v.Len())
 	key := reflect.New(v.Type().Key()).Elem()
-	for it := v.MapRange(); it.Next(); {
-		key.SetIterKey(it)
+	var it reflect.MapIter // unlike the result of MapRange, it stays on the stack without inlining
+	it.Reset(v)
+	for it.Next() {
+		key.SetIterKey(&it)
 		entries = append(entries, entry{keyText(key), it.Value()})
 	}
 	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.key, b.key) })
