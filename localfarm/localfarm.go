@@ -74,12 +74,13 @@ type ClusterOptions struct {
 // Cluster is a running local farm. Its methods are safe for concurrent use. Node numbers
 // begin at 0.
 type Cluster struct {
-	opt   ClusterOptions
-	lock  *os.File
-	nodes []NodeAddresses
-	http  []string // HTTP address of each node
-	ports ports.Claim
-	grace time.Duration // StopTimeout, except in tests
+	opt      ClusterOptions
+	lock     *os.File
+	nodes    []NodeAddresses
+	http     []string // HTTP address of each node
+	ports    ports.Claim
+	newPorts bool          // this start has chosen the ports in nodes.json
+	grace    time.Duration // StopTimeout, except in tests
 
 	token    *credential.Token // nil in an open farm
 	allowed  []string          // environment variables of the nodes for programs and commands
@@ -120,6 +121,9 @@ func Start(ctx context.Context, o ClusterOptions) (*Cluster, error) {
 			return c, nil
 		}
 		lost := c.lostPort()
+		if lost && c.newPorts { // no client knows them yet, so the next start chooses others
+			err = errors.Join(err, os.Remove(c.path("nodes.json")))
+		}
 		err = errors.Join(err, c.Stop())
 		if !lost || try == startTries || ctx.Err() != nil {
 			return nil, err
@@ -166,10 +170,10 @@ func (c *Cluster) openFolder() error {
 		return fmt.Errorf("%s: %w", c.opt.Dir, err)
 	}
 	os.Remove(c.path("cluster.json")) // left by a farm that was killed
-	if c.opt.Nodes == 0 {
-		if _, err := os.Stat(c.path("nodes.json")); err != nil {
-			c.opt.Nodes = 3
-		}
+	_, err = os.Stat(c.path("nodes.json"))
+	c.newPorts = err != nil
+	if c.opt.Nodes == 0 && c.newPorts {
+		c.opt.Nodes = 3
 	}
 	if c.nodes, err = loadNodes(c.opt.Dir, c.opt.Nodes, c.opt.AnyPorts, &c.ports); err != nil {
 		err = errors.Join(err, keepOwner(c.opt.Dir))

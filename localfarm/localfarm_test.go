@@ -400,7 +400,19 @@ func TestLogIsPutAside(t *testing.T) {
 }
 
 func TestPortIsTakenDuringTheStart(t *testing.T) {
+	avoidFirstPort(t)
 	dir := t.TempDir()
+	first := startWithThief(t, dir, false)
+	var stored []NodeAddresses
+	if err := readJSON(filepath.Join(dir, "nodes.json"), &stored); err != nil || !slices.Equal(stored, first) {
+		t.Fatalf("the new farm has used %v, but stored %v (%v)", first, stored, err)
+	}
+	startWithThief(t, dir, true)
+}
+
+// startWithThief starts and stops a farm whose port is taken after its reservation, and returns the nodes.
+func startWithThief(t *testing.T, dir string, anyPorts bool) []NodeAddresses {
+	t.Helper()
 	var thief net.Listener
 	steal := sync.OnceFunc(func() {
 		var nodes []NodeAddresses
@@ -412,7 +424,7 @@ func TestPortIsTakenDuringTheStart(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	c, err := Start(t.Context(), ClusterOptions{Dir: dir, Nodes: 1, AnyPorts: true, Env: []string{nodeEnv + "=good"}, NodeArgs: func(int) []string {
+	c, err := Start(t.Context(), ClusterOptions{Dir: dir, Nodes: 1, AnyPorts: anyPorts, Env: []string{nodeEnv + "=good"}, NodeArgs: func(int) []string {
 		steal()
 		return nil
 	}})
@@ -424,4 +436,5 @@ func TestPortIsTakenDuringTheStart(t *testing.T) {
 	if c.Addrs()[0] == thief.Addr().String() {
 		t.Errorf("the farm has kept the address %s", thief.Addr())
 	}
+	return c.Nodes()
 }
