@@ -168,14 +168,14 @@ func Attach(ctx context.Context, dir string) (*Attachment, error) {
 }
 
 // loadNodes returns the nodes of the folder and reserves their ports. The first call
-// chooses the nodes.
-func loadNodes(dir string, n int, anyPorts bool, claim *ports.Claim) ([]NodeAddresses, error) {
+// chooses the nodes, with ports from base on if these are free.
+func loadNodes(dir string, n, base int, anyPorts bool, claim *ports.Claim) ([]NodeAddresses, error) {
 	path := filepath.Join(dir, "nodes.json")
 	var list []NodeAddresses
 	err := readJSON(path, &list)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		list, err := chooseNodes(n, claim)
+		list, err := chooseNodes(n, base, claim)
 		if err != nil {
 			return nil, err
 		}
@@ -189,7 +189,7 @@ func loadNodes(dir string, n int, anyPorts bool, claim *ports.Claim) ([]NodeAddr
 	case taken == "":
 		return list, nil
 	case anyPorts:
-		return chooseNodes(len(list), claim)
+		return chooseNodes(len(list), base, claim)
 	default:
 		return nil, fmt.Errorf("%w: %s; stop the program that uses it, or change the ports in %s", ErrPort, taken, path)
 	}
@@ -202,8 +202,10 @@ func addrsOf(list []NodeAddresses) (addrs []string) {
 	return addrs
 }
 
-func chooseNodes(n int, claim *ports.Claim) ([]NodeAddresses, error) {
-	base := firstPort
+// randomBase returns a first port for a farm that cannot have the usual one.
+func randomBase() int { return ports.Low + 2*rand.N((ports.High-ports.Low)/2-maxNodes) }
+
+func chooseNodes(n, base int, claim *ports.Claim) ([]NodeAddresses, error) {
 	for range portTries {
 		list := make([]NodeAddresses, n)
 		for i := range list {
@@ -212,7 +214,7 @@ func chooseNodes(n int, claim *ports.Claim) ([]NodeAddresses, error) {
 		if claim.Reserve(addrsOf(list)...) == "" {
 			return list, nil
 		}
-		base = ports.Low + 2*rand.N((ports.High-ports.Low)/2-maxNodes)
+		base = randomBase()
 	}
 	return nil, fmt.Errorf("%w: there are no %d free ports between %d and %d", ErrPort, 2*n, ports.Low, ports.High)
 }

@@ -66,7 +66,7 @@ type ClusterOptions struct {
 	NoSandbox bool
 	// AnyPorts lets the nodes use other ports for this run if one of their own is taken. Otherwise that is ErrPort.
 	AnyPorts bool
-	// OnExit, if set, is called in a new goroutine when a node ends unexpectedly. The error
+	// OnExit, if set, is called in a new goroutine when a node of the started farm ends unexpectedly. The error
 	// contains the exit status and the end of the log.
 	OnExit func(i int, err error)
 }
@@ -90,10 +90,11 @@ type Cluster struct {
 
 	writing sync.Mutex // guards cluster.json
 
-	mu      sync.Mutex
-	users   *os.File // the lock on the file users, after WaitUnused
-	procs   []*nodeProcess
-	stopped bool
+	mu        sync.Mutex
+	users     *os.File // the lock on the file users, after WaitUnused
+	procs     []*nodeProcess
+	stopped   bool
+	failStart context.CancelCauseFunc // nil after a successful start
 }
 
 // nodeProcess is one process of a node. A restarted node has a new one.
@@ -111,12 +112,13 @@ func Start(ctx context.Context, o ClusterOptions) (*Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
 	o.Binaries = slices.Clone(o.Binaries) // Upgrade changes it
+	base := firstPort
 	for try := 1; ; try++ {
 		c := &Cluster{opt: o, grace: StopTimeout}
-		if err := c.openFolder(); err != nil {
+		if err := c.openFolder(base); err != nil {
 			return nil, err
 		}
-		err := c.startAll(ctx)
+		err := c.startOnce(ctx)
 		if err == nil {
 			return c, nil
 		}
@@ -128,26 +130,44 @@ func Start(ctx context.Context, o ClusterOptions) (*Cluster, error) {
 		if !lost || try == startTries || ctx.Err() != nil {
 			return nil, err
 		}
+		base = randomBase() // the other farm may start again too
 	}
+}
+
+// startOnce starts the nodes, and fails as soon as one of them ends. The others may be waiting for it.
+func (c *Cluster) startOnce(ctx context.Context) error {
+	running, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	c.failStart = fail
+	err := c.startAll(running)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if running.Err() != nil && ctx.Err() == nil {
+		return context.Cause(running)
+	}
+	if err == nil {
+		c.failStart = nil
+	}
+	return err
 }
 
 // startTries limits the starts of a farm whose ports keep being taken.
 const startTries = 3
 
-// lostPort reports whether another process listens on a port of a node that has ended. A reservation does not bind
+// lostPort reports whether a node has ended because another process had its port. A reservation does not bind
 // other users, whose farms prefer the same ports.
 func (c *Cluster) lostPort() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, p := range c.procs {
-		if p != nil && p.hasExited() && !(ports.IsFree(c.nodes[i].API) && ports.IsFree(c.nodes[i].Raft) && ports.IsFree(c.http[i])) {
+		if p != nil && p.hasExited() && strings.Contains(c.logTail(i), syscall.EADDRINUSE.Error()) { // the port may be free again
 			return true
 		}
 	}
 	return false
 }
 
-func (c *Cluster) openFolder() error {
+func (c *Cluster) openFolder(base int) error {
 	var err error
 	if c.opt.Nodes < 0 || c.opt.Nodes > maxNodes {
 		return fmt.Errorf("%w: it can have 1 to %d nodes, not %d", ErrNodes, maxNodes, c.opt.Nodes)
@@ -175,7 +195,7 @@ func (c *Cluster) openFolder() error {
 	if c.opt.Nodes == 0 && c.newPorts {
 		c.opt.Nodes = 3
 	}
-	if c.nodes, err = loadNodes(c.opt.Dir, c.opt.Nodes, c.opt.AnyPorts, &c.ports); err != nil {
+	if c.nodes, err = loadNodes(c.opt.Dir, c.opt.Nodes, base, c.opt.AnyPorts, &c.ports); err != nil {
 		err = errors.Join(err, keepOwner(c.opt.Dir))
 		unlock(c.lock)
 	}
@@ -278,10 +298,13 @@ func (c *Cluster) waitProcess(i int, p *nodeProcess) {
 	p.err = p.cmd.Wait()
 	close(p.exited)
 	c.mu.Lock()
-	asked := p.stopping
-	c.mu.Unlock()
-	if !asked && c.opt.OnExit != nil {
-		c.opt.OnExit(i, c.exitError(i, p))
+	defer c.mu.Unlock()
+	switch {
+	case p.stopping:
+	case c.failStart != nil:
+		c.failStart(c.exitError(i, p))
+	case c.opt.OnExit != nil:
+		go c.opt.OnExit(i, c.exitError(i, p))
 	}
 }
 

@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 }
 
 // fakeNode never returns. how is "good", "dies" (prints a reason and exits at once), "deaf"
-// (is never ready) or "stubborn" (does not stop when asked).
+// (is never ready), "second-dies" (n1 is deaf, and n2 dies) or "stubborn" (does not stop when asked).
 func fakeNode(how string) {
 	f := flag.NewFlagSet("node", flag.ExitOnError)
 	var listen string
@@ -53,6 +53,9 @@ func fakeNode(how string) {
 		os.Exit(9)
 	}
 	fmt.Fprintln(os.Stderr, "slots", f.Lookup("slots").Value)
+	if how == "second-dies" {
+		how = map[string]string{"n1": "deaf", "n2": "dies"}[f.Lookup("id").Value.String()]
+	}
 	if how == "dies" {
 		fmt.Fprintln(os.Stderr, "the disk is full")
 		os.Exit(7)
@@ -294,6 +297,14 @@ func TestPortOfANodeIsTaken(t *testing.T) {
 	defer l.Close()
 	if _, err := Start(t.Context(), ClusterOptions{Dir: dir}); !errors.Is(err, ErrPort) || !strings.Contains(err.Error(), c.Nodes()[0].API) {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestStartReportsAnyNodeThatEnds(t *testing.T) {
+	onExit := func(i int, err error) { t.Errorf("OnExit is called for node %d of a failed start: %v", i, err) }
+	_, err := Start(t.Context(), ClusterOptions{Dir: t.TempDir(), Nodes: 2, Env: []string{nodeEnv + "=second-dies"}, OnExit: onExit})
+	if err == nil || !strings.HasPrefix(err.Error(), "node n2 ended") {
+		t.Errorf("the error is %v, want the end of n2", err)
 	}
 }
 
