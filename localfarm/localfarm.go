@@ -122,7 +122,7 @@ func Start(ctx context.Context, o ClusterOptions) (*Cluster, error) {
 		if err == nil {
 			return c, nil
 		}
-		lost := c.lostPort()
+		lost := c.lostPort(try == 1)
 		if lost && c.newPorts { // no client knows them yet, so the next start chooses others
 			err = errors.Join(err, os.Remove(c.path("nodes.json")))
 		}
@@ -154,13 +154,17 @@ func (c *Cluster) startOnce(ctx context.Context) error {
 // startTries limits the starts of a farm whose ports keep being taken.
 const startTries = 3
 
-// lostPort reports whether a node has ended because another process had its port. A reservation does not bind
-// other users, whose farms prefer the same ports.
-func (c *Cluster) lostPort() bool {
+// lostPort reports whether a node may have ended because another process had its port. A reservation does not bind
+// other users, whose farms prefer the same ports. Their farm can have failed too and freed the port, so the first start
+// of a new farm needs no proof.
+func (c *Cluster) lostPort(first bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, p := range c.procs {
-		if p != nil && p.hasExited() && strings.Contains(c.logTail(i), syscall.EADDRINUSE.Error()) { // the port may be free again
+		if p == nil || !p.hasExited() {
+			continue
+		}
+		if first && c.newPorts || !ports.IsFree(c.nodes[i].API) || !ports.IsFree(c.nodes[i].Raft) || !ports.IsFree(c.http[i]) {
 			return true
 		}
 	}

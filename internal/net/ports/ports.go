@@ -32,7 +32,7 @@ type Claim struct{ locks []*os.File }
 func (c *Claim) Reserve(addrs ...string) (taken string) {
 	var added Claim
 	for _, addr := range addrs {
-		if errors.Is(added.lock(addr), syscall.EWOULDBLOCK) || !isFree(addr) {
+		if errors.Is(added.lock(addr), syscall.EWOULDBLOCK) || !IsFree(addr) {
 			added.Release()
 			return addr
 		}
@@ -81,8 +81,8 @@ func (c *Claim) lock(addr string) error {
 	return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 }
 
-// isFree reports whether nothing listens on an address.
-func isFree(addr string) bool {
+// IsFree reports whether nothing listens on an address.
+func IsFree(addr string) bool {
 	// A child that is forked now would keep the listener open until its exec, and the node could not
 	// bind the port. On macOS, Listen takes this lock itself.
 	if runtime.GOOS == "linux" {
