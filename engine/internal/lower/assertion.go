@@ -47,12 +47,7 @@ func (l *lowerer) lowerAssertion(cur *astutil.Cursor, n *ast.TypeAssertExpr) {
 
 // assertsToStandard reports whether assertFunc replaces an assertion because its type is a standard interface.
 func (l *lowerer) assertsToStandard(from, to types.Type) bool {
-	if from == nil || !l.isStandardInterface(to) {
-		return false
-	}
-	_, fromOK := l.typeSource(from)
-	_, toOK := l.typeSource(to)
-	return fromOK && toOK
+	return from != nil && l.isStandardInterface(to)
 }
 
 // namedCases returns code that ends an assertion of x if the host knows the name of its type. yes is the statement that
@@ -65,7 +60,7 @@ func (l *lowerer) namedCases(from, to types.Type, yes string, no func(text strin
 			continue
 		}
 		fmt.Fprintf(&b, "\tif name == %q { ", l.typeName(t))
-		text, _ := l.typeSource(t)
+		text := l.typeSource(t)
 		switch missing, _ := types.MissingMethod(t, to.Underlying().(*types.Interface), true); {
 		case missing != nil:
 			b.WriteString(no(fmt.Sprintf("%s is not %s: missing method %s", l.typeName(t), l.typeName(to), missing.Name())))
@@ -103,16 +98,15 @@ func (l *lowerer) interpretsAll(t, iface types.Type) bool {
 	return true
 }
 
-// assertFunc returns the name of a generated function that asserts from one interface to another.
+// assertFunc returns a generated function that asserts from one interface to another.
 // The kind "to" panics if the value does not implement the interface; the kind "is" returns a
 // second result.
 func (l *lowerer) assertFunc(kind string, from, to types.Type, pos token.Pos) (string, bool) {
-	source, ok1 := l.typeSource(from)
-	target, ok2 := l.typeSource(to)
-	if !ok1 || !ok2 {
+	if !l.isGlobal(to) {
 		l.refuse(pos, "an assertion to this interface", cannotRun+": declare the types at top level")
 		return "", false
 	}
+	source, target := l.typeSource(from), l.typeSource(to)
 	wanted := to.Underlying().(*types.Interface)
 	shown := l.typeName(to)
 	var b strings.Builder
@@ -150,9 +144,7 @@ func (l *lowerer) assertFunc(kind string, from, to types.Type, pos token.Pos) (s
 		end = fmt.Sprintf("panic(%s.Missing(x, %q, %q))", hostName, shown, wanted.Method(0).Name())
 	}
 	fmt.Fprintf(&b, "\t%s\n", end)
-	name, h := helperName(kind, source, target, b.String())
-	l.addHelper(name, h, "func "+name+head+" {\n"+b.String()+"}")
-	return name, true
+	return l.generate(kind, head+" {\n"+b.String()+"}", from), true
 }
 
 // formCases returns code that ends an assertion of a value whose type has no known name.
@@ -163,7 +155,7 @@ func (l *lowerer) formCases(kind, subject string, from, to types.Type, pos token
 		if !types.AssignableTo(t, from) {
 			continue
 		}
-		text, _ := l.typeSource(t)
+		text := l.typeSource(t)
 		try := func(b *strings.Builder, do string) {
 			fmt.Fprintf(b, "\tv%d, ok%d := %s.(%s)\n\t_ = v%d\n\tif ok%d { %s }\n", i, i, subject, text, i, i, strings.Replace(do, "return v", "return v"+strconv.Itoa(i), 1))
 		}
@@ -183,7 +175,7 @@ func (l *lowerer) formCases(kind, subject string, from, to types.Type, pos token
 			try(&missed, yes)
 		}
 	}
-	target, _ := l.typeSource(to)
+	target := l.typeSource(to)
 	asked := fmt.Sprintf("\tswitch v := %s.(type) {\n\tcase %s:\n%s\t\t%s\n\t}\n", subject, l.nameInterface(to, target), kept.String(), yes)
 	return asked + missed.String() + others.String()
 }

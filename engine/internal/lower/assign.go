@@ -15,20 +15,29 @@ func (s *stmtLowerer) needsOwnCopy(id *ast.Ident) bool {
 	return s.loopDepth > 0 && o != nil && id.Name != "_" && s.captured[o]
 }
 
-// assignStmt gives each iteration new copies of the captured variables in a loop body. In yaegi,
-// only a simple definition (x := y) creates one.
 func (s *stmtLowerer) assignStmt(x *ast.AssignStmt) []ast.Stmt {
-	if x.Tok != token.DEFINE {
-		if x.Tok != token.ASSIGN && callsFuncLit(x.Rhs[0]) {
-			s.l.refuse(x.Pos(), "an assignment operator with a call of a function literal", "the engine yaegi evaluates it in another order: assign the value to a variable first")
+	switch {
+	case x.Tok == token.DEFINE:
+		return s.defineStmt(x)
+	case x.Tok != token.ASSIGN:
+		pre := s.callInTargetFirst(x)
+		if callsFuncLit(x.Rhs[0]) { // yaegi would read the target before the call
+			x.Rhs[0] = s.evaluateNow(&pre, x.Rhs[0])
 		}
-		inOrder := s.assignsBeforePanic(x)
-		if len(x.Rhs) > 1 && slices.ContainsFunc(x.Rhs, s.isNil) { // yaegi cannot determine the type of nil there
-			return append(s.fixTargets(x), s.assignOneByOne(x)...)
-		}
-		calls := s.callInTargetFirst(x)
-		return append(calls, s.assignThroughTemps(s.evaluateOperandsFirst(x), inOrder)...)
+		return append(pre, x)
+	case len(x.Lhs) == 1:
+		return append(s.callInTargetFirst(x), s.assignThroughTemps(x)...)
+	case len(x.Rhs) == 1:
+		return append(s.fixTargets(x), s.assignThroughTemps(x)...)
+	case s.isPlainAssignment(x):
+		return []ast.Stmt{x}
 	}
+	return s.assignOneByOne(x)
+}
+
+// defineStmt gives each iteration new copies of the captured variables in a loop body. In yaegi,
+// only a simple definition (x := y) creates one.
+func (s *stmtLowerer) defineStmt(x *ast.AssignStmt) []ast.Stmt {
 	if list := s.l.assignSpread(x); list != nil {
 		return list
 	}
@@ -175,169 +184,42 @@ func callsFuncLit(x ast.Expr) bool {
 	return found
 }
 
-// evaluateOperandsFirst evaluates the operands on the left side of a multiple assignment in
-// separate statements. Go evaluates them before it assigns any value.
-func (s *stmtLowerer) evaluateOperandsFirst(x *ast.AssignStmt) []ast.Stmt {
-	if x.Tok != token.ASSIGN || len(x.Lhs) < 2 {
-		return []ast.Stmt{x}
-	}
-	var before []ast.Stmt
-	for i, lhs := range x.Lhs {
-		if sel, ok := ast.Unparen(lhs).(*ast.SelectorExpr); ok && s.isReassigned(x, sel.X) {
-			t := s.l.newTemp(sel.Pos())
-			before = append(before, define(t, sel.X))
-			x.Lhs[i] = &ast.SelectorExpr{X: copyIdent(t), Sel: sel.Sel}
-			continue
-		}
-		if p, ok := ast.Unparen(lhs).(*ast.StarExpr); ok && (containsCall(p.X) || s.isReassigned(x, p.X)) {
-			t := s.l.newTemp(p.Pos())
-			before = append(before, define(t, p.X))
-			x.Lhs[i] = &ast.StarExpr{Star: p.Star, X: copyIdent(t)}
-			continue
-		}
-		ix, ok := ast.Unparen(lhs).(*ast.IndexExpr)
-		if !ok {
-			continue
-		}
-		if containsCall(ix.X) || s.isReassigned(x, ix.X) {
-			if _, array := s.l.typeOf(ix.X).Underlying().(*types.Array); !array {
-				t := s.l.newTemp(ix.X.Pos())
-				before = append(before, define(t, ix.X))
-				y := *ix
-				y.X = copyIdent(t)
-				s.l.setType(y.X, s.l.typeOf(ix.X))
-				ix, x.Lhs[i] = &y, &y
-			}
-		}
-		if tv := s.l.info.Types[ix.Index]; tv.Value != nil || s.l.types[ix.Index] != nil {
-			continue
-		}
-		t := s.l.newTemp(ix.Index.Pos())
-		before = append(before, define(t, ix.Index))
-		y := *ix
-		y.Index = copyIdent(t)
-		x.Lhs[i] = &y
-	}
-	return append(before, x)
-}
-
-// isReassigned reports whether an operand on the left side is a pointer, slice or map variable that
-// the same statement assigns.
-func (s *stmtLowerer) isReassigned(x *ast.AssignStmt, operand ast.Expr) bool {
-	id, ok := ast.Unparen(operand).(*ast.Ident)
-	if !ok || s.l.typeOf(id) == nil {
-		return false
-	}
-	switch s.l.typeOf(id).Underlying().(type) {
-	case *types.Pointer, *types.Slice, *types.Map:
-	default:
-		return false
-	}
-	return slices.ContainsFunc(x.Lhs, func(e ast.Expr) bool {
-		l, ok := ast.Unparen(e).(*ast.Ident)
-		return ok && l.Name == id.Name
-	})
-}
-
 // assignThroughTemps stores some values in new variables before it assigns them, such as results of
 // calls and received values. Yaegi writes such a value directly into the variable. That can be too
 // early, so that the called function already sees its own result, or it can replace the variable,
-// so that pointers to it become stale. If inOrder is set, each target gets its value in a statement of its own.
-func (s *stmtLowerer) assignThroughTemps(list []ast.Stmt, inOrder bool) []ast.Stmt {
-	x := list[len(list)-1].(*ast.AssignStmt)
+// so that pointers to it become stale. The assignment has one expression on its right side.
+func (s *stmtLowerer) assignThroughTemps(x *ast.AssignStmt) (list []ast.Stmt) {
 	if spread := s.l.assignSpread(x); spread != nil {
-		return append(list[:len(list)-1], spread...)
+		return spread
 	}
-	inOrder = inOrder && len(x.Rhs) > 1
-	if x.Tok == token.ASSIGN && len(x.Rhs) > 1 {
-		list = slices.Insert(list, len(list)-1, s.evaluateComputed(x.Rhs)...)
-	}
-	if inOrder {
-		return slices.Concat(list[:len(list)-1], s.fixTargets(x), s.assignOneByOne(x))
-	}
-	if x.Tok == token.ASSIGN && len(x.Rhs) > 1 && s.convertsToInterface(x) {
-		return append(list[:len(list)-1], s.assignOneByOne(x)...)
-	}
-	if x.Tok == token.ASSIGN && len(x.Rhs) == 1 && allBlank(x.Lhs) {
-		if _, call := ast.Unparen(x.Rhs[0]).(*ast.CallExpr); !call && len(x.Lhs) == 2 {
-			y := *x
-			y.Lhs, y.Tok = []ast.Expr{s.l.newTemp(x.Pos()), x.Lhs[1]}, token.DEFINE
-			list[len(list)-1] = &y
-			return list
+	if allBlank(x.Lhs) {
+		_, isCall := ast.Unparen(x.Rhs[0]).(*ast.CallExpr)
+		switch {
+		case isCall:
+		case len(x.Lhs) == 2:
+			x.Lhs[0], x.Tok = s.l.newTemp(x.Pos()), token.DEFINE
+		case gosrc.MayHaveEffects(x.Rhs[0]): // Go evaluates a value even if it is assigned to _, so a nil pointer must still panic
+			x.Rhs[0] = s.evaluateNow(&list, x.Rhs[0])
 		}
-		// Go evaluates a value even if it is assigned to _, so a nil pointer must still panic.
-		if _, call := ast.Unparen(x.Rhs[0]).(*ast.CallExpr); !call && gosrc.MayHaveEffects(x.Rhs[0]) && len(x.Lhs) == 1 {
-			t := s.l.newTemp(x.Pos())
-			list = slices.Insert(list, len(list)-1, define(t, x.Rhs[0]))
-			x.Rhs[0] = copyIdent(t)
-		}
-		return list
+		return append(list, x)
 	}
-	if x.Tok != token.ASSIGN || len(x.Rhs) != 1 || !s.needsTemps(x) {
-		return list
+	if !s.needsTemps(x) {
+		return []ast.Stmt{x}
 	}
-	list = list[:len(list)-1]
 	temps := make([]ast.Expr, len(x.Lhs))
 	var after []ast.Stmt
-	some := false
 	for i, lhs := range x.Lhs {
 		if id, ok := lhs.(*ast.Ident); ok && id.Name == "_" {
 			temps[i] = lhs
 			continue
 		}
-		some = true
 		t := s.l.newTemp(lhs.Pos())
 		temps[i] = t
 		after = append(after, assign(lhs, copyIdent(t)))
 	}
-	if !some {
-		return append(list, x)
-	}
 	y := *x
 	y.Lhs, y.Tok = temps, token.DEFINE
 	return append(append(list, &y), after...)
-}
-
-// evaluateComputed replaces the values of a multiple assignment that yaegi would store too early by new variables, and
-// returns their definitions.
-func (s *stmtLowerer) evaluateComputed(values []ast.Expr) (pre []ast.Stmt) {
-	called := slices.ContainsFunc(values, s.isFuncCall) || slices.ContainsFunc(values, isFuncLit) || receivesFromChan(values)
-	for i, r := range values {
-		needsTemp := called && containsCall(r) // calls keep their order
-		switch ast.Unparen(r).(type) {
-		case *ast.CompositeLit, *ast.StarExpr:
-			needsTemp = true
-		case *ast.UnaryExpr, *ast.BinaryExpr, *ast.FuncLit:
-			needsTemp = called
-		}
-		if needsTemp {
-			values[i] = s.evaluateNow(&pre, r)
-			s.l.setType(values[i], s.l.typeOf(r))
-		}
-	}
-	return pre
-}
-
-// convertsToInterface reports whether a multiple assignment has a target whose type is an interface, and an empty
-// interface or a value with methods of the cell for it. Yaegi would panic.
-func (s *stmtLowerer) convertsToInterface(x *ast.AssignStmt) bool {
-	for i, to := range targetTypes(s.l, x.Lhs) {
-		from := s.l.typeOf(x.Rhs[i])
-		canBeBoxed := isEmpty(from) || s.l.hasCellMethods(from)
-		if to != nil && types.IsInterface(to) && canBeBoxed {
-			return true
-		}
-	}
-	return false
-}
-
-// assignOneByOne evaluates all values of a multiple assignment, and then assigns each in its own statement.
-func (s *stmtLowerer) assignOneByOne(x *ast.AssignStmt) []ast.Stmt {
-	list := s.evaluateValues(x.Rhs)
-	for i, r := range x.Rhs {
-		list = append(list, assign(x.Lhs[i], r))
-	}
-	return list
 }
 
 // evaluateValues replaces the values that can change by new variables, and returns their definitions.
@@ -391,11 +273,6 @@ func isLitOrDereference(x ast.Expr) bool {
 		return true
 	}
 	return false
-}
-
-func isFuncLit(x ast.Expr) bool {
-	_, lit := ast.Unparen(x).(*ast.FuncLit)
-	return lit
 }
 
 // containsCall reports whether an expression contains a call.

@@ -7,7 +7,6 @@ import (
 	"go/types"
 	"runtime"
 	"slices"
-	"strings"
 
 	"golang.org/x/tools/go/ast/astutil"
 
@@ -18,11 +17,7 @@ func (l *lowerer) lowerBuiltin(cur *astutil.Cursor, n *ast.CallExpr, name string
 	switch name {
 	case "min", "max":
 		t := l.info.TypeOf(n)
-		text, ok := l.typeSource(t)
-		if !ok {
-			l.refuse(n.Pos(), name+" of this type", "the engine yaegi does not support it")
-			return
-		}
+		text := l.typeSource(t)
 		fn := l.minMaxFunc(name, t, text)
 		out := n.Args[0]
 		for _, a := range n.Args[1:] {
@@ -79,39 +74,22 @@ func (l *lowerer) lowerAppend(cur *astutil.Cursor, n *ast.CallExpr) {
 	if !reads && !looksSpread && !namesFunc {
 		return
 	}
-	text, ok1 := l.typeSource(l.info.TypeOf(n))
-	elem, ok2 := l.typeSource(s.Elem())
-	if !ok1 || !ok2 {
-		return
-	}
-	name, h := helperName("append", text)
-	l.addHelper(name, h, fmt.Sprintf("func %s(s %s, e ...%s) %s { return append(s, e...) }", name, text, elem, text))
-	l.callHelper(cur, n, name)
+	t := l.info.TypeOf(n)
+	code := fmt.Sprintf("(s %[1]s, e ...%[2]s) %[1]s { return append(s, e...) }", l.typeSource(t), l.typeSource(s.Elem()))
+	l.callHelper(cur, n, l.generate("append", code, t))
 }
 
 // typeNil converts an operand to the type t if it is nil and t is no interface.
 func (l *lowerer) typeNil(x *ast.Expr, t types.Type) {
-	if !l.info.Types[*x].IsNil() || types.IsInterface(t) {
-		return
-	}
-	if none := l.nilOf(t, (*x).Pos()); none != nil {
-		*x = none
+	if l.info.Types[*x].IsNil() && !types.IsInterface(t) {
+		*x = l.nilOf(t, (*x).Pos())
 	}
 }
 
-// nilOf returns an expression for the nil of a type. It returns nil if the type belongs to a package that has no name here.
-func (l *lowerer) nilOf(t types.Type, pos token.Pos) (x ast.Expr) {
-	text, ok := l.typeSource(t)
-	switch {
-	case ok:
-		name, h := helperName("nil", text)
-		l.addHelper(name, h, fmt.Sprintf("func %s() %s { var v %[2]s; return v }", name, text))
-		x = &ast.CallExpr{Fun: ident(name, pos), Lparen: pos, Rparen: pos}
-	case strings.Contains(text, unnamedPackage+"."):
-		return nil
-	default:
-		x = callFunc("("+text+")", ident("nil", pos), pos)
-	}
+// nilOf returns an expression for the nil of a type.
+func (l *lowerer) nilOf(t types.Type, pos token.Pos) ast.Expr {
+	fn := l.generate("nil", fmt.Sprintf("() %[1]s { var v %[1]s; return v }", l.typeSource(t)), t)
+	x := &ast.CallExpr{Fun: ident(fn, pos), Lparen: pos, Rparen: pos}
 	l.setType(x, t)
 	return x
 }
@@ -121,33 +99,26 @@ func (l *lowerer) lowerDelete(n *ast.CallExpr) {
 	l.refuseTupleArgs(n, "delete")
 	key := &n.Args[len(n.Args)-1]
 	if tv := l.info.Types[*key]; tv.Value != nil {
-		if lit := l.typedLiteral(tv, n.Pos()); lit != nil {
-			*key = lit
-		}
+		*key = l.constantLiteral(tv.Type, tv.Value, n.Pos())
 	}
 	if m, ok := l.underlying(n.Args[0]).(*types.Map); ok {
 		l.typeNil(key, m.Key())
 	}
 }
 
-// lowerNew replaces new(value) by a call of a generated function.
+// lowerNew replaces new(value) by a call of a generated function. It does the same for an interface of the cell, which
+// yaegi would initialise with a value that is not nil.
 func (l *lowerer) lowerNew(cur *astutil.Cursor, n *ast.CallExpr) {
-	if tv := l.info.Types[n.Args[0]]; tv.IsType() {
-		return
+	t := l.info.TypeOf(n).(*types.Pointer).Elem()
+	switch {
+	case !l.info.Types[n.Args[0]].IsType():
+		text := l.typeSource(t)
+		param, start := exactParam(t, text)
+		l.callHelper(cur, n, l.generate("new", fmt.Sprintf("(%s) *%s { %sreturn &v }", param, text, start), t))
+	case l.isCellInterface(t):
+		n.Args = nil
+		l.callHelper(cur, n, l.generate("new", fmt.Sprintf("() *%[1]s { var v %[1]s; return &v }", l.typeSource(t)), t))
 	}
-	p, ok := l.info.TypeOf(n).(*types.Pointer)
-	if !ok {
-		return
-	}
-	text, ok := l.typeSource(p.Elem())
-	if !ok {
-		l.refuse(n.Pos(), "new of a value of this type", cannotRun)
-		return
-	}
-	name, h := helperName("new", text)
-	param, start := exactParam(p.Elem(), text)
-	l.addHelper(name, h, fmt.Sprintf("func %s(%s) *%s { %sreturn &v }", name, param, text, start))
-	l.callHelper(cur, n, name)
 }
 
 // lowerMake creates a one-directional channel by converting a bidirectional one.
@@ -161,12 +132,7 @@ func (l *lowerer) lowerMake(cur *astutil.Cursor, n *ast.CallExpr) {
 	if !ok || c.Dir() == types.SendRecv {
 		return
 	}
-	elem, ok1 := l.typeSource(c.Elem())
-	text, ok2 := l.typeSource(t)
-	if !ok1 || !ok2 {
-		l.refuse(n.Pos(), "a one-directional channel of this type", cannotRun)
-		return
-	}
+	elem, text := l.typeSource(c.Elem()), l.typeSource(t)
 	n.Args[0] = gosrc.MustParseExpr("chan ("+elem+")", n.Pos())
 	out := &ast.CallExpr{Fun: &ast.ParenExpr{X: gosrc.MustParseExpr(text, n.Pos())}, Lparen: n.Pos(), Args: []ast.Expr{n}, Rparen: n.Pos()}
 	l.setType(out, t)
@@ -175,13 +141,9 @@ func (l *lowerer) lowerMake(cur *astutil.Cursor, n *ast.CallExpr) {
 
 // lowerMakeSlice checks length and capacity first, to report the errors of Go.
 func (l *lowerer) lowerMakeSlice(cur *astutil.Cursor, n *ast.CallExpr, slice *types.Slice) {
-	text, ok := l.typeSource(l.info.TypeOf(n))
-	if !ok {
-		return
-	}
+	t := l.info.TypeOf(n)
 	size := types.SizesFor("gc", runtime.GOARCH).Sizeof(slice.Elem())
-	name, h := helperName("make", text)
-	l.addHelper(name, h, fmt.Sprintf("func %s(n, c int) %s { %s.CheckMake(n, c, %d); return make(%s, n, c) }", name, text, hostName, size, text))
+	name := l.generate("make", fmt.Sprintf("(n, c int) %[1]s { %[2]s.CheckMake(n, c, %[3]d); return make(%[1]s, n, c) }", l.typeSource(t), hostName, size), t)
 	pos := n.Pos()
 	out := &ast.CallExpr{Fun: ident(name, pos), Lparen: pos, Rparen: pos,
 		Args: []ast.Expr{callFunc("int", n.Args[1], pos), callFunc("int", n.Args[2], pos)}}
@@ -197,14 +159,7 @@ func (l *lowerer) lowerLen(cur *astutil.Cursor, n *ast.CallExpr) {
 	if !ok {
 		return
 	}
-	a, ok := p.Elem().Underlying().(*types.Array)
-	text, writes := l.typeSource(t)
-	if !ok || !writes {
-		return
-	}
-	name, h := helperName("len", text)
-	l.addHelper(name, h, fmt.Sprintf("func %s(%s) int { return %d }", name, text, a.Len()))
-	l.callHelper(cur, n, name)
+	l.callHelper(cur, n, l.generate("len", fmt.Sprintf("(%s) int { return %d }", l.typeSource(t), p.Elem().Underlying().(*types.Array).Len()), t))
 }
 
 // lowerPrint replaces the built-in print functions. They write to the cell's standard error and
@@ -225,7 +180,7 @@ func (l *lowerer) lowerPrint(cur *astutil.Cursor, n *ast.CallExpr, name string) 
 	cur.Replace(out)
 }
 
-// minMaxFunc returns the name of a generated function for min or max.
+// minMaxFunc returns a generated function for min or max.
 func (l *lowerer) minMaxFunc(name string, t types.Type, text string) string {
 	op := map[string]string{"min": "<", "max": ">"}[name]
 	code := fmt.Sprintf("(a, b %[1]s) %[1]s { if b %[2]s a { return b }; return a }", text, op)
@@ -233,7 +188,5 @@ func (l *lowerer) minMaxFunc(name string, t types.Type, text string) string {
 		code = fmt.Sprintf("(list ...%[1]s) %[1]s { a := list[0]; b := list[1]; if a != a { return a }; "+
 			"if b != b || b %[2]s a { return b }; if a == b { one := %[1]s(1); x := one / a; y := one / b; if y %[2]s x { return b } }; return a }", text, op)
 	}
-	fn, h := helperName(name, code)
-	l.addHelper(fn, h, "func "+fn+code)
-	return fn
+	return l.generate(name, code, t)
 }

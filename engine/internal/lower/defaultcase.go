@@ -38,16 +38,27 @@ func (l *lowerer) placeDefault(s *ast.SwitchStmt) {
 }
 
 func fallsThrough(clause ast.Stmt) bool {
-	for _, s := range slices.Backward(clause.(*ast.CaseClause).Body) {
-		for labeled, ok := s.(*ast.LabeledStmt); ok; labeled, ok = s.(*ast.LabeledStmt) {
-			s = labeled.Stmt
+	last := lastStmt(clause.(*ast.CaseClause).Body)
+	return last != nil && isFallthrough(*last)
+}
+
+// lastStmt returns the place of the last statement that is not empty, behind its labels. It returns nil if there is none.
+func lastStmt(list []ast.Stmt) (last *ast.Stmt) {
+	for i := range slices.Backward(list) {
+		last = &list[i]
+		for isLabeled(*last) {
+			last = &(*last).(*ast.LabeledStmt).Stmt
 		}
-		if _, empty := s.(*ast.EmptyStmt); !empty {
-			branch, ok := s.(*ast.BranchStmt)
-			return ok && branch.Tok == token.FALLTHROUGH
+		if _, empty := (*last).(*ast.EmptyStmt); !empty {
+			break
 		}
 	}
-	return false
+	return last
+}
+
+func isFallthrough(s ast.Stmt) bool {
+	branch, ok := s.(*ast.BranchStmt)
+	return ok && branch.Tok == token.FALLTHROUGH
 }
 
 // numberClauses replaces the value of a switch by the call of a function literal that tests the cases, and returns the

@@ -158,12 +158,12 @@ func (l *lowerer) doubtKeyParts(x *ast.Expr, key types.Type) {
 	if !hasEmptyPart(key) || len(l.declaredTypes()) == 0 {
 		return
 	}
-	text, writable := l.typeSource(key)
 	l.usesTags = true
-	if !writable {
+	if !l.isGlobal(key) {
 		l.unseenKeys = append(l.unseenKeys, l.place((*x).Pos()).Value)
 		return
 	}
+	text := l.typeSource(key)
 	if lit, ok := (*x).(*ast.CompositeLit); ok && lit.Type == nil {
 		lit.Type = gosrc.MustParseExpr(text, lit.Pos())
 	}

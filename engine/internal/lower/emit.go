@@ -22,9 +22,6 @@ const (
 	hostName = "__host"
 )
 
-// ioName is the local name of package io in generated code, if the namespace has none.
-const ioName = gosrc.Reserved + "io"
-
 func hostCall(name string, args ...ast.Expr) *ast.CallExpr {
 	return &ast.CallExpr{Fun: &ast.SelectorExpr{X: ast.NewIdent(hostName), Sel: ast.NewIdent(name)}, Args: args}
 }
@@ -63,7 +60,7 @@ func (se *sourceEmitter) emit() (u Unit, _ error) {
 	if err := se.specialize(); err != nil {
 		return Unit{}, err
 	}
-	lw := &lowerer{fset: se.Fset, info: se.Info, pkg: se.Pkg, isLoaded: func(name string) bool {
+	lw := &lowerer{fset: se.Fset, info: se.Info, pkg: se.Pkg, imports: se.Imports, isLoaded: func(name string) bool {
 		d := se.byName[name]
 		return d == nil || d.Reached // instances of generic types are always loaded
 	}}
@@ -138,8 +135,10 @@ func (se *sourceEmitter) importsOf(n ast.Node) map[string]string {
 			}
 		} else if m == hostName {
 			out[m] = HostPath
-		} else if m == ioName {
-			out[m] = "io"
+		} else if p := reservedPath(m); p != "" {
+			out[m] = p
+		} else if !token.IsIdentifier(m) { // generated source in the place of a name
+			maps.Copy(out, se.importsOf(gosrc.MustParseExpr(m, se.NoPos)))
 		} else if se.mono != nil && se.mono.extraImports[m] != "" {
 			out[m] = se.mono.extraImports[m]
 		}

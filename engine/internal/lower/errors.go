@@ -40,11 +40,11 @@ func (l *lowerer) errorsAs(n *ast.CallExpr) {
 		l.refuse(n.Args[1].Pos(), "errors.As for a struct", whyLost)
 		return
 	}
-	text, ok := l.typeSource(p.Elem())
-	if !ok {
+	if !l.isGlobal(p) {
 		l.refuse(n.Pos(), "errors.As for this type", cannotRun)
 		return
 	}
+	text := l.typeSource(p.Elem())
 	test := fmt.Sprintf("\tfound, ok := %s.(%s)\n\tif ok { *target = found; return true }\n", l.assertedOperand("e", p.Elem()), text)
 	l.omitTags(p) // a method As gets the target as it is
 	if l.isCellInterface(p.Elem()) {
@@ -108,11 +108,10 @@ func (l *lowerer) errorCases(method string, do func(result string) string) strin
 	var b strings.Builder
 	for _, t := range l.methodTypes() {
 		result := l.errorMethodResult(t, method)
-		text, ok := l.typeSource(t)
-		if _, isPtr := t.(*types.Pointer); !isPtr || result == "" || !ok {
+		if _, isPtr := t.(*types.Pointer); !isPtr || result == "" {
 			continue
 		}
-		fmt.Fprintf(&b, "\t{\n\tv, is := %s.(%s)\n\t_ = v\n\tif is {\n\t\t%s\n\t}\n\t}\n", l.assertedOperand("e", t), text, do(result))
+		fmt.Fprintf(&b, "\t{\n\tv, is := %s.(%s)\n\t_ = v\n\tif is {\n\t\t%s\n\t}\n\t}\n", l.assertedOperand("e", t), l.typeSource(t), do(result))
 	}
 	return b.String()
 }
@@ -153,8 +152,7 @@ func (l *lowerer) checkErrorTypes(n *ast.CallExpr) bool {
 		}
 		for _, m := range errorMethods {
 			if l.errorMethodResult(t, m) != "" {
-				text, _ := l.typeSource(t)
-				l.refuse(n.Pos(), "package errors with "+text+", whose method "+m+" is not one of a pointer", whyLost)
+				l.refuse(n.Pos(), "package errors with "+l.typeSource(t)+", whose method "+m+" is not one of a pointer", whyLost)
 				return false
 			}
 		}

@@ -10,6 +10,9 @@ import (
 
 // lowerExpr rewrites an expression after its children.
 func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
+	if n := cur.Node(); n != nil {
+		l.at = n.Pos()
+	}
 	switch n := cur.Node().(type) {
 	case *ast.CallExpr:
 		l.lowerCall(cur, n)
@@ -18,6 +21,9 @@ func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 	case *ast.AssignStmt:
 		if n.Tok == token.SHL_ASSIGN || n.Tok == token.SHR_ASSIGN {
 			l.checkShiftCount(&n.Rhs[0])
+		}
+		if n.Tok == token.QUO_ASSIGN {
+			l.hideZero(&n.Rhs[0])
 		}
 	case *ast.IncDecStmt:
 		l.lowerIncDec(cur, n)

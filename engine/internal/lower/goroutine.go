@@ -26,14 +26,15 @@ func (s *stmtLowerer) goStmt(x *ast.GoStmt) []ast.Stmt {
 	params := &ast.FieldList{Opening: pos, Closing: pos}
 	var args []ast.Expr
 	pass := func(e ast.Expr, t types.Type) ast.Expr {
-		text, ok := "", false
-		if t != nil {
-			text, ok = s.l.typeSource(types.Default(t))
+		if _, isTuple := t.(*types.Tuple); isTuple {
+			s.l.refuseDelayedResults(e.Pos())
+			return e
 		}
-		if !ok {
+		if t == nil {
 			s.l.refuse(e.Pos(), "a go statement with an operand of this type", "the engine yaegi does not support it: use a function literal")
 			return e
 		}
+		text := s.l.typeSource(types.Default(t))
 		p := s.l.newTemp(pos)
 		params.List = append(params.List, &ast.Field{Names: []*ast.Ident{p}, Type: gosrc.MustParseExpr(text, pos)})
 		args = append(args, e)
@@ -224,7 +225,7 @@ func (s *stmtLowerer) evaluateCallParts(c *ast.CallExpr) []ast.Stmt {
 		case tv.IsNil() || tv.IsType() || tv.Value != nil || lit:
 		default:
 			if t, ok := s.l.typeOf(a).(*types.Tuple); ok && t.Len() != 1 {
-				s.l.refuse(a.Pos(), "defer or go with a call whose arguments are the results of another call", "the engine yaegi does not support it: put them in variables")
+				s.l.refuseDelayedResults(a.Pos())
 			}
 			c.Args[i] = now(a)
 		}

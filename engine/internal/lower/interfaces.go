@@ -25,6 +25,7 @@ import (
 func (l *lowerer) copyIntoInterfaces(root ast.Node) {
 	l.unboxed, l.keptFormats = map[ast.Expr]bool{}, map[ast.Expr]string{}
 	ast.PreorderStack(root, nil, func(n ast.Node, around []ast.Node) bool {
+		l.at = n.Pos()
 		l.noteUnboxed(n)
 		switch n := n.(type) {
 		case *ast.AssignStmt:
@@ -97,11 +98,15 @@ func (l *lowerer) enclosingResults(around []ast.Node) []types.Type {
 }
 
 // resultTypes returns the result types of a signature, which may be nil.
-func resultTypes(sig *types.Signature) (list []types.Type) {
+func resultTypes(sig *types.Signature) []types.Type {
 	if sig == nil {
 		return nil
 	}
-	for v := range sig.Results().Variables() {
+	return tupleTypes(sig.Results())
+}
+
+func tupleTypes(t *types.Tuple) (list []types.Type) {
+	for v := range t.Variables() {
 		list = append(list, v.Type())
 	}
 	return list
@@ -260,59 +265,20 @@ func (l *lowerer) copyOperand(x *ast.Expr, to types.Type) {
 		*x = converted
 		return
 	}
-	if l.isFresh(*x) {
-		return
+	if !l.isFresh(*x) {
+		*x = l.copied(*x, from)
 	}
-	if copied, ok := l.copied(*x, from); ok {
-		*x = copied
-		return
-	}
-	l.copyLocal(x, from)
 }
 
-// copied returns an expression for a copy of x in new memory. It reports false if the type t of x cannot be written.
-func (l *lowerer) copied(x ast.Expr, t types.Type) (ast.Expr, bool) {
-	text, ok := l.typeSource(t)
-	if !ok {
-		return nil, false
-	}
+// copied returns an expression for a copy of x, whose type is t, in new memory.
+func (l *lowerer) copied(x ast.Expr, t types.Type) ast.Expr {
+	text := l.typeSource(t)
 	param, start := exactParam(t, text)
-	name, h := helperName("copy", param)
-	l.addHelper(name, h, fmt.Sprintf("func %s(%s) *%s { %sreturn &v }", name, param, text, start))
-	call := callFunc(name, x, x.Pos())
+	call := callFunc(l.generate("copy", fmt.Sprintf("(%s) *%s { %sreturn &v }", param, text, start), t), x, x.Pos())
 	l.setType(call, types.NewPointer(t))
 	out := &ast.StarExpr{Star: x.Pos(), X: call}
 	l.setType(out, t)
-	return out, true
-}
-
-// copyLocal replaces an operand x of a local type T by []T{x}[0], unless another declaration hides the name T.
-func (l *lowerer) copyLocal(x *ast.Expr, t types.Type) {
-	pos := (*x).Pos()
-	n, ok := withoutPointer(t).(*types.Named)
-	if !ok || l.isHidden(n.Obj()) {
-		return
-	}
-	text, _ := l.typeSource(t)
-	list := &ast.CompositeLit{Type: gosrc.MustParseExpr("[]"+text, pos), Lbrace: pos, Elts: []ast.Expr{*x}, Rbrace: pos}
-	*x = &ast.IndexExpr{X: list, Lbrack: pos, Index: &ast.BasicLit{Kind: token.INT, ValuePos: pos, Value: "0"}, Rbrack: pos}
-	l.setType(list, types.NewSlice(t))
-	l.setType(*x, t)
-}
-
-// isHidden reports whether an inner scope declares the name of a type again.
-func (l *lowerer) isHidden(name *types.TypeName) bool {
-	for id, o := range l.info.Defs {
-		if o == nil || o == types.Object(name) || id.Name != name.Name() {
-			continue
-		}
-		for scope := o.Parent(); scope != nil; scope = scope.Parent() {
-			if scope == name.Parent() {
-				return true
-			}
-		}
-	}
-	return false
+	return out
 }
 
 // toStandardInterface returns a call that converts a value of a cell's type to a standard interface. It reports false
@@ -327,22 +293,16 @@ func (l *lowerer) toStandardInterface(x ast.Expr, from, to types.Type) (ast.Expr
 	return call, true
 }
 
-// wrapperFunc returns the name of the generated function that toStandardInterface calls.
+// wrapperFunc returns the generated function that toStandardInterface calls.
 func (l *lowerer) wrapperFunc(from, to types.Type) (name string, ok bool) {
 	if !l.hasCellMethods(from) || !l.isStandardInterface(to) {
 		return "", false
 	}
-	fromText, fromOK := l.typeSource(from)
-	toText, toOK := l.typeSource(to)
-	if !fromOK || !toOK {
-		return "", false
-	}
-	code := wrapperSource(from, fromText, toText)
-	name, h := helperName("wrap", code)
+	fromText, toText := l.typeSource(from), l.typeSource(to)
+	wrap := l.generate("wrap", wrapperSource(from, fromText, toText), from)
 	param, start := exactParam(from, fromText)
-	l.addHelper(name, h, fmt.Sprintf("func %[1]s_%[2]s\nfunc %[1]s(%[3]s) %[4]s { %[5]sw := %[1]s_(v); %[6]s.Label(&w, v, %[7]q); return w }",
-		name, code, param, toText, start, hostName, l.typeName(from)))
-	return name, true
+	code := fmt.Sprintf("(%s) %s { %sw := %s(v); %s.Label(&w, v, %q); return w }", param, toText, start, wrap, hostName, l.typeName(from))
+	return l.generate("label", code, from), true
 }
 
 // converted returns a generated operand of type from as it must be assigned to the type to.
@@ -393,6 +353,9 @@ func (l *lowerer) convertResults(x *ast.Expr, targets []types.Type) {
 	if isDeclaredInterface(results.At(0).Type(), l.pkg) {
 		return // yaegi would convert all arguments of the function to that interface: see spreadResults
 	}
+	if !slices.ContainsFunc(targets, func(t types.Type) bool { return t != nil && types.IsInterface(t) }) {
+		return
+	}
 	var names, params, outputs []string
 	var converted []*types.Var
 	conversions := ""
@@ -408,21 +371,14 @@ func (l *lowerer) convertResults(x *ast.Expr, targets []types.Type) {
 		} else {
 			to = from
 		}
-		fromText, fromOK := l.typeSource(from)
-		toText, toOK := l.typeSource(to)
-		if !fromOK || !toOK {
-			return
-		}
-		names, params, outputs = append(names, output), append(params, v+" "+fromText), append(outputs, toText)
+		names, params, outputs = append(names, output), append(params, v+" "+l.typeSource(from)), append(outputs, l.typeSource(to))
 		converted = append(converted, types.NewParam(token.NoPos, l.pkg, "", to))
 	}
 	if conversions == "" {
 		return
 	}
 	code := fmt.Sprintf("(%s) (%s) { %sreturn %s }", strings.Join(params, ", "), strings.Join(outputs, ", "), conversions, strings.Join(names, ", "))
-	name, h := helperName("results", code)
-	l.addHelper(name, h, "func "+name+code)
-	*x = callFunc(name, ast.Unparen(*x), (*x).Pos())
+	*x = callFunc(l.generate("results", code, tupleTypes(results)...), ast.Unparen(*x), (*x).Pos())
 	l.setType(*x, types.NewTuple(converted...))
 }
 

@@ -6,8 +6,6 @@ import (
 	"go/types"
 
 	"golang.org/x/tools/go/ast/astutil"
-
-	"farm/engine/internal/gosrc"
 )
 
 // Yaegi makes two mistakes with the left operand of && and ||:
@@ -18,14 +16,43 @@ import (
 //
 // It makes neither mistake with a right operand. So this file replaces a left operand x by true && x.
 
-// guardLeftOperands rewrites the operators && and || under a node, also those that lowering has made.
-func (l *lowerer) guardLeftOperands(root ast.Node) {
+// guardConditions rewrites the operators && and || under a node, also those that lowering has made, and the conditions of
+// statements that cannot branch.
+func (l *lowerer) guardConditions(root ast.Node) {
 	astutil.Apply(root, nil, func(cur *astutil.Cursor) bool {
-		if b, ok := cur.Node().(*ast.BinaryExpr); ok && isLogical(b) && !branchesCorrectly(b.X) {
-			b.X = &ast.BinaryExpr{X: l.trueLike(b.X), OpPos: b.X.Pos(), Op: token.LAND, Y: b.X}
+		switch n := cur.Node().(type) {
+		case *ast.BinaryExpr:
+			if isLogical(n) && !branchesCorrectly(n.X) {
+				n.X = l.guarded(n.X)
+			}
+		case *ast.IfStmt:
+			l.guardCondition(&n.Cond)
+		case *ast.ForStmt:
+			l.guardCondition(&n.Cond)
+		case *ast.SwitchStmt:
+			for _, c := range n.Body.List {
+				if list := c.(*ast.CaseClause).List; n.Tag == nil && len(list) > 0 {
+					l.guardCondition(&list[0])
+				}
+			}
 		}
 		return true
 	})
+}
+
+func (l *lowerer) guardCondition(x *ast.Expr) {
+	switch n := ast.Unparen(*x).(type) {
+	case *ast.TypeAssertExpr:
+		*x = l.guarded(*x)
+	case *ast.CallExpr:
+		if l.info.Types[n.Fun].IsType() {
+			*x = l.guarded(*x)
+		}
+	}
+}
+
+func (l *lowerer) guarded(x ast.Expr) ast.Expr {
+	return &ast.BinaryExpr{X: l.trueLike(x), OpPos: x.Pos(), Op: token.LAND, Y: x}
 }
 
 // trueLike returns true in the type of x, because yaegi gives the result the type of the left operand.
@@ -35,11 +62,8 @@ func (l *lowerer) trueLike(x ast.Expr) ast.Expr {
 	if !ok {
 		return yes
 	}
-	text, writable := l.typeSource(named)
-	if !writable {
-		text = named.Obj().Name()
-	}
-	return &ast.CallExpr{Fun: gosrc.MustParseExpr(text, x.Pos()), Lparen: x.Pos(), Args: []ast.Expr{yes}, Rparen: x.Pos()}
+	l.at = x.Pos()
+	return callFunc(l.typeSource(named), yes, x.Pos())
 }
 
 func isLogical(b *ast.BinaryExpr) bool { return b.Op == token.LAND || b.Op == token.LOR }

@@ -19,6 +19,8 @@ type lowerer struct {
 	fset        *token.FileSet
 	info        *types.Info
 	pkg         *types.Package
+	imports     map[string]string // local name → path
+	at          token.Pos         // the place that is being lowered
 	err         error
 	temps       int                       // number of temporary variables so far
 	types       map[ast.Expr]types.Type   // types of generated expressions
@@ -52,7 +54,8 @@ func (l *lowerer) lowerDecl(n ast.Decl) error {
 	l.copyIntoInterfaces(n)
 	astutil.Apply(n, l.foldConstant, l.lowerExpr)
 	l.lowerStmts(n, captured)
-	l.guardLeftOperands(n)
+	l.guardConditions(n)
+	encloseLabels(n)
 	isolateFuncLits(n)
 	return l.err
 }
@@ -94,38 +97,6 @@ func assign(lhs, rhs ast.Expr) ast.Stmt {
 }
 
 func copyIdent(id *ast.Ident) *ast.Ident { return &ast.Ident{Name: id.Name, NamePos: id.NamePos} }
-
-// unnamedPackage stands for a package that lowered code does not import.
-const unnamedPackage = "?"
-
-// typeSource returns the source of a type in lowered code. ok is false if the type cannot be
-// written there.
-func (l *lowerer) typeSource(t types.Type) (text string, ok bool) {
-	ok = gosrc.CheckWritable(t, l.pkg) == nil
-	text = gosrc.TypeString(t, func(p *types.Package) string {
-		if p == l.pkg || p.Path() == "main" {
-			return ""
-		}
-		if n := l.packageName(p.Path()); n != "" {
-			return n
-		}
-		ok = false
-		return unnamedPackage
-	})
-	return text, ok
-}
-
-func (l *lowerer) packageName(path string) string {
-	for _, o := range l.info.Uses {
-		if p, is := o.(*types.PkgName); is && p.Imported().Path() == path {
-			return p.Name()
-		}
-	}
-	if path == "io" {
-		return ioName
-	}
-	return ""
-}
 
 // capturedVars returns the variables that function literals capture, and those whose address is
 // taken: a pointer keeps a variable alive after its iteration, too.

@@ -388,10 +388,10 @@ func (l *lowerer) keepFormatMethod(x ast.Expr, t types.Type) ast.Expr {
 // printedPointerFunc returns the name of a generated function that turns a pointer with a method Error or String into
 // an operand for fmt. It assigns the pointer to an interface with that method, because yaegi then always makes a box.
 func (l *lowerer) printedPointerFunc(t types.Type) (name string, ok bool) {
-	text, writable := l.typeSource(t)
-	if _, isPointer := t.(*types.Pointer); !isPointer || !writable {
+	if _, isPointer := t.(*types.Pointer); !isPointer || !l.isGlobal(t) { // a local type declares no methods
 		return "", false
 	}
+	text := l.typeSource(t)
 	for _, method := range []string{"Error", "String"} {
 		m := types.NewMethodSet(t).Lookup(l.pkg, method)
 		if m == nil || len(m.Index()) > 1 || !returnsText(m.Type().(*types.Signature)) {
@@ -497,14 +497,11 @@ func (l *lowerer) formatElements(a ast.Expr, t types.Type, v verb) ast.Expr {
 			method = ""
 		}
 	}
-	text, ok := "", false
-	if elem != nil {
-		text, ok = l.typeSource(t)
-	}
-	if method == "" || !ok || strings.IndexByte("vs", v.char) < 0 || v.sharp {
+	if method == "" || !l.isGlobal(t) || strings.IndexByte("vs", v.char) < 0 || v.sharp {
 		l.refuse(a.Pos(), "formatting this type", "the engine yaegi hides the methods of nested values: format the parts")
 		return a
 	}
+	text := l.typeSource(t)
 	h := gosrc.HashOf("strings", text, method)
 	fn := gosrc.Reserved + "strings_" + hex.EncodeToString(h[:5])
 	l.addHelper(fn, h, fmt.Sprintf("func %s(a %s) []string {\n\tvar out []string\n\tfor i := 0; i < len(a); i++ {\n\t\tout = append(out, a[i].%s())\n\t}\n\treturn out\n}", fn, text, method))

@@ -3,6 +3,7 @@ package lower
 import (
 	"fmt"
 	"go/ast"
+	"go/constant"
 	"go/token"
 	"go/types"
 
@@ -17,6 +18,8 @@ func (l *lowerer) lowerBinary(n *ast.BinaryExpr) {
 	case token.SHL, token.SHR:
 		l.typeShiftedConstant(n)
 		l.checkShiftCount(&n.Y)
+	case token.QUO:
+		l.hideZero(&n.Y)
 	case token.EQL, token.NEQ:
 		l.compareParts(n)
 		l.unifyOperandTypes(n)
@@ -45,20 +48,28 @@ func (l *lowerer) checkShiftCount(count *ast.Expr) {
 	l.setType(*count, types.Typ[types.Uint64])
 }
 
+// hideZero passes a divisor through a function if it is zero, because yaegi rejects that for floating-point numbers too.
+func (l *lowerer) hideZero(divisor *ast.Expr) {
+	lit, ok := ast.Unparen(*divisor).(*ast.BasicLit)
+	if !ok {
+		return
+	}
+	if t := l.typeOf(lit); t != nil && constant.Sign(constant.MakeFromLiteral(lit.Value, lit.Kind, 0)) == 0 {
+		*divisor = callFunc(l.identityFunc(t), lit, lit.Pos())
+		l.setType(*divisor, t)
+	}
+}
+
 // typeShiftedConstant writes the type of a shifted constant, because yaegi cannot infer it.
 func (l *lowerer) typeShiftedConstant(n *ast.BinaryExpr) {
 	lit, ok := ast.Unparen(n.X).(*ast.BasicLit)
-	t := l.info.TypeOf(n)
-	if !ok || t == nil || lit.Kind != token.INT {
+	if !ok {
 		return
 	}
-	if b, ok := t.Underlying().(*types.Basic); !ok || b.Info()&types.IsInteger == 0 {
-		return
-	}
-	if text, ok := l.typeSource(types.Default(t)); ok {
-		n.X = callFunc(text, lit, lit.Pos())
-		l.setType(n.X, t)
-	}
+	t := types.Default(l.typeOf(n))
+	value := constant.ToInt(constant.MakeFromLiteral(lit.Value, lit.Kind, 0))
+	n.X = callFunc(l.typeSource(t), &ast.BasicLit{Kind: token.INT, ValuePos: lit.Pos(), Value: value.ExactString()}, lit.Pos())
+	l.setType(n.X, t)
 }
 
 // unifyOperandTypes converts an operand of a comparison so that both have the same named type.
@@ -77,32 +88,32 @@ func (l *lowerer) unifyOperandTypes(n *ast.BinaryExpr) {
 	if types.IsInterface(x) || types.IsInterface(y) || x == types.Typ[types.UntypedNil] || y == types.Typ[types.UntypedNil] {
 		return
 	}
-	convert := func(e ast.Expr, t types.Type) ast.Expr {
-		text, ok := l.typeSource(t)
-		if !ok {
-			return e
-		}
-		c := &ast.CallExpr{Fun: &ast.ParenExpr{X: gosrc.MustParseExpr(text, e.Pos())}, Lparen: e.Pos(), Args: []ast.Expr{e}, Rparen: e.Pos()}
-		l.setType(c, t)
-		return c
-	}
 	switch a := x.Underlying().(type) {
 	case *types.Array:
 	case *types.Chan:
 		if a.Dir() == types.SendRecv {
-			n.X = convert(n.X, y)
+			n.X = l.convert(n.X, y)
 		} else {
-			n.Y = convert(n.Y, x)
+			n.Y = l.convert(n.Y, x)
 		}
 		return
 	default:
 		return
 	}
 	if _, named := x.(*types.Named); named {
-		n.Y = convert(n.Y, x)
+		n.Y = l.convert(n.Y, x)
 	} else {
-		n.X = convert(n.X, y)
+		n.X = l.convert(n.X, y)
 	}
+}
+
+// convert returns the conversion of an expression to a type.
+func (l *lowerer) convert(x ast.Expr, t types.Type) ast.Expr {
+	pos := x.Pos()
+	typ := &ast.ParenExpr{Lparen: pos, X: gosrc.MustParseExpr(l.typeSource(t), pos), Rparen: pos}
+	c := &ast.CallExpr{Fun: typ, Lparen: pos, Args: []ast.Expr{x}, Rparen: pos}
+	l.setType(c, t)
+	return c
 }
 
 // compareCallResults compares arrays and structs that calls return in a generated function, because
@@ -113,12 +124,10 @@ func (l *lowerer) compareCallResults(n *ast.BinaryExpr, t types.Type) {
 	default:
 		return
 	}
-	text, ok := l.typeSource(t)
-	if !ok || !containsCall(n.X) && !containsCall(n.Y) {
+	if !containsCall(n.X) && !containsCall(n.Y) {
 		return
 	}
-	name, h := helperName("same", text)
-	l.addHelper(name, h, fmt.Sprintf("func %s(a, b %s) bool { return a == b }", name, text))
+	name := l.generate("same", fmt.Sprintf("(a, b %s) bool { return a == b }", l.typeSource(t)), t)
 	pos := n.X.Pos()
 	same := &ast.CallExpr{Fun: ident(name, pos), Lparen: pos, Args: []ast.Expr{n.X, n.Y}, Rparen: pos}
 	l.setType(same, types.Typ[types.Bool])
@@ -146,12 +155,10 @@ func (l *lowerer) writeAddressOf(cur *astutil.Cursor, n *ast.CompositeLit) {
 	if !ok {
 		return
 	}
-	_, isStruct := p.Elem().Underlying().(*types.Struct)
-	text, writable := l.typeSource(p.Elem())
-	if isStruct || !writable {
+	if _, isStruct := p.Elem().Underlying().(*types.Struct); isStruct {
 		return
 	}
-	n.Type = gosrc.MustParseExpr(text, n.Pos())
+	n.Type = gosrc.MustParseExpr(l.typeSource(p.Elem()), n.Pos())
 	l.setType(n, p.Elem())
 	cur.Replace(&ast.UnaryExpr{OpPos: n.Pos(), Op: token.AND, X: n})
 }
@@ -165,10 +172,7 @@ func (l *lowerer) typeNilKey(n *ast.IndexExpr) {
 	if !ok || types.IsInterface(m.Key()) {
 		return
 	}
-	if text, ok := l.typeSource(m.Key()); ok {
-		n.Index = &ast.CallExpr{Fun: &ast.ParenExpr{X: gosrc.MustParseExpr(text, n.Pos())}, Lparen: n.Pos(), Args: []ast.Expr{n.Index}, Rparen: n.Pos()}
-		l.setType(n.Index, m.Key())
-	}
+	n.Index = l.convert(n.Index, m.Key())
 }
 
 // lowerInterfaceConversion converts a value to an interface by passing it to a generated function.
@@ -183,19 +187,9 @@ func (l *lowerer) lowerInterfaceConversion(cur *astutil.Cursor, n *ast.CallExpr)
 	if !selected && !needsWrapper {
 		return
 	}
-	if name, ok := l.conversionFunc(tv.Type); ok {
-		l.callHelper(cur, n, name)
+	if types.IsInterface(tv.Type) && !isEmpty(tv.Type) {
+		l.callHelper(cur, n, l.identityFunc(tv.Type))
 	}
-}
-
-// conversionFunc returns the name of a generated function that converts its argument to an interface with methods.
-func (l *lowerer) conversionFunc(t types.Type) (name string, ok bool) {
-	i, ok := t.Underlying().(*types.Interface)
-	text, writes := l.typeSource(t)
-	if !ok || !writes || i.NumMethods() == 0 {
-		return "", false
-	}
-	return l.identityFunc(text), true
 }
 
 // compareInHost lets the host compare the values of a standard interface. Yaegi wraps the values of the cell's types

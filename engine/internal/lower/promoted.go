@@ -29,8 +29,8 @@ func (l *lowerer) forwarders(name string) string {
 			receiver = "*" + name
 		}
 		sig := m.Obj().(*types.Func).Signature()
-		params, args, _ := l.paramList(sig)
-		results, _ := l.resultList(sig)
+		params, args := l.paramList(sig)
+		results := l.resultList(sig)
 		call := fmt.Sprintf("__r.%s%s(%s)", embeddedPath(o.Type(), m), m.Obj().Name(), args)
 		fmt.Fprintf(&b, "\nfunc (__r %s) %s(%s) %s { %s }", receiver, m.Obj().Name(), params, results, returning(sig, call))
 	}
@@ -95,8 +95,7 @@ func (l *lowerer) isForwarded(t types.Type, m *types.Selection) bool {
 	}
 	f := m.Obj().(*types.Func)
 	if f.Pkg() == l.pkg {
-		_, writable := l.typeSource(m.Type())
-		return writable && hidesMember(n, f.Name())
+		return hidesMember(n, f.Name())
 	}
 	mentionsPackage := false
 	gosrc.TypeString(m.Type(), func(p *types.Package) string {

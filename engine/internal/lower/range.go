@@ -46,7 +46,7 @@ func (s *stmtLowerer) rangeOver(x *ast.RangeStmt, t types.Type) []ast.Stmt {
 	case *types.Signature:
 		return s.rangeFunc(x, u)
 	}
-	if list := s.rangeChans(x, t); list != nil {
+	if list := s.rangeByKeys(x, t); list != nil {
 		return list
 	}
 	if b, ok := t.Underlying().(*types.Basic); ok && b.Info()&types.IsString != 0 && x.Key != nil && !allBlank([]ast.Expr{x.Key}) {
@@ -118,7 +118,7 @@ func (s *stmtLowerer) rangeAssign(x *ast.RangeStmt) []ast.Stmt {
 	x.Key, x.Value = into(x.Key), into(x.Value)
 	if len(both.Lhs) > 0 {
 		x.Tok = token.DEFINE
-		x.Body.List = append(s.evaluateOperandsFirst(both), x.Body.List...)
+		x.Body.List = append(s.assignOneByOne(both), x.Body.List...)
 	}
 	return []ast.Stmt{x}
 }
@@ -129,15 +129,11 @@ func (s *stmtLowerer) rangeInt(x *ast.RangeStmt, t types.Type) []ast.Stmt {
 	if key, ok := x.Key.(*ast.Ident); ok && x.Tok == token.DEFINE && s.l.info.Defs[key] != nil {
 		t = s.l.info.Defs[key].Type()
 	} else if x.Key != nil && x.Tok == token.ASSIGN {
-		if kt := s.l.typeOf(x.Key); kt != nil {
+		if kt := s.l.typeOf(x.Key); kt != nil && !types.IsInterface(kt) {
 			t = kt
 		}
 	}
-	text, ok := s.l.typeSource(types.Default(t))
-	if !ok {
-		s.l.refuse(pos, "range over an integer of this type", "the engine yaegi does not support it")
-		return []ast.Stmt{x}
-	}
+	t = types.Default(t)
 	n, i := s.l.newTemp(pos), s.l.newTemp(pos)
 	var head []ast.Stmt
 	if id, ok := x.Key.(*ast.Ident); x.Key != nil && !(ok && id.Name == "_") {
@@ -147,17 +143,14 @@ func (s *stmtLowerer) rangeInt(x *ast.RangeStmt, t types.Type) []ast.Stmt {
 			head = append(head, assign(x.Key, copyIdent(i)))
 		}
 	}
-	conv := func(e ast.Expr) ast.Expr {
-		return &ast.CallExpr{Fun: &ast.ParenExpr{X: gosrc.MustParseExpr(text, pos)}, Lparen: pos, Args: []ast.Expr{e}, Rparen: pos}
-	}
 	f := &ast.ForStmt{
 		For:  pos,
-		Init: define(i, conv(&ast.BasicLit{Kind: token.INT, Value: "0", ValuePos: pos})),
+		Init: define(i, s.l.convert(&ast.BasicLit{Kind: token.INT, Value: "0", ValuePos: pos}, t)),
 		Cond: &ast.BinaryExpr{X: copyIdent(i), OpPos: pos, Op: token.LSS, Y: copyIdent(n)},
 		Post: &ast.IncDecStmt{X: copyIdent(i), TokPos: pos, Tok: token.INC},
 		Body: &ast.BlockStmt{Lbrace: x.Body.Lbrace, List: append(head, x.Body.List...), Rbrace: x.Body.Rbrace},
 	}
-	return []ast.Stmt{define(n, conv(x.X)), f}
+	return []ast.Stmt{define(n, s.l.convert(x.X, t)), f}
 }
 
 // rangeString ranges over the start positions of a string's characters, because yaegi counts three
@@ -180,17 +173,16 @@ func (s *stmtLowerer) rangeString(x *ast.RangeStmt) []ast.Stmt {
 	return append(pre, x)
 }
 
-// rangeChans lowers a range over a collection of channels: it ranges over the keys only. Yaegi
-// would range over the channels themselves. It returns nil for other types.
-func (s *stmtLowerer) rangeChans(x *ast.RangeStmt, t types.Type) []ast.Stmt {
-	if p, ok := t.Underlying().(*types.Pointer); ok {
-		t = p.Elem()
-	}
-	c, ok := t.Underlying().(interface{ Elem() types.Type })
+// rangeByKeys ranges over the keys only if the elements are channels, or values of a list in an interface of the cell. Yaegi
+// would range over the channels themselves, and over a copy of the values. It returns nil for other types.
+func (s *stmtLowerer) rangeByKeys(x *ast.RangeStmt, t types.Type) []ast.Stmt {
+	c, ok := withoutPointer(t).Underlying().(interface{ Elem() types.Type })
 	if _, isChan := t.Underlying().(*types.Chan); !ok || isChan || x.Value == nil {
 		return nil
 	}
-	if _, isChan := c.Elem().Underlying().(*types.Chan); !isChan {
+	_, holdsChans := c.Elem().Underlying().(*types.Chan)
+	_, isMap := t.Underlying().(*types.Map)
+	if !holdsChans && (isMap || !s.l.isCellInterface(c.Elem())) {
 		return nil
 	}
 	all, k, v := s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos())
@@ -221,7 +213,7 @@ func (s *stmtLowerer) assignKeyAndValue(x *ast.RangeStmt, k, v *ast.Ident) []ast
 		}
 	}
 	if len(both.Lhs) > 0 {
-		head = append(head, s.evaluateOperandsFirst(both)...)
+		head = append(head, s.assignOneByOne(both)...)
 	}
 	return head
 }

@@ -32,11 +32,7 @@ func (s *stmtLowerer) rangeFunc(x *ast.RangeStmt, sig *types.Signature) []ast.St
 	params := &ast.FieldList{Opening: pos, Closing: pos}
 	var head []ast.Stmt
 	for i := range yield.Params().Len() {
-		text, ok := s.l.typeSource(yield.Params().At(i).Type())
-		if !ok {
-			s.l.refuse(pos, "range over this function", "the engine yaegi does not support it")
-			return []ast.Stmt{x}
-		}
+		text := s.l.typeSource(yield.Params().At(i).Type())
 		p := s.l.newTemp(pos)
 		params.List = append(params.List, &ast.Field{Names: []*ast.Ident{p}, Type: gosrc.MustParseExpr(text, pos)})
 		e := []ast.Expr{x.Key, x.Value}[i]
@@ -86,10 +82,7 @@ func (s *stmtLowerer) rewriteReturns(x *ast.RangeStmt) (*returnRewrite, bool) {
 	b := &returnRewrite{before: []ast.Stmt{define(returned, ident("false", pos))}}
 	var temps []*ast.Ident
 	for i := range s.sig.Results().Len() {
-		text, ok := s.l.typeSource(s.sig.Results().At(i).Type())
-		if !ok {
-			return nil, false
-		}
+		text := s.l.typeSource(s.sig.Results().At(i).Type())
 		t := s.l.newTemp(pos)
 		temps = append(temps, t)
 		v := declareVar(t, text, nil)

@@ -126,8 +126,8 @@ func (l *lowerer) refuseAssertionTarget(x ast.Expr) {
 
 // sharesTypeName reports whether the program has another type with the name of a local type.
 func (l *lowerer) sharesTypeName(n *types.TypeName) bool {
-	for id, o := range l.info.Defs {
-		if t, ok := o.(*types.TypeName); ok && id.Name == n.Name() && t != n {
+	for _, o := range l.info.Defs {
+		if t, ok := o.(*types.TypeName); ok && t.Name() == n.Name() && t != n {
 			return true
 		}
 	}

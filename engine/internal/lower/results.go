@@ -42,32 +42,49 @@ func (l *lowerer) separateArguments(n *ast.CallExpr) {
 		return
 	}
 	results := l.typeOf(n.Args[0]).(*types.Tuple)
-	if f := l.namedFunc(n.Fun); (f != nil && f.Pkg() != l.pkg) || !l.passesWrongly(results, sig) {
+	missesNil := sig.Variadic() && results.Len() == sig.Params().Len()-1 && !l.getsNilList(n.Fun)
+	if f := l.namedFunc(n.Fun); (f != nil && f.Pkg() != l.pkg) || (!missesNil && !l.passesWrongly(results, sig)) {
 		return
 	}
-	resultText, writable := l.resultList(sig)
-	if !writable || containsCall(n.Fun) || l.delayed[n] {
-		l.refuse(n.Pos(), "this call with the results of another call", "the engine yaegi does not support it: put them in variables")
+	if l.delayed[n] {
+		l.refuseDelayedResults(n.Pos())
 		return
 	}
 	pos, call := n.Pos(), *n
 	l.info.Types[&call] = l.info.Types[n]
+	var list []ast.Stmt
+	call.Fun = l.replaceCalls(call.Fun, func(x ast.Expr) ast.Expr {
+		name, use := l.checkedTemp(pos, l.typeOf(x))
+		list = append(list, define(name, x))
+		return use
+	})
 	all := &ast.AssignStmt{TokPos: pos, Tok: token.DEFINE, Rhs: n.Args}
 	call.Args = nil
 	for v := range results.Variables() {
-		name := l.newTemp(pos)
-		use := copyIdent(name)
-		l.info.Defs[name] = types.NewVar(pos, l.pkg, name.Name, v.Type())
-		l.info.Uses[use] = l.info.Defs[name]
+		name, use := l.checkedTemp(pos, v.Type())
 		all.Lhs, call.Args = append(all.Lhs, name), append(call.Args, use)
 	}
-	lit := gosrc.MustParseExpr("func() "+resultText+" {}", pos).(*ast.FuncLit)
-	lit.Body.List = []ast.Stmt{all, &ast.ExprStmt{X: &call}}
+	var last ast.Stmt = &ast.ExprStmt{X: &call}
 	if sig.Results().Len() > 0 {
-		lit.Body.List[1] = &ast.ReturnStmt{Return: pos, Results: []ast.Expr{&call}}
+		last = &ast.ReturnStmt{Return: pos, Results: []ast.Expr{&call}}
 	}
+	lit := gosrc.MustParseExpr("func() "+l.resultList(sig)+" {}", pos).(*ast.FuncLit)
+	lit.Body.List = append(list, all, last)
 	l.setType(lit, types.NewSignatureType(nil, nil, nil, nil, sig.Results(), false))
 	n.Fun, n.Args = lit, nil
+}
+
+// checkedTemp returns the definition and a use of a new variable, as the type checker would have recorded them.
+func (l *lowerer) checkedTemp(pos token.Pos, t types.Type) (name, use *ast.Ident) {
+	name = l.newTemp(pos)
+	use = copyIdent(name)
+	l.info.Defs[name] = types.NewVar(pos, l.pkg, name.Name, t)
+	l.info.Uses[use] = l.info.Defs[name]
+	return name, use
+}
+
+func (l *lowerer) refuseDelayedResults(pos token.Pos) {
+	l.refuse(pos, "defer or go with a call whose arguments are the results of another call", cannotRun+": put them in variables")
 }
 
 // convertsResults reports whether a return statement forwards several results to targets of other types.

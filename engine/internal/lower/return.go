@@ -4,43 +4,29 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
-	"maps"
-	"slices"
 
 	"farm/engine/internal/gosrc"
 )
 
 // zeroResults sets named results to zero. Yaegi stores them directly in the caller's destination,
 // which may contain an old value.
-func zeroResults(ft *ast.FuncType, sig *types.Signature) []ast.Stmt {
-	if sig == nil || ft.Results == nil {
+func (l *lowerer) zeroResults(ft *ast.FuncType) (list []ast.Stmt) {
+	if ft.Results == nil {
 		return nil
 	}
-	localNames := map[string]bool{} // names of parameters and results, which may hide names in a type
-	for _, list := range []*types.Tuple{sig.Params(), sig.Results()} {
-		for v := range list.Variables() {
-			localNames[v.Name()] = true
-		}
-	}
-	var out []ast.Stmt
 	for _, f := range ft.Results.List {
 		for _, id := range f.Names {
 			if id.Name == "_" {
 				continue
 			}
-			i := slices.IndexFunc(slices.Collect(sig.Results().Variables()), func(v *types.Var) bool { return v.Name() == id.Name })
-			if lit := zeroLiteral(sig.Results().At(i).Type(), id.Pos()); lit != nil {
-				out = append(out, assign(copyIdent(id), lit))
+			if lit := zeroLiteral(l.typeOf(id), id.Pos()); lit != nil {
+				list = append(list, assign(copyIdent(id), lit))
 				continue
 			}
-			typ := gosrc.CopyTree(f.Type, nil)
-			if slices.ContainsFunc(slices.Collect(maps.Keys(gosrc.Mentions(typ))), func(n string) bool { return localNames[n] }) {
-				continue
-			}
-			out = append(out, gosrc.VarToAssignments(&ast.ValueSpec{Names: []*ast.Ident{copyIdent(id)}, Type: typ})...)
+			list = append(list, gosrc.VarToAssignments(&ast.ValueSpec{Names: []*ast.Ident{copyIdent(id)}, Type: gosrc.CopyTree(f.Type, nil)})...)
 		}
 	}
-	return out
+	return list
 }
 
 // zeroLiteral returns the zero value of a type if a short literal exists, otherwise nil.

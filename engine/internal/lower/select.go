@@ -72,11 +72,7 @@ func (s *stmtLowerer) communication(pre *[]ast.Stmt, comm ast.Stmt) (ch, value, 
 		s.l.refuse(comm.Pos(), "a select with a channel of this type", cannotRun)
 		return none(), none(), none(), nil
 	}
-	text, writes := s.l.typeSource(t.Elem())
-	if !writes {
-		s.l.refuse(comm.Pos(), "a select with a channel of this type", cannotRun+": declare the type at top level")
-		return none(), none(), none(), nil
-	}
+	text := s.l.typeSource(t.Elem())
 	ch = s.evaluateNow(pre, from)
 	v := s.l.newTemp(comm.Pos())
 	if isSend {

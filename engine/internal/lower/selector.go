@@ -3,7 +3,6 @@ package lower
 import (
 	"fmt"
 	"go/ast"
-	"go/parser"
 	"go/token"
 	"go/types"
 	"strings"
@@ -13,9 +12,9 @@ import (
 	"farm/engine/internal/gosrc"
 )
 
-// writeEmbeddedFields writes the embedded fields on the path to a promoted field or method if the
-// name occurs more than once, because yaegi would choose the wrong one. It also writes them for a method value, which
-// binds the field, and for a call that would go through a generated method.
+// writeEmbeddedFields writes the embedded fields on the path to a promoted field, because yaegi also searches the fields
+// that are not embedded. For a method it writes them if the name occurs more than once, for a method value, which binds the
+// field, and for a call that would go through a generated method.
 func (l *lowerer) writeEmbeddedFields(cur *astutil.Cursor, n *ast.SelectorExpr) {
 	sel := l.info.Selections[n]
 	if sel == nil || sel.Kind() == types.MethodExpr {
@@ -46,11 +45,29 @@ func (l *lowerer) writeEmbeddedFields(cur *astutil.Cursor, n *ast.SelectorExpr) 
 		l.setType(x, t)
 	}
 	isMethod := sel.Kind() == types.MethodVal
-	isValue := isMethod && cur.Name() != "Fun" && canWritePath(sel.Recv(), sel)
+	isValue := !isMethod || cur.Name() != "Fun"
 	isForwarded := isMethod && l.isForwarded(sel.Recv(), sel)
-	if isValue || isForwarded || hidesMember(sel.Recv(), n.Sel.Name) {
+	switch {
+	case (isValue && canWritePath(sel.Recv(), sel)) || isForwarded || hidesMember(sel.Recv(), n.Sel.Name):
 		n.X = x
+	case !isMethod && hasInOtherField(sel):
+		l.refuse(n.Sel.Pos(), "the promoted field "+n.Sel.Name+", whose name another field of the struct contains", cannotRun+": give it another name")
 	}
+}
+
+// hasInOtherField reports whether a field that precedes the path to a promoted member has a member of the same name.
+func hasInOtherField(sel *types.Selection) bool {
+	t := sel.Recv()
+	for _, i := range sel.Index()[:len(sel.Index())-1] {
+		s := structOf(t)
+		for j := range i {
+			if o, _, _ := types.LookupFieldOrMethod(s.Field(j).Type(), true, sel.Obj().Pkg(), sel.Obj().Name()); o != nil {
+				return true
+			}
+		}
+		t = s.Field(i).Type()
+	}
+	return false
 }
 
 // hidesMember reports whether a type and its embedded fields contain several members with the given
@@ -97,35 +114,9 @@ func (l *lowerer) lowerMethodExpr(cur *astutil.Cursor, n *ast.SelectorExpr) {
 		return
 	}
 	sig := sel.Type().(*types.Signature)
-	var params, args []string
-	for i := range sig.Params().Len() {
-		t := sig.Params().At(i).Type()
-		text, ok := l.typeSource(t)
-		if !ok {
-			l.refuse(n.Pos(), "this method expression", "the engine yaegi does not support it")
-			return
-		}
-		p, a := fmt.Sprintf("__p%d", i), fmt.Sprintf("__p%d", i)
-		if sig.Variadic() && i == sig.Params().Len()-1 {
-			text, a = "..."+strings.TrimPrefix(text, "[]"), a+"..."
-		}
-		params, args = append(params, p+" "+text), append(args, a)
-	}
-	results, ok := l.resultList(sig)
-	if !ok {
-		l.refuse(n.Pos(), "this method expression", "the engine yaegi does not support it")
-		return
-	}
-	body := fmt.Sprintf("%s.%s(%s)", args[0], n.Sel.Name, strings.Join(args[1:], ", "))
-	if sig.Results().Len() > 0 {
-		body = "return " + body
-	}
-	x, err := parser.ParseExpr(fmt.Sprintf("func(%s) %s { %s }", strings.Join(params, ", "), results, body))
-	if err != nil {
-		l.refuse(n.Pos(), "this method expression", "the engine yaegi does not support it")
-		return
-	}
-	gosrc.SetPositions(x, n.Pos())
+	params, args := l.paramList(sig)
+	receiver, others, _ := strings.Cut(args, ", ")
+	x := forwardingLiteral(params, l.resultList(sig), receiver+"."+n.Sel.Name+"("+others+")", n.Pos())
 	l.setType(x, sig)
 	cur.Replace(x)
 }
@@ -145,15 +136,13 @@ func (l *lowerer) lowerMethodValue(cur *astutil.Cursor, n *ast.SelectorExpr) {
 		l.bindCompiled(cur, n, x, t)
 		return
 	}
-	recv, ok1 := l.typeSource(t)
-	fn, ok2 := l.typeSource(sel.Type())
 	sig := sel.Type().(*types.Signature)
-	if !ok1 || !ok2 || sig.Variadic() {
+	if sig.Variadic() {
 		l.refuse(n.Pos(), "this method value", "the engine yaegi does not support it: use a function literal")
 		return
 	}
-	params, args, _ := l.paramList(sig)
-	results, _ := l.resultList(sig)
+	recv, fn, results := l.typeSource(t), l.typeSource(sig), l.resultList(sig)
+	params, args := l.paramList(sig)
 	body := fmt.Sprintf("__r.%s(%s)", n.Sel.Name, args)
 	if sig.Results().Len() > 0 {
 		body = "return " + body
@@ -176,21 +165,16 @@ func (l *lowerer) bindCompiled(cur *astutil.Cursor, n *ast.SelectorExpr, x ast.E
 		return
 	}
 	if _, isPointer := t.Underlying().(*types.Pointer); !isPointer {
-		if copied, ok := l.copied(x, t); ok {
-			n.X = &ast.ParenExpr{Lparen: n.Pos(), X: copied, Rparen: n.Pos()}
+		if s, ok := t.Underlying().(*types.Struct); !ok || s.NumFields() > 0 { // binary.BigEndian needs no copy, and its type has no name
+			n.X = &ast.ParenExpr{Lparen: n.Pos(), X: l.copied(x, t), Rparen: n.Pos()}
 		}
 		return
 	}
 	sig := l.info.Selections[n].Type().(*types.Signature)
-	params, _, paramsOK := l.paramList(sig)
-	results, resultsOK := l.resultList(sig)
-	if !paramsOK || !resultsOK {
-		return
-	}
+	params, _ := l.paramList(sig)
+	results := l.resultList(sig)
 	code := fmt.Sprintf("(r interface{}) func(%[1]s) %[2]s { var f func(%[1]s) %[2]s; %[3]s.Bind(&f, r, %[4]q); return f }", params, results, hostName, n.Sel.Name)
-	name, h := helperName("bind", code)
-	l.addHelper(name, h, "func "+name+code)
-	out := callFunc(name, x, n.Pos())
+	out := callFunc(l.generate("bind", code), x, n.Pos())
 	l.setType(out, sig)
 	cur.Replace(out)
 }
@@ -218,50 +202,39 @@ func (l *lowerer) boundReceiver(n *ast.SelectorExpr, sel *types.Selection) (ast.
 	return n.X, t
 }
 
-// funcLiteralFor returns a function literal that calls a declared function, or the function itself
-// if its type cannot be written. Yaegi cannot call the result of a call that returns a declared
-// function.
+// funcLiteralFor returns a function literal that calls a declared function. Yaegi cannot call the result of a call that
+// returns a declared function.
 func (l *lowerer) funcLiteralFor(id *ast.Ident, sig *types.Signature) ast.Expr {
-	results, ok := l.resultList(sig)
-	if !ok || sig.Variadic() || sig.TypeParams() != nil {
-		return id
+	params, args := l.paramList(sig)
+	return forwardingLiteral(params, l.resultList(sig), id.Name+"("+args+")", id.Pos())
+}
+
+// forwardingLiteral returns a function literal that makes a call and returns its results.
+func forwardingLiteral(params, results, call string, pos token.Pos) ast.Expr {
+	if results != "()" {
+		call = "return " + call
 	}
-	params, args, ok := l.paramList(sig)
-	if !ok {
-		return id
-	}
-	body := fmt.Sprintf("%s(%s)", id.Name, args)
-	if sig.Results().Len() > 0 {
-		body = "return " + body
-	}
-	return gosrc.MustParseExpr(fmt.Sprintf("func(%s) %s { %s }", params, results, body), id.Pos())
+	return gosrc.MustParseExpr(fmt.Sprintf("func(%s) %s { %s }", params, results, call), pos)
 }
 
 // paramList returns the source of a signature's parameters, and of the arguments that pass them on.
-func (l *lowerer) paramList(sig *types.Signature) (params, args string, ok bool) {
+func (l *lowerer) paramList(sig *types.Signature) (params, args string) {
 	var declared, passed []string
 	for i := range sig.Params().Len() {
-		text, ok := l.typeSource(sig.Params().At(i).Type())
-		if !ok {
-			return "", "", false
-		}
+		text := l.typeSource(sig.Params().At(i).Type())
 		name, ellipsis := fmt.Sprintf("__p%d", i), ""
 		if sig.Variadic() && i == sig.Params().Len()-1 {
 			text, ellipsis = strings.TrimPrefix(text, "[]"), "..."
 		}
 		declared, passed = append(declared, name+" "+ellipsis+text), append(passed, name+ellipsis)
 	}
-	return strings.Join(declared, ", "), strings.Join(passed, ", "), true
+	return strings.Join(declared, ", "), strings.Join(passed, ", ")
 }
 
-func (l *lowerer) resultList(sig *types.Signature) (string, bool) {
+func (l *lowerer) resultList(sig *types.Signature) string {
 	var list []string
-	for i := range sig.Results().Len() {
-		t, ok := l.typeSource(sig.Results().At(i).Type())
-		if !ok {
-			return "", false
-		}
-		list = append(list, t)
+	for v := range sig.Results().Variables() {
+		list = append(list, l.typeSource(v.Type()))
 	}
-	return "(" + strings.Join(list, ", ") + ")", true
+	return "(" + strings.Join(list, ", ") + ")"
 }

@@ -5,8 +5,6 @@ import (
 	"go/constant"
 	"go/token"
 	"go/types"
-
-	"farm/engine/internal/gosrc"
 )
 
 // simplify replaces some constructs that yaegi executes wrongly by equivalent ones. It runs before
@@ -17,11 +15,15 @@ import (
 //   - When a method is called through an interface, yaegi passes the receiver in an unnamed
 //     parameter, and it has no memory for an unnamed variadic one. simplify names such parameters "_".
 //   - Yaegi misplaces a default clause that is not the last one: see defaultcase.go.
-//   - Lowered code uses true and false. simplify renames functions and variables that hide them.
+//   - Some names would hide those that generated code needs: see rename.go.
 func (l *lowerer) simplify(n ast.Node) {
 	ast.Inspect(n, func(n ast.Node) bool {
+		if n != nil {
+			l.at = n.Pos()
+		}
 		switch n := n.(type) {
 		case *ast.TypeSwitchStmt:
+			l.renameGuard(n)
 			fillSwitch(n.Body)
 			moveDefault(n.Body)
 		case *ast.DeferStmt:
@@ -54,7 +56,7 @@ func (l *lowerer) simplify(n ast.Node) {
 				}
 			}
 		case *ast.Ident:
-			l.renameBoolean(n)
+			l.rename(n)
 		case *ast.FuncDecl:
 			nameParams(n.Type.Params)
 		case *ast.FuncLit:
@@ -111,20 +113,6 @@ func (l *lowerer) mergeConditions(c *ast.CaseClause) {
 		l.setType(all, types.Typ[types.Bool])
 	}
 	c.List = []ast.Expr{all}
-}
-
-func (l *lowerer) renameBoolean(id *ast.Ident) {
-	if id.Name != "true" && id.Name != "false" {
-		return
-	}
-	switch o := l.info.ObjectOf(id).(type) {
-	case *types.Func, *types.Var:
-		if o.Parent() != nil { // fields and methods hide nothing
-			id.Name = gosrc.Reserved + id.Name
-		}
-	case *types.TypeName:
-		l.refuse(id.Pos(), "a type with the name "+id.Name, "the engine yaegi needs that name: choose another one")
-	}
 }
 
 func nameParams(params *ast.FieldList) {

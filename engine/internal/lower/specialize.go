@@ -440,7 +440,7 @@ func (m *specializer) packageName(p *types.Package) string {
 			return n
 		}
 	}
-	n := gosrc.Reserved + "p_" + strings.NewReplacer("/", "_", ".", "_").Replace(p.Path())
+	n := reservedName(p.Path())
 	m.extraImports[n] = p.Path()
 	return n
 }

@@ -55,7 +55,7 @@ func (s *stmtLowerer) funcBody(b *ast.BlockStmt, ft *ast.FuncType, sig *types.Si
 	if len(inner.gotos) > 0 {
 		s.l.renewLiterals(b)
 	}
-	b.List = slices.Concat(zeroResults(ft, sig), inner.list(b.List))
+	b.List = slices.Concat(s.l.zeroResults(ft), inner.list(b.List))
 }
 
 // findGotos returns the labels in the goto statements of a function, by name.
@@ -98,6 +98,7 @@ func (s *stmtLowerer) list(in []ast.Stmt) []ast.Stmt {
 }
 
 func (s *stmtLowerer) stmt(st ast.Stmt) []ast.Stmt {
+	s.l.at = st.Pos()
 	switch x := st.(type) {
 	case *ast.BlockStmt:
 		x.List = s.list(x.List)
@@ -167,6 +168,27 @@ func (s *stmtLowerer) labeledStmt(x *ast.LabeledStmt) []ast.Stmt {
 	}
 	x.Stmt = r[0]
 	return append([]ast.Stmt{x}, r[1:]...)
+}
+
+// encloseLabels puts the statements of a case into a block if one of them has a label. Yaegi finds labels only in blocks.
+func encloseLabels(root ast.Node) {
+	for n := range ast.Preorder(root) {
+		c, ok := n.(*ast.CaseClause)
+		if !ok || !slices.ContainsFunc(c.Body, isLabeled) {
+			continue
+		}
+		block := &ast.BlockStmt{Lbrace: c.Colon, List: c.Body, Rbrace: c.End()}
+		c.Body = []ast.Stmt{block}
+		if last := lastStmt(block.List); isFallthrough(*last) {
+			c.Body = append(c.Body, *last)
+			*last = &ast.BlockStmt{Lbrace: block.Rbrace, Rbrace: block.Rbrace}
+		}
+	}
+}
+
+func isLabeled(s ast.Stmt) bool {
+	_, ok := s.(*ast.LabeledStmt)
+	return ok
 }
 
 // liftInit puts the init statement of an if or switch in front of it if lowering turned it into

@@ -164,18 +164,18 @@ func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 	}
 	from := s.l.typeOf(value)
 	own, interfaces, standard := false, false, s.l.isStandardInterface(from)
-	writable := true
+	mentioned := []types.Type{from}
 	for _, c := range x.Body.List {
 		for _, e := range c.(*ast.CaseClause).List {
 			t := s.l.typeOf(e)
 			interfaces = interfaces || s.l.isCellInterface(t) || isEmpty(t)
 			own = own || interfaces || s.l.needsTag(t) || s.l.assertsToStandard(from, t)
-			_, ok := s.l.typeSource(t)
-			writable = writable && (ok || s.l.info.Types[e].IsNil())
+			if !s.isNil(e) {
+				mentioned = append(mentioned, t)
+			}
 		}
 	}
-	canFindCase := writable || interfaces || isEmpty(from)
-	if !own || !canFindCase {
+	if !own {
 		return nil
 	}
 	all := value
@@ -187,11 +187,6 @@ func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 		whole := s.l.newTemp(x.Pos())
 		pre = append(pre, define(whole, value))
 		all, value, from = copyIdent(whole), callFunc(s.l.operandFunc("Any"), copyIdent(whole), x.Pos()), anyType
-	}
-	source, ok := s.l.typeSource(from)
-	if !ok {
-		s.l.refuse(x.Pos(), "a type switch on this type", cannotRun)
-		return nil
 	}
 	t, k := s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos())
 	if !standard {
@@ -212,7 +207,7 @@ func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 		}
 		out.Body.List = append(out.Body.List, clause)
 	}
-	find := &ast.CallExpr{Fun: which.function(source, writable, x.Pos()), Lparen: x.Pos(), Args: []ast.Expr{copyIdent(t)}, Rparen: x.Pos()}
+	find := &ast.CallExpr{Fun: ident(which.function(mentioned), x.Pos()), Lparen: x.Pos(), Args: []ast.Expr{copyIdent(t)}, Rparen: x.Pos()}
 	return inBlock(append(pre, define(t, value), define(k, find)), out)
 }
 
@@ -246,7 +241,6 @@ type caseFinder struct {
 func (w *caseFinder) addCase(i int, list []ast.Expr) {
 	for _, e := range list {
 		t, ok := w.l.typeOf(e), fmt.Sprintf("__ok%d", w.tests.Len())
-		text, _ := w.l.typeSource(t)
 		switch {
 		case w.l.info.Types[e].IsNil():
 			w.nilCase = fmt.Sprintf("\tif __x == nil { return %d }\n", i)
@@ -256,20 +250,15 @@ func (w *caseFinder) addCase(i int, list []ast.Expr) {
 			fn, _ := w.l.assertFunc("is", w.from, t, e.Pos())
 			fmt.Fprintf(&w.tests, "\t_, %[1]s := %[2]s(__x)\n\tif %[1]s { return %[3]d }\n", ok, fn, i)
 		case w.l.needsTag(t):
-			fmt.Fprintf(&w.tests, "\t_, %[1]s := %[2]s.(%[3]s)\n\tif %[1]s { return %[4]d }\n", ok, w.l.assertedOperand("__x", t), text, i)
+			fmt.Fprintf(&w.tests, "\t_, %[1]s := %[2]s.(%[3]s)\n\tif %[1]s { return %[4]d }\n", ok, w.l.assertedOperand("__x", t), w.l.typeSource(t), i)
 		default: // yaegi accepts each type that is assignable
-			fmt.Fprintf(&w.tests, "\t%[1]sv, %[1]s := __x.(%[2]s)\n\tif %[1]s && %[3]s.SameType(__x, %[1]sv) { return %[4]d }\n", ok, text, hostName, i)
+			fmt.Fprintf(&w.tests, "\t%[1]sv, %[1]s := __x.(%[2]s)\n\tif %[1]s && %[3]s.SameType(__x, %[1]sv) { return %[4]d }\n", ok, w.l.typeSource(t), hostName, i)
 		}
 	}
 }
 
-// function returns the function. It is a literal if it mentions local types.
-func (w *caseFinder) function(source string, writable bool, pos token.Pos) ast.Expr {
-	code := fmt.Sprintf("(__x %s) int {\n%s%s\treturn -1\n}", source, w.nilCase, w.tests.String())
-	if !writable {
-		return gosrc.MustParseExpr("func"+code, pos)
-	}
-	name, h := helperName("which", code)
-	w.l.addHelper(name, h, "func "+name+code)
-	return ident(name, pos)
+// function returns the function. mentioned has the types of the value and the cases.
+func (w *caseFinder) function(mentioned []types.Type) string {
+	code := fmt.Sprintf("(__x %s) int {\n%s%s\treturn -1\n}", w.l.typeSource(w.from), w.nilCase, w.tests.String())
+	return w.l.generate("which", code, mentioned...)
 }

@@ -79,8 +79,8 @@ func (l *lowerer) tagFunc(t types.Type, unboxed bool) (name string, ok bool) {
 	if !l.needsTag(t) {
 		return "", false
 	}
-	text, writable := l.typeSource(t)
-	if _, isFunc := t.Underlying().(*types.Signature); isFunc && !writable {
+	global := l.isGlobal(t)
+	if _, isFunc := t.Underlying().(*types.Signature); isFunc && !global {
 		l.omitTags(t)
 		return "", false
 	}
@@ -94,13 +94,11 @@ func (l *lowerer) tagFunc(t types.Type, unboxed bool) (name string, ok bool) {
 		body = fmt.Sprintf("var i %s = v; var box interface{} = i; t := %s.TagBox(box, %q, %t, %t, %t)",
 			iface, hostName, l.typeName(t), hasTextMethod(t), declaresMethods(t), unboxed)
 	}
-	if writable {
-		param, start = exactParam(t, text)
+	if global {
+		param, start = exactParam(t, l.typeSource(t))
 	}
 	code := fmt.Sprintf("(%s) interface{} { %s%s; return t }", param, start, body)
-	name, h := helperName("tag", code)
-	l.addHelper(name, h, "func "+name+code)
-	return name, true
+	return l.generate("tag", code), true
 }
 
 // interpretedMethod returns the name of a method of t that yaegi has code for, or "".
@@ -309,9 +307,7 @@ func (l *lowerer) onlyFunc(t, from types.Type) string {
 		source = l.typeName(from)
 	}
 	code := fmt.Sprintf("(x interface{}) interface{} { v := %s.Only(x, %q, %q); return v }", hostName, l.typeName(t), source)
-	name, h := helperName("only", code)
-	l.addHelper(name, h, "func "+name+code)
-	return name
+	return l.generate("only", code)
 }
 
 // assertedOperand returns the source of the operand x for an assertion to the concrete type t with two results.

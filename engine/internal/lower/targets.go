@@ -10,33 +10,69 @@ import (
 )
 
 // Yaegi finds the memory of all targets of a multiple assignment before it assigns a value. In Go, a nil pointer or an
-// index out of range panics only after the earlier targets have their values.
+// index out of range panics only after the earlier targets have their values. Yaegi also reads maps and keys too late,
+// stores computed values too early, and converts no value. So most multiple assignments become several simple ones.
 
-// assignsBeforePanic reports whether a target after the first one can panic, unless the same expression is among the
-// values, as in a swap.
-func (s *stmtLowerer) assignsBeforePanic(x *ast.AssignStmt) bool {
-	if x.Tok != token.ASSIGN || len(x.Lhs) != len(x.Rhs) {
-		return false
-	}
-	return slices.ContainsFunc(x.Lhs[1:], func(target ast.Expr) bool {
+// isPlainAssignment reports whether yaegi is right about a multiple assignment, as for a swap of two elements.
+func (s *stmtLowerer) isPlainAssignment(x *ast.AssignStmt) bool {
+	for i, target := range x.Lhs {
 		isRead := slices.ContainsFunc(x.Rhs, func(r ast.Expr) bool { return types.ExprString(r) == types.ExprString(target) })
-		return s.mayPanic(target) && !isRead
-	})
+		panicsLate := i > 0 && s.mayPanic(target) && !isRead
+		if panicsLate || s.isMapElement(target) || containsCall(target) || !s.isPlainValue(x.Rhs[i], s.l.typeOf(target)) {
+			return false
+		}
+	}
+	return true
 }
 
-// mayPanic reports whether a target is an element of a list, or is reached through a pointer.
+// isPlainValue reports whether a value is a variable, a part of one or an operation, and needs no conversion to a type.
+func (s *stmtLowerer) isPlainValue(x ast.Expr, to types.Type) bool {
+	from := s.l.typeOf(x)
+	if from == nil || to == nil || !types.Identical(from, to) || types.IsInterface(to) {
+		return false
+	}
+	_, isFunc := to.Underlying().(*types.Signature)
+	return !isFunc && hasOnlyOperations(x) && !containsCall(x) && !receivesFromChan([]ast.Expr{x})
+}
+
+func (s *stmtLowerer) isMapElement(x ast.Expr) bool {
+	element, ok := ast.Unparen(x).(*ast.IndexExpr)
+	if !ok {
+		return false
+	}
+	_, isMap := s.l.underlying(element.X).(*types.Map)
+	return isMap
+}
+
+// assignOneByOne evaluates the operands of all targets and all values, and then assigns each in its own statement.
+func (s *stmtLowerer) assignOneByOne(x *ast.AssignStmt) []ast.Stmt {
+	if len(x.Lhs) == 1 {
+		return []ast.Stmt{x}
+	}
+	list := append(s.fixTargets(x), s.evaluateValues(x.Rhs)...)
+	for i, r := range x.Rhs {
+		list = append(list, assign(x.Lhs[i], r))
+	}
+	return list
+}
+
+// mayPanic reports whether a target is an element, or is reached through a pointer.
 func (s *stmtLowerer) mayPanic(target ast.Expr) bool {
 	switch x := ast.Unparen(target).(type) {
 	case *ast.StarExpr:
 		return true
 	case *ast.SelectorExpr:
-		sel := s.l.info.Selections[x]
-		return sel != nil && (sel.Indirect() || s.mayPanic(x.X))
+		_, isPointer := s.l.underlying(x.X).(*types.Pointer)
+		return isPointer || s.mayPanic(x.X)
 	case *ast.IndexExpr:
-		_, isMap := s.l.underlying(x.X).(*types.Map)
-		return !isMap
+		return true
 	}
 	return false
+}
+
+func (l *lowerer) isPackage(id *ast.Ident) bool {
+	_, ok := l.info.Uses[id].(*types.PkgName)
+	return ok
 }
 
 // fixTargets evaluates the pointers, slices, maps and indexes in the targets of an assignment, so that no assigned
@@ -44,6 +80,7 @@ func (s *stmtLowerer) mayPanic(target ast.Expr) bool {
 func (s *stmtLowerer) fixTargets(x *ast.AssignStmt) (pre []ast.Stmt) {
 	for i, target := range x.Lhs {
 		x.Lhs[i] = s.fixTarget(&pre, target)
+		s.l.setType(x.Lhs[i], s.l.typeOf(target))
 	}
 	return pre
 }
@@ -60,7 +97,7 @@ func (s *stmtLowerer) fixTarget(pre *[]ast.Stmt, target ast.Expr) ast.Expr {
 	case *ast.StarExpr:
 		return &ast.StarExpr{Star: x.Star, X: s.evaluateNow(pre, x.X)}
 	case *ast.SelectorExpr:
-		if s.l.info.Selections[x] == nil { // a variable of a package
+		if id, ok := x.X.(*ast.Ident); ok && s.l.isPackage(id) {
 			return target
 		}
 		return &ast.SelectorExpr{X: operand(x.X), Sel: x.Sel}
@@ -80,28 +117,31 @@ func (s *stmtLowerer) callInTargetFirst(x *ast.AssignStmt) (pre []ast.Stmt) {
 	if len(x.Lhs) > 1 || !valueActs {
 		return nil
 	}
-	astutil.Apply(x.Lhs[0], func(cur *astutil.Cursor) bool {
+	x.Lhs[0] = s.l.replaceCalls(x.Lhs[0], func(operand ast.Expr) ast.Expr {
+		t := s.evaluateNow(&pre, operand)
+		s.l.setType(t, s.l.typeOf(operand))
+		return t
+	})
+	return pre
+}
+
+// replaceCalls replaces the outermost calls, receive operations and logical operations of an expression, in their order.
+func (l *lowerer) replaceCalls(x ast.Expr, replace func(ast.Expr) ast.Expr) ast.Expr {
+	return astutil.Apply(x, func(cur *astutil.Cursor) bool {
+		acts := false
 		switch n := cur.Node().(type) {
 		case *ast.FuncLit:
 			return false
 		case *ast.BinaryExpr:
-			return !isLogical(n)
+			acts = isLogical(n) && containsCall(n)
 		case *ast.UnaryExpr:
-			if n.Op != token.ARROW {
-				return true
-			}
+			acts = n.Op == token.ARROW
 		case *ast.CallExpr:
-			if !s.l.info.Types[n.Fun].IsValue() {
-				return true
-			}
-		default:
-			return true
+			acts = l.info.Types[n.Fun].IsValue()
 		}
-		operand := cur.Node().(ast.Expr)
-		t := s.evaluateNow(&pre, operand)
-		s.l.setType(t, s.l.typeOf(operand))
-		cur.Replace(t)
-		return false
-	}, nil)
-	return pre
+		if acts {
+			cur.Replace(replace(cur.Node().(ast.Expr)))
+		}
+		return !acts
+	}, nil).(ast.Expr)
 }

@@ -26,21 +26,22 @@ func (l *lowerer) lowerVariadic(cur *astutil.Cursor, n *ast.CallExpr) {
 	if callee != nil && callee.Pkg() != l.pkg {
 		return
 	}
-	_, deferred := cur.Parent().(*ast.DeferStmt)
-	getsNil := callee != nil && callee.Signature().Recv() == nil && !deferred
-	omitsList := len(n.Args) == last && !slices.ContainsFunc(n.Args, l.hasSeveralResults)
-	if !n.Ellipsis.IsValid() && (getsNil || !omitsList) {
-		return
-	}
-	args, ok := l.convertArguments(n.Args[:last], sig)
-	if !ok {
-		return
-	}
 	if n.Ellipsis.IsValid() {
-		copy(n.Args, args)
-	} else if none := l.nilOf(list, n.Rparen); none != nil {
-		n.Args, n.Ellipsis = append(args, none), n.Rparen
+		l.convertArguments(n.Args[:last], sig)
+		return
 	}
+	_, deferred := cur.Parent().(*ast.DeferStmt)
+	omitsList := len(n.Args) == last && !slices.ContainsFunc(n.Args, l.hasSeveralResults) // see separateArguments
+	if omitsList && (deferred || !l.getsNilList(n.Fun)) {
+		l.convertArguments(n.Args, sig)
+		n.Args, n.Ellipsis = append(n.Args, l.nilOf(list, n.Rparen)), n.Rparen
+	}
+}
+
+// getsNilList reports whether yaegi gives a function nil if a call has no variadic arguments.
+func (l *lowerer) getsNilList(fun ast.Expr) bool {
+	f := l.namedFunc(fun)
+	return f != nil && f.Signature().Recv() == nil
 }
 
 // namedFunc returns the function or method that an expression names, or nil.
@@ -59,31 +60,21 @@ func (l *lowerer) hasSeveralResults(x ast.Expr) bool {
 	return ok
 }
 
-// convertArguments returns the first arguments of a call with explicit conversions to interfaces and function values.
-// It reports false if one of these types cannot be written.
-func (l *lowerer) convertArguments(args []ast.Expr, sig *types.Signature) ([]ast.Expr, bool) {
-	args = slices.Clone(args)
+// convertArguments converts the first arguments of a call explicitly to interfaces and function values.
+func (l *lowerer) convertArguments(args []ast.Expr, sig *types.Signature) {
 	for i, a := range args {
 		to, from := sig.Params().At(i).Type(), l.typeOf(a)
 		entersInterface := types.IsInterface(to) && from != nil && !types.Identical(from, to) && !l.info.Types[a].IsNil()
-		if !entersInterface && l.namedFunc(a) == nil {
-			continue
+		if entersInterface || l.namedFunc(a) != nil {
+			args[i] = callFunc(l.identityFunc(to), a, a.Pos())
+			l.setType(args[i], to)
 		}
-		text, ok := l.typeSource(to)
-		if !ok {
-			return nil, false
-		}
-		args[i] = callFunc(l.identityFunc(text), a, a.Pos())
-		l.setType(args[i], to)
 	}
-	return args, true
 }
 
-// identityFunc returns the name of a generated function that returns its argument as a value of a type.
-func (l *lowerer) identityFunc(typeText string) string {
-	name, h := helperName("as", typeText)
-	l.addHelper(name, h, fmt.Sprintf("func %s(v %s) %[2]s { return v }", name, typeText))
-	return name
+// identityFunc returns a generated function that returns its argument as a value of a type.
+func (l *lowerer) identityFunc(t types.Type) string {
+	return l.generate("as", fmt.Sprintf("(v %[1]s) %[1]s { return v }", l.typeSource(t)), t)
 }
 
 // deferWithList rewrites a deferred call with "...", because yaegi would pass the list as one argument. It returns the

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"go/ast"
 	"go/types"
-	"maps"
 	"slices"
 
 	"farm/engine/internal/gosrc"
@@ -29,21 +28,6 @@ func losesSigns(sig *types.Signature) bool {
 	return slices.ContainsFunc(slices.Collect(sig.Params().Variables()), func(v *types.Var) bool { return holdsFloat(v.Type()) })
 }
 
-// hasExactFunc reports whether a function has a second one. That needs types whose names no parameter or result hides.
-func (l *lowerer) hasExactFunc(sig *types.Signature) bool {
-	_, ok := l.typeSource(sig)
-	if !ok || sig.Recv() != nil || !losesSigns(sig) {
-		return false
-	}
-	mentioned := map[string]bool{}
-	for v := range sig.Params().Variables() {
-		text, _ := l.typeSource(v.Type())
-		maps.Copy(mentioned, mentionsInType(text))
-	}
-	names := slices.AppendSeq(slices.Collect(sig.Params().Variables()), sig.Results().Variables())
-	return !slices.ContainsFunc(names, func(v *types.Var) bool { return mentioned[v.Name()] })
-}
-
 // moveToExactFunc turns a lowered function into its second function, and returns the source of the first. It returns ""
 // for other declarations.
 func (l *lowerer) moveToExactFunc(decl ast.Decl) string {
@@ -52,7 +36,7 @@ func (l *lowerer) moveToExactFunc(decl ast.Decl) string {
 		return ""
 	}
 	f, ok := l.info.Defs[n.Name].(*types.Func)
-	if !ok || !l.hasExactFunc(f.Signature()) {
+	if !ok || f.Signature().Recv() != nil || !losesSigns(f.Signature()) {
 		return ""
 	}
 	sig, name, pos := f.Signature(), n.Name.Name, n.Body.Lbrace
@@ -73,36 +57,25 @@ func (l *lowerer) moveToExactFunc(decl ast.Decl) string {
 	}
 	n.Name, n.Type.Params.List = ident(exactPrefix+name, n.Name.Pos()), fields
 	n.Body.List = append(start, n.Body.List...)
-	params, args, _ := l.paramList(sig)
-	results, _ := l.resultList(sig)
-	return fmt.Sprintf("\nfunc %s(%s) %s { %s }", name, params, results, returning(sig, n.Name.Name+"("+args+")"))
+	params, args := l.paramList(sig)
+	return fmt.Sprintf("\nfunc %s(%s) %s { %s }", name, params, l.resultList(sig), returning(sig, n.Name.Name+"("+args+")"))
 }
 
 // keepNegativeZero rewrites the call of a declared function so that its arguments keep their signs.
 func (l *lowerer) keepNegativeZero(n *ast.CallExpr, id *ast.Ident, sig *types.Signature, deferred bool) {
-	text, ok := l.typeSource(sig)
-	if !ok || !losesSigns(sig) {
+	if !losesSigns(sig) {
 		return
 	}
-	pos := n.Pos()
-	convert := func(text string, x ast.Expr) ast.Expr {
-		typ := &ast.ParenExpr{Lparen: pos, X: gosrc.MustParseExpr(text, pos), Rparen: pos}
-		return &ast.CallExpr{Fun: typ, Lparen: pos, Args: []ast.Expr{x}, Rparen: pos}
-	}
-	_, spreads := l.typeOf(n.Args[0]).(*types.Tuple)
-	if spreads || !l.hasExactFunc(sig) {
+	if slices.ContainsFunc(n.Args, l.hasSeveralResults) {
 		if !deferred { // yaegi defers a function value
-			n.Fun = convert(text, n.Fun)
-			l.setType(n.Fun, sig)
+			n.Fun = l.convert(n.Fun, sig)
 		}
 		return
 	}
 	id.Name = exactPrefix + id.Name
 	for i, a := range n.Args {
 		if losesSign(sig, i) && (l.isConstant(a) || l.types[a] != nil) { // the type of a constant may be gone
-			text, _ := l.typeSource(sig.Params().At(i).Type())
-			n.Args[i] = convert(text, a)
-			l.setType(n.Args[i], sig.Params().At(i).Type())
+			n.Args[i] = l.convert(a, sig.Params().At(i).Type())
 		}
 	}
 }
