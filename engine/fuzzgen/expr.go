@@ -1,27 +1,32 @@
 package fuzzgen
 
-import (
-	"fmt"
-	"strings"
-)
+import "fmt"
 
-// expr returns a non-constant expression of the given type, with at most d nested expressions.
+// expr returns a non-constant expression of exactly the given type, with at most d nested expressions. It is a primary
+// expression, so that any operator can apply to it.
 func (g *generator) expr(t *goType, d int) string {
-	if d <= 0 || g.oneIn(4) {
+	if g.tracing && t.isGlobal() && g.oneIn(4) {
+		return fmt.Sprintf("tr[%s](%d, %s)", t.text, g.nextTag(), g.value(t, d-1))
+	}
+	if d <= 0 || g.oneIn(3) {
 		return g.leaf(t)
 	}
-	if g.oneIn(6) {
+	if g.oneIn(4) {
 		if s := g.indirect(t, d); s != "" {
 			return s
 		}
 	}
-	switch t.kind {
-	case kInt:
+	switch {
+	case t.kind == kInt:
 		return g.intExpr(t, d)
-	case kFloat:
+	case t.kind == kFloat:
 		return g.floatExpr(t, d)
+	case t.base != nil && (t.isSimple() || g.oneIn(2)):
+		return t.convert(g.expr(t.base, d))
+	}
+	switch t.kind {
 	case kComplex:
-		return fmt.Sprintf("(%s %s %s)", g.expr(t, d-1), pick(g.choices, "+", "-", "*"), g.expr(t, d-1))
+		return g.binary(t, d, "+", "-", "*")
 	case kString:
 		return g.stringExpr(d)
 	case kBool:
@@ -34,369 +39,245 @@ func (g *generator) expr(t *goType, d int) string {
 	return g.leaf(t)
 }
 
-// varExprs lists the expressions of the given type that consist of a variable, field or element.
-func (g *generator) varExprs(t *goType, settable bool) (list []string) {
-	for _, v := range g.vars {
-		if g.isolated && !strings.HasPrefix(v.name, "g") || settable && !v.assignable {
-			continue
-		}
-		if v.typ.text == t.text {
-			list = append(list, v.name)
-		}
-		switch v.typ.kind {
-		case kStruct:
-			for _, f := range v.typ.fields {
-				if f.typ.text == t.text {
-					list = append(list, v.name+"."+f.name)
-				}
-			}
-		case kPointer:
-			for _, f := range v.typ.elem.fields {
-				if f.typ.text == t.text && g.mayPanic() {
-					list = append(list, v.name+"."+f.name)
-				}
-			}
-		case kArray:
-			if v.typ.elem.text == t.text {
-				list = append(list, fmt.Sprintf("%s[id(%d)]", v.name, g.intN(v.typ.n)))
-			}
-		case kSlice:
-			if v.typ.elem.text == t.text && g.mayPanic() {
-				list = append(list, fmt.Sprintf("%s[id(%d)]", v.name, g.intN(4)))
-			}
-		case kMap:
-			if v.typ.elem.text == t.text && !settable {
-				list = append(list, v.name+"["+g.mapKey(v.typ.key)+"]")
-			}
-		}
+// binary returns an operation on two operands of a simple type. One of them may be constant.
+func (g *generator) binary(t *goType, d int, operators ...string) string {
+	x, op := g.expr(t, d-1), pick(g.choices, operators...)
+	switch g.intN(6) {
+	case 0:
+		return fmt.Sprintf("(%s %s (%s))", x, op, g.untyped(t))
+	case 1:
+		return fmt.Sprintf("(%s %s %s)", x, op, g.constant(t))
+	case 2:
+		return fmt.Sprintf("(%s %s %s)", g.constant(t), op, x)
 	}
-	return list
+	return fmt.Sprintf("(%s %s %s)", x, op, g.expr(t, d-1))
 }
 
-// mapKey returns a map key that contains no variables.
-func (g *generator) mapKey(t *goType) string {
-	if t.kind == kStruct {
-		return t.text + "{}"
-	}
-	return "id(" + g.constant(t) + ")"
-}
-
-// maxLeafDepth limits how deeply leaf expressions can be nested.
-const maxLeafDepth = 6
-
-func (g *generator) leaf(t *goType) string {
-	g.leafDepth++
-	if g.leafDepth > maxLeafDepth {
-		g.leafDepth--
-		return g.smallestValue(t)
-	}
-	defer func() { g.leafDepth-- }()
-	if list := g.varExprs(t, false); len(list) > 0 && !g.oneIn(4) {
-		return pick(g.choices, list...)
-	}
-	switch t.kind {
-	case kInt, kFloat, kString, kBool, kComplex:
-		return "id(" + g.constant(t) + ")"
-	case kPointer:
-		if g.oneIn(4) {
-			return "(" + t.text + ")(nil)"
+// indirect returns an expression that obtains its value through a call, an element or a type assertion, or "".
+func (g *generator) indirect(t *goType, d int) string {
+	switch g.intN(12) {
+	case 0:
+		if !t.isInterface() || g.mayPanic() {
+			return fmt.Sprintf("any(%s).(%s)", bare(g.expr(t, d-1)), t.text)
 		}
-		return "&" + g.literal(t.elem, 1)
-	case kFunc:
-		return g.closure(t, false)
-	case kAny:
-		if g.oneIn(6) {
-			return "any(nil)"
+	case 8, 9:
+		if t.isGlobal() {
+			param := pick(g.choices, t, g.typeWith(1, (*goType).isGlobal))
+			return fmt.Sprintf("%s(%s)", g.pureFunc(funcOf(t, param)), g.value(param, d-1))
 		}
-		return "any(" + g.expr(g.anyType(1), 1) + ")"
-	case kIface:
-		s := pick(g.choices, g.structs...)
-		if s.ptrReceiver || g.oneIn(3) {
-			return t.text + "(&" + g.literal(s, 1) + ")"
+	case 10:
+		return t.convert(g.expr(t, d-1))
+	case 1:
+		return fmt.Sprintf("func() %s { return %s }()", t.text, g.value(t, d-1))
+	case 2, 3:
+		returnsT := func(p place) bool { return p.typ.kind == kFunc && p.typ.elem.text == t.text }
+		if !g.guarding || g.inFuncLit {
+			break
 		}
-		return t.text + "(" + g.literal(s, 1) + ")"
-	case kSlice, kMap:
-		if g.oneIn(5) {
-			return t.text + "(nil)"
+		if f, ok := g.findPlace(returnsT); ok {
+			g.require(f.text + " != nil")
+			return fmt.Sprintf("%s(%s)", f.text, g.values(f.typ.params, d-1))
 		}
-	}
-	return g.literal(t, 1)
-}
-
-// smallestValue returns a value that contains no other expressions.
-func (g *generator) smallestValue(t *goType) string {
-	switch t.kind {
-	case kInt, kFloat, kString, kBool, kComplex:
-		return "id(" + g.constant(t) + ")"
-	case kPointer, kAny, kIface, kSlice, kMap:
-		return "(" + t.text + ")(nil)"
-	case kFunc:
-		return fmt.Sprintf("func(%s) %s { return %s }", blankParams(t.params), t.elem.text, g.smallestValue(t.elem))
-	}
-	return t.text + "{}"
-}
-
-func (g *generator) constant(t *goType) string {
-	switch t.kind {
-	case kInt:
-		v := int64(pick(g.choices, 0, 1, 2, 3, 5, 7, 10, 63, 100, 127))
-		switch {
-		case g.oneIn(6) && t.signed:
-			v = -v
-		case g.oneIn(12) && t.signed:
-			v = -1 << (t.bits - 1)
-		case g.oneIn(12) && t.bits < 64:
-			v = 1<<t.bits - 1
-			if t.signed {
-				v = 1<<(t.bits-1) - 1
-			}
-		case g.oneIn(12):
-			v = 1<<(t.bits-2) + 1
-		}
-		return fmt.Sprintf("%s(%d)", t.text, v)
-	case kFloat:
-		return t.text + "(" + pick(g.choices, "0", "1", "0.5", "-2.25", "1e10", "3", "1e-3", "16777217", "0.1") + ")"
-	case kComplex:
-		return pick(g.choices, "(1 + 2i)", "(0.5 - 1i)", "(3 + 0i)")
-	case kBool:
-		return pick(g.choices, "true", "false")
-	}
-	return pick(g.choices, `""`, `"a"`, `"bc"`, `"héllo"`, `"x\xffy"`, `"0123456789"`, `"日本"`)
-}
-
-// literal returns a composite literal.
-func (g *generator) literal(t *goType, d int) string {
-	var parts []string
-	switch t.kind {
-	case kStruct:
-		for _, f := range t.fields {
-			if !g.oneIn(4) {
-				parts = append(parts, f.name+": "+g.expr(f.typ, d-1))
-			}
-		}
-	case kArray:
-		for range g.intN(t.n + 1) {
-			parts = append(parts, g.expr(t.elem, d-1))
-		}
-	case kSlice:
-		for range g.intN(5) {
-			parts = append(parts, g.expr(t.elem, d-1))
-		}
-	case kMap:
-		for range g.intN(4) {
-			parts = append(parts, g.expr(t.key, d-1)+": "+g.expr(t.elem, d-1))
+	case 4:
+		return g.literal(arrayOf(2, t), d) + pick(g.choices, "[0]", "[1]")
+	case 5:
+		return g.literal(mapOf(tInt, t), d) + pick(g.choices, "[0]", "[1]")
+	case 6, 7:
+		if t.setter != nil {
+			return fmt.Sprintf("%s.With(%s)", g.expr(t, d-1), g.value(t.setter, d-1))
 		}
 	default:
-		return g.leaf(t)
-	}
-	return t.text + "{" + strings.Join(parts, ", ") + "}"
-}
-
-// closure returns a function literal. If changes is true, it may modify captured variables.
-func (g *generator) closure(t *goType, changes bool) string {
-	n, inside := len(g.vars), g.inFuncLit
-	defer func() { g.vars, g.inFuncLit = g.vars[:n], inside }()
-	g.inFuncLit = true
-	var list []string
-	for _, p := range t.params {
-		name := g.newName("g")
-		list = append(list, name+" "+p.text)
-		g.vars = append(g.vars, variable{name, p, true})
-	}
-	body := ""
-	if changes {
-		g.panicAllowed = false
-		body = g.assignment() + "; "
-	}
-	body += "return " + g.expr(t.elem, 2)
-	return fmt.Sprintf("func(%s) %s { %s }", strings.Join(list, ", "), t.elem.text, body)
-}
-
-// indirect returns an expression that obtains its value through a call, a type assertion or a
-// generic function.
-func (g *generator) indirect(t *goType, d int) string {
-	switch g.intN(8) {
-	case 0:
-		return fmt.Sprintf("choose(%s, %s, %s)", g.expr(tBool, d-1), g.expr(t, d-1), g.expr(t, d-1))
-	case 1:
-		return fmt.Sprintf("any(%s).(%s)", g.expr(t, d-1), t.text)
-	case 2:
-		return fmt.Sprintf("at(%s, %s)", g.expr(sliceOf(t), d-1), g.expr(tInt, d-1))
-	case 3:
-		return fmt.Sprintf("func() %s { x, ok := any(%s).(%s); _ = ok; return x }()", t.text, g.expr(g.anyType(1), d-1), t.text)
-	case 4, 5:
-		for _, v := range g.vars {
-			if v.typ.kind == kFunc && v.typ.elem.text == t.text && !g.isolated && !g.inFuncLit {
-				return fmt.Sprintf("choose(%s != nil, %s, func(%s) %s { return %s })(%s)", v.name, v.name, blankParams(v.typ.params), t.text, g.leaf(t), g.args(v.typ.params, d-1))
-			}
+		if t.isGlobal() {
+			return g.genericCall(t, d)
 		}
-	case 6:
-		return fmt.Sprintf("func() (zz %s) { defer func() { if recover() != nil { zz = %s } }(); zz = %s; return zz }()", t.text, g.leaf(t), g.expr(t, d-1))
-	case 7:
-		return fmt.Sprintf("(&stack[%s]{}).push(%s).push(%s).items[id(%d)]", t.text, g.expr(t, d-1), g.expr(t, d-1), g.intN(2))
 	}
 	return ""
 }
 
-func blankParams(params []*goType) string {
-	var list []string
-	for _, p := range params {
-		list = append(list, "_ "+p.text)
+func (g *generator) genericCall(t *goType, d int) string {
+	switch g.intN(3) {
+	case 0:
+		return fmt.Sprintf("choose[%s](%s)", t.text, g.values([]*goType{tBool, t, t}, d-1))
+	case 1:
+		return fmt.Sprintf("at(%s, %s)", g.expr(sliceOf(t), d-1), g.value(tInt, d-1))
 	}
-	return strings.Join(list, ", ")
+	return fmt.Sprintf("(&stack[%s]{}).push(%s).push(%s).items[%d]", t.text, g.value(t, d-1), g.value(t, d-1), g.intN(2))
 }
 
-func (g *generator) args(params []*goType, d int) string {
-	var list []string
-	for _, p := range params {
-		list = append(list, g.expr(p, d))
+// shiftCount returns the count of a shift.
+func (g *generator) shiftCount(d int) string {
+	switch {
+	case g.oneIn(2):
+		return fmt.Sprint(pick(g.choices, 0, 1, 3, 7, 8, 31, 32, 63, 64))
+	case g.mayPanic():
+		return g.expr(pick(g.choices, ints...), d-1)
 	}
-	return strings.Join(list, ", ")
+	return fmt.Sprintf("(%s & 63)", g.expr(pick(g.choices, ints...), d-1))
+}
+
+// divisor returns the right operand of an integer division.
+func (g *generator) divisor(t *goType, d int) string {
+	switch {
+	case g.oneIn(2):
+		return fmt.Sprint(pick(g.choices, 1, 2, 3, 7, 8, 10, 100))
+	case g.mayPanic():
+		return g.expr(t, d-1)
+	}
+	return fmt.Sprintf("(%s | 1)", g.expr(t, d-1))
 }
 
 func (g *generator) intExpr(t *goType, d int) string {
-	switch g.intN(14) {
-	case 0, 1, 2, 3:
-		o := pick(g.choices, "+", "-", "*", "&", "|", "^", "&^")
-		if g.oneIn(3) {
-			return fmt.Sprintf("(%s %s %s)", g.expr(t, d-1), o, g.constant(t))
-		}
-		return fmt.Sprintf("(%s %s %s)", g.expr(t, d-1), o, g.expr(t, d-1))
-	case 4:
-		o := pick(g.choices, "/", "%")
-		if g.oneIn(2) {
-			return fmt.Sprintf("(%s %s %s(%d))", g.expr(t, d-1), o, t.text, pick(g.choices, 1, 2, 3, 7, 8, 10, 100))
-		}
-		if g.mayPanic() {
-			return fmt.Sprintf("(%s %s %s)", g.expr(t, d-1), o, g.expr(t, d-1))
-		}
-		return fmt.Sprintf("(%s %s (%s | 1))", g.expr(t, d-1), o, g.expr(t, d-1))
-	case 5:
-		o := pick(g.choices, "<<", ">>")
-		if g.oneIn(2) {
-			return fmt.Sprintf("(%s %s %d)", g.expr(t, d-1), o, pick(g.choices, 0, 1, 3, 7, 8, 31, 32, 63, 64))
-		}
-		if g.mayPanic() {
-			return fmt.Sprintf("(%s %s %s)", g.expr(t, d-1), o, g.expr(pick(g.choices, ints...), d-1))
-		}
-		return fmt.Sprintf("(%s %s (uint(%s) %% 70))", g.expr(t, d-1), o, g.expr(tInt, d-1))
+	switch g.intN(16) {
+	case 0:
+		return fmt.Sprintf("(%s %s %s)", g.expr(t, d-1), pick(g.choices, "/", "%"), g.divisor(t, d))
+	case 1:
+		return fmt.Sprintf("(%s %s %s)", g.expr(t, d-1), pick(g.choices, "<<", ">>"), g.shiftCount(d))
+	case 2: // the constant gets its type from the other operand
+		return fmt.Sprintf("(%s + %s<<(%s&15))", g.expr(t, d-1), pick(g.choices, "1", "seven", "3.0"), g.expr(tInt, d-1))
+	case 3:
+		return fmt.Sprintf("(%s%s)", pick(g.choices, "-", "^", "+"), g.expr(t, d-1))
+	case 4, 5:
+		return t.convert(g.expr(pick(g.choices, ints...), d-1))
 	case 6:
-		return fmt.Sprintf("(%s%s)", pick(g.choices, "-", "^"), g.expr(t, d-1))
-	case 7, 8:
-		return fmt.Sprintf("%s(%s)", t.text, g.expr(pick(g.choices, ints...), d-1))
-	case 9:
-		return fmt.Sprintf("%s(len(%s))", t.text, g.expr(pick(g.choices, tString, sliceOf(g.simpleType()), mapOf(tInt, tBool)), d-1))
-	case 10:
-		return fmt.Sprintf("%s(%s, %s)", pick(g.choices, "min", "max", "sum"), g.expr(t, d-1), g.expr(t, d-1))
+		list := g.expr(sliceOf(g.anyType(1)), d-1)
+		return t.convert(pick(g.choices, "len(", "cap(") + bare(list) + ")")
+	case 7:
+		return g.extreme(t, d)
+	case 8:
+		return t.convert("toInt(float64(" + g.expr(pick(g.choices, floats...), d-1) + "))")
+	case 9, 10:
+		if !g.inFuncLit {
+			return t.convert(g.methodCall(d))
+		}
 	case 11:
-		return fmt.Sprintf("%s(toInt(float64(%s)))", t.text, g.expr(pick(g.choices, floats...), d-1))
-	case 12:
-		if g.isolated || g.inFuncLit {
-			break
-		}
 		if g.mayPanic() {
-			return fmt.Sprintf("%s(%s.M(%s))", t.text, g.expr(g.iface, d-1), g.expr(tInt, d-1))
-		}
-		return fmt.Sprintf("%s(callM(%s, %s))", t.text, g.expr(g.iface, d-1), g.expr(tInt, d-1))
-	case 13:
-		if !g.mayPanic() {
-			break
-		}
-		return fmt.Sprintf("%s(%s[%s])", t.text, g.expr(tString, d-1), g.expr(tInt, d-1))
-	}
-	for _, n := range g.named {
-		if n == t {
-			return g.expr(t, d-1) + ".Twice()"
+			return t.convert(g.expr(tString, d-1) + "[" + g.expr(tInt, d-1) + "]")
 		}
 	}
-	return g.leaf(t)
+	return g.binary(t, d, "+", "-", "*", "&", "|", "^", "&^")
+}
+
+func (g *generator) extreme(t *goType, d int) string {
+	name := pick(g.choices, "min", "max")
+	if t.isGlobal() && g.oneIn(3) {
+		name = "sum"
+	}
+	return fmt.Sprintf("%s(%s, %s)", name, g.expr(t, d-1), g.expr(t, d-1))
+}
+
+// methodCall returns a call of the method M.
+func (g *generator) methodCall(d int) string {
+	if g.oneIn(2) {
+		if p, ok := g.findPlace(hasMethod); ok {
+			return fmt.Sprintf("%s.M(%s)", p.receiver(), g.value(tInt, d-1))
+		}
+	}
+	t := g.declaredType(func(t *goType) bool { return t.receiver == byValue })
+	switch {
+	case t != tInt && g.oneIn(4):
+		return fmt.Sprintf("%s.M(%s, %s)", t.text, g.value(t, d-1), g.value(tInt, d-1))
+	case g.mayPanic():
+		return fmt.Sprintf("%s.M(%s)", g.expr(tIface, d-1), g.value(tInt, d-1))
+	case g.oneIn(2):
+		return fmt.Sprintf("%s.M(%s)", g.concrete(tIface, d), g.value(tInt, d-1))
+	}
+	return fmt.Sprintf("callM(%s, %s)", g.value(tIface, d-1), g.value(tInt, d-1))
+}
+
+func hasMethod(p place) bool {
+	return p.typ.receiver == byValue || (p.typ.receiver == byPointer && p.addressable)
 }
 
 func (g *generator) floatExpr(t *goType, d int) string {
-	switch g.intN(5) {
+	switch g.intN(8) {
 	case 0:
-		return fmt.Sprintf("%s(%s)", t.text, g.expr(pick(g.choices, ints...), d-1))
+		return t.convert(g.expr(pick(g.choices, ints...), d-1))
 	case 1:
-		return fmt.Sprintf("%s(%s)", t.text, g.expr(pick(g.choices, floats...), d-1))
+		return t.convert(g.expr(pick(g.choices, floats...), d-1))
 	case 2:
-		return fmt.Sprintf("%s(%s, %s)", pick(g.choices, "min", "max", "sum"), g.expr(t, d-1), g.expr(t, d-1))
+		return fmt.Sprintf("%s(%s, %s)", pick(g.choices, "min", "max"), g.expr(t, d-1), g.expr(t, d-1))
+	case 3:
+		return "(-" + g.expr(t, d-1) + ")"
+	case 4: // the conversion forbids a fused multiplication and addition
+		return t.convert(g.binary(t, d, "*", "/"))
 	}
-	return fmt.Sprintf("(%s %s %s)", g.expr(t, d-1), pick(g.choices, "+", "-", "*", "/"), g.expr(t, d-1))
+	return g.binary(t, d, "+", "-")
 }
 
 func (g *generator) stringExpr(d int) string {
 	switch g.intN(8) {
 	case 0, 1:
-		if g.oneIn(3) {
-			return fmt.Sprintf("short(%s + %s)", g.expr(tString, d-1), g.constant(tString))
-		}
-		return fmt.Sprintf("cat(%s, %s)", g.expr(tString, d-1), g.expr(tString, d-1))
+		return "short" + g.binary(tString, d, "+")
 	case 2:
-		return fmt.Sprintf("part(%s, %s, %s)", g.expr(tString, d-1), g.expr(tInt, d-1), g.expr(tInt, d-1))
+		return fmt.Sprintf("part(%s)", g.values([]*goType{tString, tInt, tInt}, d-1))
 	case 3:
 		if g.mayPanic() {
 			return fmt.Sprintf("%s[%s:]", g.expr(tString, d-1), g.expr(tInt, d-1))
 		}
-		return g.leaf(tString)
+		return "text(" + g.value(tError, d-1) + ")"
 	case 4:
 		return fmt.Sprintf("string(rune(%s%%1000))", g.expr(tInt, d-1))
 	case 5:
-		t := g.anyType(1)
-		if !t.printable() {
-			t = tInt
-		}
-		return fmt.Sprintf("short(fmt.Sprint(%s))", g.expr(t, d-1))
+		return fmt.Sprintf("short(fmt.Sprint(%s))", bare(g.expr(g.typeWith(1, (*goType).printable), d-1)))
 	case 6:
-		return fmt.Sprintf("strconv.Itoa(%s)", g.expr(tInt, d-1))
+		return fmt.Sprintf("strconv.Itoa(%s)", g.value(tInt, d-1))
 	}
 	return fmt.Sprintf("string(%s(%s))", pick(g.choices, "[]byte", "[]rune"), g.expr(tString, d-1))
 }
 
 func (g *generator) boolExpr(d int) string {
-	switch g.intN(6) {
-	case 0:
-		return fmt.Sprintf("(%s %s %s)", g.expr(tBool, d-1), pick(g.choices, "&&", "||", "==", "!="), g.expr(tBool, d-1))
-	case 1:
-		return "!" + g.expr(tBool, d-1)
+	equality := pick(g.choices, "==", "!=")
+	switch g.intN(9) {
+	case 0, 1:
+		return g.binary(tBool, d, "&&", "||", "&&", "||", equality)
 	case 2:
-		t := g.anyType(2)
-		if t.comparable() && t.kind != kPointer && (!t.contains(kAny) && !t.contains(kIface) || g.mayPanic()) {
-			return fmt.Sprintf("(%s %s %s)", g.operand(t, d-1), pick(g.choices, "==", "!="), g.operand(t, d-1))
+		return "(!" + g.expr(tBool, d-1) + ")"
+	case 3, 4:
+		t := g.typeWith(2, (*goType).comparable)
+		return fmt.Sprintf("(%s %s %s)", g.expr(t, d-1), equality, g.expr(t, d-1))
+	case 5:
+		if t := g.anyType(2); t.hasNil() {
+			return fmt.Sprintf(pick(g.choices, "(%s %s nil)", "(nil %[2]s %[1]s)"), g.expr(t, d-1), equality)
 		}
-	case 3:
-		if !g.mayPanic() {
-			break
+	case 6:
+		if g.mayPanic() {
+			t := tAny
+			if g.rarely() {
+				t = tIface
+			}
+			return fmt.Sprintf("(%s %s %s)", g.expr(t, d-1), equality, g.expr(t, d-1))
 		}
-		return fmt.Sprintf("(%s == any(%s))", g.expr(tAny, d-1), g.expr(g.anyType(2), d-1))
+		t := g.typeWith(1, func(t *goType) bool { return t.comparable() && t.printable() })
+		return fmt.Sprintf("(%s %s %s)", g.expr(tAny, d-1), equality, g.expr(t, d-1))
 	}
 	t := pick(g.choices, pick(g.choices, ints...), tInt, tString, pick(g.choices, floats...))
-	o := pick(g.choices, "<", "<=", ">", ">=", "==", "!=")
-	if g.oneIn(3) {
-		return fmt.Sprintf("(%s %s %s)", g.expr(t, d-1), o, g.constant(t))
-	}
-	return fmt.Sprintf("(%s %s %s)", g.expr(t, d-1), o, g.expr(t, d-1))
-}
-
-// operand returns an expression that is valid in the header of a statement.
-func (g *generator) operand(t *goType, d int) string {
-	return "id[" + t.text + "](" + g.expr(t, d) + ")"
+	return g.binary(t, d, "<", "<=", ">", ">=", equality)
 }
 
 func (g *generator) sliceExpr(t *goType, d int) string {
-	switch g.intN(6) {
+	generic := t.base == nil && t.isGlobal()
+	switch g.intN(8) {
 	case 0:
-		return fmt.Sprintf("plus(%s, %s)", g.expr(t, d-1), g.expr(t.elem, d-1))
+		if generic {
+			return fmt.Sprintf("plus[%s](%s, %s)", t.elem.text, g.value(t, d-1), g.value(t.elem, d-1))
+		}
 	case 1:
-		return fmt.Sprintf("join(%s, %s)", g.expr(t, d-1), g.expr(t, d-1))
+		return fmt.Sprintf("make(%s, uint(%s)%%4, %s)", t.text, g.expr(tInt, d-1), pick(g.choices, "4", "id(4)"))
 	case 2:
-		return fmt.Sprintf("make(%s, uint(%s)%%5, id(6))", t.text, g.expr(tInt, d-1))
-	case 3:
 		if g.mayPanic() {
 			return fmt.Sprintf("%s[%s:]", g.expr(t, d-1), g.expr(tInt, d-1))
 		}
-	case 4:
-		from := g.simpleType()
-		return fmt.Sprintf("mapped(%s, %s)", g.expr(sliceOf(from), d-1), g.closure(funcOf(t.elem, from), false))
+		return g.expr(t, d-1) + pick(g.choices, "[:0]", "[:]")
+	case 3:
+		if generic {
+			from := pick(g.choices, tInt, tString)
+			return fmt.Sprintf("mapped(%s, %s)", g.expr(sliceOf(from), d-1), g.closure(funcOf(t.elem, from)))
+		}
+	case 4, 5, 6:
+		holdsElements := func(p place) bool { return p.addressable && p.typ.kind == kArray && p.typ.elem.text == t.elem.text }
+		if p, ok := g.findPlace(func(p place) bool { return t.base == nil && holdsElements(p) }); ok {
+			return p.operand + pick(g.choices, "[:]", "[1:]", "[:1]", "[:0:1]")
+		}
 	}
 	return g.literal(t, d)
 }

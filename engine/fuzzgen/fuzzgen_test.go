@@ -9,6 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -69,21 +71,16 @@ func compareWithGo(t *testing.T, data []byte, n int) {
 	if err := rtype.Supported(); err != nil {
 		t.Skip(err)
 	}
-	src := fuzzgen.File(data, n)
-	want, got := runCompiled(t, src), runOnVM(t, src)
-	w, g := fuzzgen.Split(want), fuzzgen.Split(got)
-	bad := 0
-	for i := range n {
-		h := fuzzgen.Header(i)
-		if w[h] == g[h] {
-			continue
+	programs := fuzzgen.Programs(data, n)
+	src := fuzzgen.File(programs...)
+	want, got := fuzzgen.Split(runCompiled(t, src)), fuzzgen.Split(runOnVM(t, src))
+	if len(want) != n || len(got) != n {
+		t.Fatalf("%d compiled programs and %d on the vm have started, want %d", len(want), len(got), n)
+	}
+	for i, p := range programs {
+		if want[i] != got[i] {
+			t.Errorf("program %d of %q: %s\n%s", i, data, firstDifference(want[i], got[i]), p)
 		}
-		bad++
-		if bad > 3 {
-			t.Error("and more")
-			return
-		}
-		t.Errorf("program %d of %q: %s\n%s", i, data, firstDifference(w[h], g[h]), fuzzgen.One(data, i))
 	}
 }
 
@@ -124,9 +121,11 @@ func (o *output) Write(p []byte) (int, error) {
 	return o.b.Write(p)
 }
 
-func (o *output) String() string {
+// take returns the output and forgets it.
+func (o *output) take() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	defer o.b.Reset()
 	return o.b.String()
 }
 
@@ -145,7 +144,7 @@ func runOnVM(t *testing.T, src string) string {
 		}
 		t.Errorf("on the machine: %.3000s", err)
 	}
-	return out.String()
+	return out.take()
 }
 
 // firstDifference describes the first line that differs.
@@ -166,17 +165,20 @@ func firstDifference(want, got string) string {
 	return "same"
 }
 
-// TestSameAgain proves that the input determines the programs, and that One returns one of them.
-func TestSameAgain(t *testing.T) {
-	a, b := fuzzgen.File([]byte("x"), 20), fuzzgen.File([]byte("x"), 20)
-	if a != b {
-		t.Error("two files of one input differ")
+func TestInputDeterminesPrograms(t *testing.T) {
+	a := fuzzgen.Programs([]byte("x"), fewPrograms)
+	if !slices.Equal(a, fuzzgen.Programs([]byte("x"), fewPrograms)) {
+		t.Error("the programs of one input differ")
 	}
-	if a == fuzzgen.File([]byte("y"), 20) {
+	if slices.Equal(a, fuzzgen.Programs([]byte("y"), fewPrograms)) {
 		t.Error("two inputs have the same programs")
 	}
-	p := fuzzgen.One([]byte("x"), 7)
-	if len(p) >= len(a) || !bytes.Contains([]byte(p), []byte("func p7()")) || bytes.Contains([]byte(p), []byte("func p6()")) {
-		t.Error("One gives another program")
+}
+
+func TestShrinkKeepsTheCause(t *testing.T) {
+	const p = "type T int\nfunc p0() {\n\tsay(1)\n\tif turn() {\n\t\tsay(2, id(3+cause))\n\t}\n}\n"
+	got := fuzzgen.Shrink(p, func(p fuzzgen.Program) bool { return strings.Contains(string(p), "cause") })
+	if want := "func p0() { cause }"; strings.Join(strings.Fields(string(got)), " ") != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -80,7 +80,11 @@ func (f *funcCompiler) compileChangeInterface(dst, v regs, from, to *vmType) {
 			if tab {
 				ty = rtype.ItabType(ty)
 			}
-			w[0], _ = to.itabFor(ty)
+			var implements bool
+			if w[0], implements = to.itabFor(ty); !implements {
+				// Package ssa also converts an operand of == to the type of the other. A comparison reads only the type of an itab.
+				w[0] = rtype.PointerTo(&[2]rtype.Pointer{1: ty})
+			}
 		}
 		*rtype.At[[2]rtype.Pointer](pregs, dst.ptr*8) = w
 	})

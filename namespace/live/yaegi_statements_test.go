@@ -17,6 +17,8 @@ func TestStatementsPrintWhatCompiledGoPrints(t *testing.T) {
 
 func TestCallsPrintWhatCompiledGoPrints(t *testing.T) { checkPrinted(t, "testdata/calls.txt") }
 
+func TestTypesPrintWhatCompiledGoPrints(t *testing.T) { checkPrinted(t, "testdata/types.txt") }
+
 // checkPrinted runs the paragraphs of a file on each engine. The file describes its format.
 func checkPrinted(t *testing.T, path string) {
 	data, err := os.ReadFile(path)

@@ -307,8 +307,8 @@ func (h *interpreterHost) typeNamed(name string) (found types.Type) {
 	return found
 }
 
-// otherType is a value for which each assertion fails.
-type otherType struct{}
+// otherType is a value for which each assertion fails. Without its field it would pass for each empty struct.
+type otherType struct{ _ bool }
 
 // only returns the value in an interface for an assertion to the named type. If the value has another type, it returns
 // otherType, or panics if from has the name of the interface.

@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"go/types"
 	"reflect"
+	"slices"
 
 	celljson "farm/internal/text/celljson"
 )
@@ -58,6 +59,7 @@ type typeMaker struct {
 	base  int // number of the first described type; the types before it are known
 	descs []typeDesc
 	made  []*plan
+	parts map[int]*plan // see part
 }
 
 // plan returns the plan of type i.
@@ -78,9 +80,12 @@ func (m *typeMaker) plan(i, depth int) *plan {
 	desc.state = visiting
 	var pl *plan
 	if desc.name != "" {
-		pl = m.named(desc)
+		pl = m.named(i, desc)
 	} else {
 		pl = m.fromEngine(i)
+		if pl == nil && !canMake(desc) {
+			pl = m.part(i)
+		}
 		if pl == nil {
 			pl = m.unnamed(desc, depth)
 		}
@@ -90,7 +95,7 @@ func (m *typeMaker) plan(i, depth int) *plan {
 }
 
 // named finds a named type in the standard library or asks the engine for it.
-func (m *typeMaker) named(desc *typeDesc) *plan {
+func (m *typeMaker) named(i int, desc *typeDesc) *plan {
 	if desc.pkg == "" && desc.name == "error" {
 		return planOfReflect(errorType)
 	}
@@ -109,6 +114,9 @@ func (m *typeMaker) named(desc *typeDesc) *plan {
 	if e := m.d.codec.Engine; e != nil {
 		t, rt, err := e.Named(desc.pkg, desc.name)
 		if err != nil {
+			if pl := m.part(i); pl != nil {
+				return pl
+			}
 			m.d.fail("type %s.%s: %v", desc.pkg, desc.name, err)
 		}
 		if t != nil {
@@ -118,6 +126,56 @@ func (m *typeMaker) named(desc *typeDesc) *plan {
 	}
 	m.d.fail("type %s.%s cannot be found", desc.pkg, desc.name)
 	return nil
+}
+
+// canMake reports whether reflection can make an unnamed type from its parts.
+func canMake(desc *typeDesc) bool {
+	switch desc.kind {
+	case kStruct:
+		return !slices.ContainsFunc(desc.fields, func(f fieldDesc) bool { return f.embedded || !token.IsExported(f.name) })
+	case kInterface:
+		return desc.text == "any"
+	case kFunc, kChan, kRefused, kUnsafePointer:
+		return false
+	}
+	return true
+}
+
+// part returns the plan that type i has as a part of a declared type, or nil if it is no such part. That is the only way to
+// find the type of some fields, such as a function or an instance of a generic type.
+func (m *typeMaker) part(i int) *plan {
+	if m.parts != nil || m.d.codec.Engine == nil {
+		return m.parts[i]
+	}
+	m.parts = map[int]*plan{}
+	for j, desc := range m.descs {
+		if desc.pkg != declaredPath {
+			continue
+		}
+		if t, rt, err := m.d.codec.Engine.Named(desc.pkg, desc.name); err == nil && t != nil {
+			m.noteParts(m.base+j, extendedPlanOf(t, rt))
+		}
+	}
+	return m.parts[i]
+}
+
+// noteParts notes that type i has a plan, and does the same for its parts.
+func (m *typeMaker) noteParts(i int, pl *plan) {
+	if i < m.base || i >= m.base+len(m.descs) || pl == nil || m.parts[i] != nil {
+		return
+	}
+	desc := &m.descs[i-m.base]
+	if desc.kind != pl.kind || desc.name != pl.name {
+		return
+	}
+	m.parts[i] = pl
+	m.noteParts(desc.key, pl.key)
+	m.noteParts(desc.elem, pl.elem)
+	for _, f := range desc.fields {
+		if k := slices.IndexFunc(pl.fields, func(g field) bool { return g.name == f.name }); k >= 0 {
+			m.noteParts(f.typ, pl.fields[k].plan)
+		}
+	}
 }
 
 // unnamed makes an unnamed type by reflection.

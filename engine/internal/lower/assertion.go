@@ -33,16 +33,58 @@ func (l *lowerer) lowerAssertion(cur *astutil.Cursor, n *ast.TypeAssertExpr) {
 	if l.needsTag(to) {
 		n.X = callFunc(l.onlyFunc(to, panicsFor), n.X, n.Pos())
 	}
-	if !l.isCellInterface(to) && !l.assertsToStandard(from, to) {
-		return
-	}
-	fn, ok := l.assertFunc(kind, l.typeOf(n.X), to, n.Pos())
-	if !ok {
+	var fn string
+	switch {
+	case l.isCellInterface(to) || l.assertsToStandard(from, to):
+		fn, _ = l.assertFunc(kind, from, to, n.Pos())
+	case isEmpty(to):
+		fn = l.assertEmptyFunc(kind, from, to)
+	case isEmpty(from) && !l.needsTag(to) && hasAssignableTwins(to):
+		fn = l.assertExactFunc(kind, to)
+	default:
 		return
 	}
 	x := callFunc(fn, n.X, n.Pos())
 	l.setType(x, l.info.TypeOf(n))
 	cur.Replace(x)
+}
+
+// assertEmptyFunc is assertFunc for an empty interface, to which yaegi asserts no value without methods.
+func (l *lowerer) assertEmptyFunc(kind string, from, to types.Type) string {
+	value := "x"
+	if convert, ok := l.converterFunc(from, to, false); ok {
+		value = convert + "(x)"
+	}
+	results, no, yes := l.typeSource(to), conversionPanic("interface is nil, not "+l.typeName(to)), "return v"
+	if kind == "is" {
+		results, no, yes = "("+results+", bool)", "return nil, false", "return v, true"
+	}
+	code := fmt.Sprintf("(x %s) %s { if x == nil { %s }; var v interface{} = %s; %s }", l.typeSource(from), results, no, value, yes)
+	return l.generate(kind, code, from, to)
+}
+
+// hasAssignableTwins reports whether values of other types are often assignable to t, as a json.RawMessage is to []byte.
+func hasAssignableTwins(t types.Type) bool {
+	switch t.Underlying().(type) {
+	case *types.Slice, *types.Map, *types.Chan:
+		return true
+	}
+	return false
+}
+
+// assertExactFunc is assertFunc for such a type, because yaegi accepts each value that is assignable.
+func (l *lowerer) assertExactFunc(kind string, to types.Type) string {
+	text, same := l.typeSource(to), hostName+".SameType(x, v)"
+	if kind == "is" {
+		return l.generate(kind, fmt.Sprintf("(x interface{}) (%[1]s, bool) { v, ok := x.(%[1]s); if ok && %[2]s { return v, true }; return nil, false }", text, same), to)
+	}
+	no := conversionPanic("interface {} is not " + l.typeName(to))
+	return l.generate(kind, fmt.Sprintf("(x interface{}) %[1]s { v := x.(%[1]s); if !%[2]s { %[3]s }; return v }", text, same, no), to)
+}
+
+// conversionPanic returns a statement that panics like a failed assertion.
+func conversionPanic(text string) string {
+	return fmt.Sprintf("panic(%s.Conversion(%q))", hostName, text)
 }
 
 // assertsToStandard reports whether assertFunc replaces an assertion because its type is a standard interface.
@@ -114,7 +156,7 @@ func (l *lowerer) assertFunc(kind string, from, to types.Type, pos token.Pos) (s
 	yes := "return v, true"
 	head := fmt.Sprintf("(x %s) (%s, bool)", source, target)
 	if kind == "to" {
-		no = func(text string) string { return fmt.Sprintf("panic(%s.Conversion(%q))", hostName, text) }
+		no = conversionPanic
 		yes = "return v"
 		head = fmt.Sprintf("(x %s) %s", source, target)
 	}

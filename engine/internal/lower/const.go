@@ -21,7 +21,7 @@ func (l *lowerer) foldConstant(cur *astutil.Cursor) bool {
 	l.at = x.Pos()
 	switch x.(type) {
 	case *ast.BasicLit, *ast.ParenExpr:
-		if !isShiftCount(cur) {
+		if _, returned := cur.Parent().(*ast.ReturnStmt); !returned && !isShiftCount(cur) { // yaegi converts a result through int
 			return true
 		}
 	}
@@ -49,6 +49,10 @@ func (l *lowerer) foldConstant(cur *astutil.Cursor) bool {
 		return true
 	}
 	lit := l.constantLiteral(tv.Type, tv.Value, x.Pos())
+	_, isOperand := cur.Parent().(*ast.BinaryExpr)
+	if number, ok := lit.(*ast.BasicLit); ok && isOperand && number.Value[0] == '-' { // x - -1 would be printed as x--1
+		lit = &ast.ParenExpr{Lparen: x.Pos(), X: lit, Rparen: x.Pos()}
+	}
 	l.setType(lit, tv.Type)
 	cur.Replace(lit)
 	return false

@@ -26,6 +26,15 @@ func hostCall(name string, args ...ast.Expr) *ast.CallExpr {
 	return &ast.CallExpr{Fun: &ast.SelectorExpr{X: ast.NewIdent(hostName), Sel: ast.NewIdent(name)}, Args: args}
 }
 
+func isHostCall(call *ast.CallExpr) bool {
+	sel, ok := call.Fun.(*ast.SelectorExpr)
+	if !ok {
+		return false
+	}
+	id, ok := sel.X.(*ast.Ident)
+	return ok && id.Name == hostName
+}
+
 // sourceEmitter produces source code for yaegi from one cell. Specialization replaces the trees, Pkg
 // and Info of its copy of the cell.
 type sourceEmitter struct {
@@ -60,10 +69,7 @@ func (se *sourceEmitter) emit() (u Unit, _ error) {
 	if err := se.specialize(); err != nil {
 		return Unit{}, err
 	}
-	lw := &lowerer{fset: se.Fset, info: se.Info, pkg: se.Pkg, imports: se.Imports, isLoaded: func(name string) bool {
-		d := se.byName[name]
-		return d == nil || d.Reached // instances of generic types are always loaded
-	}}
+	lw := &lowerer{fset: se.Fset, info: se.Info, pkg: se.Pkg, imports: se.Imports, isLoaded: se.isLoaded}
 	lw.tagged, lw.definedFrom = map[string][]types.Type{}, findDefinitions(se.File, se.Info)
 	for _, d := range se.Decls {
 		if !d.Rewrite || d.isGeneric() {
@@ -109,6 +115,14 @@ func (se *sourceEmitter) emit() (u Unit, _ error) {
 	return u, nil
 }
 
+// isLoaded reports whether the engine gets a type of the package.
+func (se *sourceEmitter) isLoaded(name string) bool {
+	if d := se.byName[name]; d != nil {
+		return d.Reached
+	}
+	return se.mono == nil || slices.ContainsFunc(se.mono.instances, func(in specializedDecl) bool { return in.key == name })
+}
+
 // printDecl returns the code of a lowered declaration that other code can refer to.
 func (se *sourceEmitter) printDecl(lw *lowerer, n ast.Decl) *Code {
 	first := lw.moveToExactFunc(n)
@@ -123,7 +137,9 @@ func (se *sourceEmitter) print(n ast.Node) *Code {
 	if err := cfg.Fprint(&b, se.Fset, n); err != nil {
 		panic(fmt.Sprintf("lower: print: %v", err)) // the tree was generated here
 	}
-	return &Code{code: b.String(), imports: se.importsOf(n)}
+	// Yaegi finds an import only from code whose file has the same base name, which the file of generated nodes lacks.
+	code := strings.ReplaceAll(b.String(), "//line "+se.Fset.Position(se.NoPos).Filename+":1\n", "//line "+se.GeneratedFile+":1\n")
+	return &Code{code: code, imports: se.importsOf(n)}
 }
 
 func (se *sourceEmitter) importsOf(n ast.Node) map[string]string {

@@ -16,6 +16,10 @@ func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 	switch n := cur.Node().(type) {
 	case *ast.CallExpr:
 		l.lowerCall(cur, n)
+	case *ast.ParenExpr:
+		if l.info.Types[n].IsNil() { // yaegi recognises only the name
+			cur.Replace(n.X)
+		}
 	case *ast.BinaryExpr:
 		l.lowerBinary(n)
 	case *ast.AssignStmt:
@@ -27,12 +31,12 @@ func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 		}
 	case *ast.IncDecStmt:
 		l.lowerIncDec(cur, n)
-	case *ast.UnaryExpr:
-		l.lowerAddressOf(n)
 	case *ast.CompositeLit:
 		l.writeAddressOf(cur, n)
+		l.checkMapValues(n)
 	case *ast.IndexExpr:
 		l.typeNilKey(n)
+		l.writeIndirection(n)
 	case *ast.SelectorExpr:
 		l.writeEmbeddedFields(cur, n)
 		l.lowerMethodExpr(cur, n)

@@ -423,10 +423,11 @@ func (l *lowerer) assignSpread(x *ast.AssignStmt) []ast.Stmt {
 	return list
 }
 
-// isFresh reports whether an expression is a constant or a composite literal, for which yaegi makes new memory.
+// isFresh reports whether an expression is a constant or a literal of a struct, for which yaegi makes new memory.
 func (l *lowerer) isFresh(x ast.Expr) bool {
 	_, literal := ast.Unparen(x).(*ast.CompositeLit)
-	return literal || l.info.Types[x].Value != nil
+	_, isStruct := l.underlying(x).(*types.Struct)
+	return (literal && isStruct) || l.info.Types[x].Value != nil
 }
 
 // hasCellMethods reports whether t is a concrete type of the cell, or a pointer to one, and has methods.

@@ -55,6 +55,7 @@ func (l *lowerer) lowerDecl(n ast.Decl) error {
 	astutil.Apply(n, l.foldConstant, l.lowerExpr)
 	l.lowerStmts(n, captured)
 	l.guardConditions(n)
+	l.encloseResults(n)
 	encloseLabels(n)
 	isolateFuncLits(n)
 	return l.err

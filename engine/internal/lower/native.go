@@ -7,6 +7,7 @@ import (
 	"go/constant"
 	"go/token"
 	"go/types"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -293,7 +294,7 @@ func (l *lowerer) lowerFormatCall(n *ast.CallExpr, formatIndex, first int) {
 			l.tagOperand(&x)
 			x = l.openForVerb(x, n.Args[formatIndex], i)
 		default:
-			x = l.openOperand(x, t, v)
+			x = l.openOperand(x, t, v, strings.HasPrefix(l.namedFunc(n.Fun).Name(), "Append"))
 		}
 		if formatIndex < 0 && types.IsInterface(t) {
 			x = hostCall("Unspaced", x)
@@ -310,10 +311,12 @@ func (l *lowerer) lowerFormatCall(n *ast.CallExpr, formatIndex, first int) {
 }
 
 // openOperand returns an operand in which package fmt sees the methods, and no boxes.
-func (l *lowerer) openOperand(x ast.Expr, t types.Type, v verb) ast.Expr {
+func (l *lowerer) openOperand(x ast.Expr, t types.Type, v verb, appends bool) ast.Expr {
 	switch {
 	case l.hasFormatMethod(t):
-		return l.keepFormatMethod(x, t)
+		return l.keepFormatMethod(x, t, appends)
+	case v.char != 'T' && l.hasFormatMethod(types.NewPointer(t)): // yaegi would call the method of the pointer
+		l.tagOperand(&x)
 	case v.char == 'p' && isEmpty(t):
 		return callFunc(l.operandFunc("Untagged"), x, x.Pos())
 	case v.char == 'T' || v.char == 'p':
@@ -371,14 +374,19 @@ func (l *lowerer) errorTypeOf(x ast.Expr) types.Type {
 }
 
 // keepFormatMethod rewrites an operand whose methods yaegi would not give to fmt: the result of a call, a pointer,
-// which may be nil, or a value with a method Format that is not the one of fmt.Formatter.
-func (l *lowerer) keepFormatMethod(x ast.Expr, t types.Type) ast.Expr {
+// which may be nil, or a value with a method Format, or with a method String or Error that returns no text. The functions of
+// fmt that append get no methods at all.
+func (l *lowerer) keepFormatMethod(x ast.Expr, t types.Type, appends bool) ast.Expr {
 	if name, ok := l.printedPointerFunc(t); ok {
 		return callFunc(name, x, x.Pos())
 	}
 	_, isCall := ast.Unparen(x).(*ast.CallExpr)
-	format := types.NewMethodSet(t).Lookup(l.pkg, "Format")
-	if isCall || (format != nil && format.Type().(*types.Signature).Params().Len() != 2) {
+	methods := types.NewMethodSet(t)
+	isNoText := func(name string) bool {
+		m := methods.Lookup(l.pkg, name)
+		return m != nil && !returnsText(m.Type().(*types.Signature))
+	}
+	if isCall || appends || slices.ContainsFunc([]string{"Format", "String", "Error"}, isNoText) {
 		l.tagOperand(&x)
 		x = l.openBoxes(x, "Printed")
 	}

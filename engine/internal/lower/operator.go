@@ -21,6 +21,9 @@ func (l *lowerer) lowerBinary(n *ast.BinaryExpr) {
 	case token.QUO:
 		l.hideZero(&n.Y)
 	case token.EQL, token.NEQ:
+		if l.info.Types[n.X].IsNil() { // yaegi expects it on the right
+			n.X, n.Y = n.Y, n.X
+		}
 		l.compareParts(n)
 		l.unifyOperandTypes(n)
 		l.compareInHost(n)
@@ -134,18 +137,25 @@ func (l *lowerer) compareCallResults(n *ast.BinaryExpr, t types.Type) {
 	n.X, n.Y = same, ident("true", pos)
 }
 
-// lowerAddressOf writes the dereference in &p[i] explicitly.
-func (l *lowerer) lowerAddressOf(n *ast.UnaryExpr) {
-	ix, ok := ast.Unparen(n.X).(*ast.IndexExpr)
-	if n.Op != token.AND || !ok {
+// writeIndirection replaces p[i] by (*p)[i], because yaegi cannot take the address of the short form.
+func (l *lowerer) writeIndirection(n *ast.IndexExpr) {
+	if p, ok := l.underlying(n.X).(*types.Pointer); ok {
+		n.X = &ast.ParenExpr{Lparen: n.X.Pos(), X: &ast.StarExpr{Star: n.X.Pos(), X: n.X}, Rparen: n.X.End()}
+		l.setType(n.X, p.Elem())
+	}
+}
+
+// checkMapValues passes the values *p of a map literal through a function. For a nil pointer, yaegi would omit the entry.
+func (l *lowerer) checkMapValues(n *ast.CompositeLit) {
+	m, ok := l.underlying(n).(*types.Map)
+	if !ok || types.IsInterface(m.Elem()) {
 		return
 	}
-	t := l.typeOf(ix.X)
-	if t == nil {
-		return
-	}
-	if _, ok := t.Underlying().(*types.Pointer); ok {
-		ix.X = &ast.ParenExpr{Lparen: ix.X.Pos(), X: &ast.StarExpr{Star: ix.X.Pos(), X: ix.X}, Rparen: ix.X.End()}
+	for _, element := range n.Elts {
+		pair := element.(*ast.KeyValueExpr)
+		if _, isIndirection := ast.Unparen(pair.Value).(*ast.StarExpr); isIndirection {
+			pair.Value = l.copied(pair.Value, l.typeOf(pair.Value))
+		}
 	}
 }
 
@@ -176,18 +186,14 @@ func (l *lowerer) typeNilKey(n *ast.IndexExpr) {
 }
 
 // lowerInterfaceConversion converts a value to an interface by passing it to a generated function.
-// Otherwise yaegi loses the methods.
+// Yaegi would skip the conversion, and use the value itself.
 func (l *lowerer) lowerInterfaceConversion(cur *astutil.Cursor, n *ast.CallExpr) {
 	tv, ok := l.info.Types[n.Fun]
 	if !ok || !tv.IsType() || len(n.Args) != 1 || l.info.Types[n.Args[0]].IsNil() {
 		return
 	}
-	_, selected := cur.Parent().(*ast.SelectorExpr)
-	needsWrapper := l.hasCellMethods(l.typeOf(n.Args[0]))
-	if !selected && !needsWrapper {
-		return
-	}
-	if types.IsInterface(tv.Type) && !isEmpty(tv.Type) {
+	changesNothing := isEmpty(tv.Type) && isEmpty(l.typeOf(n.Args[0]))
+	if types.IsInterface(tv.Type) && !changesNothing {
 		l.callHelper(cur, n, l.identityFunc(tv.Type))
 	}
 }

@@ -46,9 +46,6 @@ func (s *stmtLowerer) rangeOver(x *ast.RangeStmt, t types.Type) []ast.Stmt {
 	case *types.Signature:
 		return s.rangeFunc(x, u)
 	}
-	if list := s.rangeByKeys(x, t); list != nil {
-		return list
-	}
 	if b, ok := t.Underlying().(*types.Basic); ok && b.Info()&types.IsString != 0 && x.Key != nil && !allBlank([]ast.Expr{x.Key}) {
 		return s.rangeString(x)
 	}
@@ -56,6 +53,9 @@ func (s *stmtLowerer) rangeOver(x *ast.RangeStmt, t types.Type) []ast.Stmt {
 		pos := x.X.Pos()
 		array := &ast.ParenExpr{Lparen: pos, X: &ast.StarExpr{Star: pos, X: x.X}, Rparen: pos}
 		x.X = &ast.SliceExpr{X: array, Lbrack: pos, Rbrack: pos}
+	}
+	if list := s.rangeByKeys(x, t); list != nil {
+		return list
 	}
 	if x.Tok != token.DEFINE {
 		return s.rangeAssign(x)

@@ -15,7 +15,6 @@ import (
 // passesWrongly reports whether yaegi would convert the results of a call wrongly for the parameters of a function, even
 // after convertResults.
 func (l *lowerer) passesWrongly(results *types.Tuple, sig *types.Signature) bool {
-	first, _ := paramType(sig, 0, false)
 	hasFloat := slices.ContainsFunc(slices.Collect(results.Variables()), func(v *types.Var) bool { return holdsFloat(v.Type()) })
 	staysUnconverted := hasFloat || l.isCellInterface(results.At(0).Type())
 	for i := range results.Len() {
@@ -23,10 +22,6 @@ func (l *lowerer) passesWrongly(results *types.Tuple, sig *types.Signature) bool
 		to, _ := paramType(sig, i, false)
 		switch {
 		case l.isCellInterface(to):
-			if !types.Identical(from, to) {
-				return true
-			}
-		case l.isCellInterface(first):
 			return true
 		case staysUnconverted && types.IsInterface(to) && !isEmpty(to) && l.hasCellMethods(from):
 			return true
@@ -42,7 +37,7 @@ func (l *lowerer) separateArguments(n *ast.CallExpr) {
 		return
 	}
 	results := l.typeOf(n.Args[0]).(*types.Tuple)
-	missesNil := sig.Variadic() && results.Len() == sig.Params().Len()-1 && !l.getsNilList(n.Fun)
+	missesNil := sig.Variadic() && results.Len() == sig.Params().Len()-1
 	if f := l.namedFunc(n.Fun); (f != nil && f.Pkg() != l.pkg) || (!missesNil && !l.passesWrongly(results, sig)) {
 		return
 	}
@@ -85,6 +80,22 @@ func (l *lowerer) checkedTemp(pos token.Pos, t types.Type) (name, use *ast.Ident
 
 func (l *lowerer) refuseDelayedResults(pos token.Pos) {
 	l.refuse(pos, "defer or go with a call whose arguments are the results of another call", cannotRun+": put them in variables")
+}
+
+// encloseResults puts parentheses around the arguments that are calls with a result in an interface of the cell. Otherwise
+// yaegi puts that interface into a second one, which is never nil.
+func (l *lowerer) encloseResults(root ast.Node) {
+	for n := range ast.Preorder(root) {
+		call, ok := n.(*ast.CallExpr)
+		if !ok || l.callsCompiled(call) || isHostCall(call) {
+			continue
+		}
+		for i, a := range call.Args {
+			if _, isCall := a.(*ast.CallExpr); isCall && l.isCellInterface(l.typeOf(a)) {
+				call.Args[i] = &ast.ParenExpr{Lparen: a.Pos(), X: a, Rparen: a.Pos()}
+			}
+		}
+	}
 }
 
 // convertsResults reports whether a return statement forwards several results to targets of other types.

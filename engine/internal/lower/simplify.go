@@ -5,6 +5,8 @@ import (
 	"go/constant"
 	"go/token"
 	"go/types"
+	"slices"
+	"strconv"
 )
 
 // simplify replaces some constructs that yaegi executes wrongly by equivalent ones. It runs before
@@ -34,6 +36,7 @@ func (l *lowerer) simplify(n ast.Node) {
 			l.separateArguments(n)
 		case *ast.CompositeLit:
 			l.simplifyIndexes(n)
+			l.writeKeys(n)
 		case *ast.AssignStmt:
 			unparenTuple(len(n.Lhs), n.Rhs)
 			for i, value := range n.Rhs {
@@ -88,6 +91,66 @@ func (l *lowerer) simplifyIndexes(n *ast.CompositeLit) {
 			pair.Key = &ast.BasicLit{Kind: token.INT, ValuePos: pair.Pos(), Value: constant.ToInt(index).ExactString()}
 		}
 	}
+}
+
+// writeKeys gives the elements of a literal their keys if one of them reads through a pointer. Yaegi determines the type of
+// an element without a key too early, and takes *p for a type.
+func (l *lowerer) writeKeys(n *ast.CompositeLit) {
+	if !slices.ContainsFunc(n.Elts, l.readsThroughPointer) {
+		return
+	}
+	s, isStruct := withoutPointer(l.typeOf(n)).Underlying().(*types.Struct)
+	if isStruct && slices.ContainsFunc(slices.Collect(s.Fields()), func(f *types.Var) bool { return f.Name() == "_" }) {
+		return // a blank field has no key
+	}
+	index := int64(0)
+	for i, element := range n.Elts {
+		pos := element.Pos()
+		switch pair, keyed := element.(*ast.KeyValueExpr); {
+		case keyed:
+			index = l.indexOf(pair.Key)
+		case isStruct:
+			key := ident(s.Field(i).Name(), pos)
+			l.info.Uses[key] = s.Field(i)
+			n.Elts[i] = &ast.KeyValueExpr{Key: key, Colon: pos, Value: element}
+		default:
+			key := &ast.BasicLit{Kind: token.INT, ValuePos: pos, Value: strconv.FormatInt(index, 10)}
+			n.Elts[i] = &ast.KeyValueExpr{Key: key, Colon: pos, Value: element}
+		}
+		index++
+	}
+}
+
+// indexOf returns the value of a key that is an integer constant, or else 0.
+func (l *lowerer) indexOf(key ast.Expr) int64 {
+	value := l.info.Types[key].Value
+	if lit, ok := key.(*ast.BasicLit); ok {
+		value = constant.MakeFromLiteral(lit.Value, lit.Kind, 0)
+	}
+	if value == nil {
+		return 0
+	}
+	index, _ := constant.Int64Val(constant.ToInt(value))
+	return index
+}
+
+// readsThroughPointer reports whether an element without a key contains an indirection or an index of a pointer.
+func (l *lowerer) readsThroughPointer(element ast.Expr) bool {
+	switch element.(type) {
+	case *ast.KeyValueExpr, *ast.CompositeLit, *ast.FuncLit:
+		return false
+	}
+	for n := range ast.Preorder(element) {
+		switch n := n.(type) {
+		case *ast.StarExpr:
+			return true
+		case *ast.IndexExpr:
+			if _, isPointer := l.underlying(n.X).(*types.Pointer); isPointer {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // fillSwitch gives a switch without clauses a default clause, because yaegi would skip its init statement and its value.

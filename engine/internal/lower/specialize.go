@@ -25,6 +25,7 @@ type specializer struct {
 	cell         *sourceEmitter
 	extraImports map[string]string // imports that only instances need: local name → path
 	names        map[string]string // instance ("path.F[int]") → name of its declaration
+	uses         int               // number of calls of instanceName
 	queue        []instance
 	instances    []specializedDecl
 	typeArgs     []ast.Decl          // see typeArgsPrefix
@@ -61,42 +62,27 @@ func (se *sourceEmitter) specialize() error {
 	m := &specializer{cell: se, extraImports: map[string]string{}, names: map[string]string{}}
 	se.mono = m
 	sc := &sourceScope{info: se.Info, pkg: se.Pkg}
-	var decls []ast.Decl
-	for _, d := range se.Decls {
-		if d.isGeneric() {
-			continue
-		}
-		n := d.Node
-		if !d.Rewrite {
-			n = gosrc.WithoutBody(n)
-		}
-		before := len(m.names)
-		n = gosrc.CopyTree(n, m.replacer(sc))
-		if d.Rewrite {
-			d.Node = n
-			se.usesInstances[d] = len(m.names) > before
-		}
-		decls = append(decls, n)
-	}
+	decls := m.replaceInDecls(sc, true)
 	se.Stmts = gosrc.CopyTree(se.Stmts, m.replacer(sc))
 	decls = append(decls, se.Stmts)
 	for i, x := range se.RunOnce {
 		se.RunOnce[i] = gosrc.CopyTree(x, m.replacer(sc))
 		decls = append(decls, se.RunOnce[i])
 	}
-	vars := m.varDecls(sc)
-	decls = append(decls, vars...)
-	for len(m.queue) > 0 && m.err == nil {
-		in := m.queue[0]
-		m.queue = m.queue[1:]
-		m.specializeNext(in)
+	for _, v := range slices.Concat(se.Vars, se.Out) {
+		m.typeSource(v.Type, sc)
 	}
+	m.specializeQueue()
+	needed := len(m.instances) // the others can mention types that the engine does not load
+	decls = slices.Concat(decls, m.replaceInDecls(sc, false), m.varDecls(sc))
+	m.specializeQueue()
 	if m.err != nil {
 		return m.err
 	}
 	for _, in := range m.instances {
 		decls = append(decls, in.nodes...)
 	}
+	m.instances = m.instances[:needed]
 	decls = append(decls, m.typeArgs...)
 	imports := maps.Clone(m.extraImports)
 	maps.Copy(imports, se.Imports)
@@ -110,6 +96,35 @@ func (se *sourceEmitter) specialize() error {
 	}
 	se.File, se.Pkg, se.Info = file, pkg, info
 	return nil
+}
+
+// replaceInDecls returns copies without generic code of the declarations that the engine needs, or of the others.
+func (m *specializer) replaceInDecls(sc *sourceScope, needed bool) (decls []ast.Decl) {
+	for _, d := range m.cell.Decls {
+		if d.isGeneric() || needed != (d.Reached || d.Rewrite) {
+			continue
+		}
+		n := d.Node
+		if !d.Rewrite {
+			n = gosrc.WithoutBody(n)
+		}
+		before := m.uses
+		n = gosrc.CopyTree(n, m.replacer(sc))
+		if d.Rewrite {
+			d.Node = n
+			m.cell.usesInstances[d] = m.uses > before
+		}
+		decls = append(decls, n)
+	}
+	return decls
+}
+
+func (m *specializer) specializeQueue() {
+	for len(m.queue) > 0 && m.err == nil {
+		in := m.queue[0]
+		m.queue = m.queue[1:]
+		m.specializeNext(in)
+	}
 }
 
 // usesGenerics reports whether the code for the engine uses generic declarations.
@@ -286,6 +301,7 @@ func (m *specializer) declaringPackage(o types.Object, sc *sourceScope) string {
 
 // instanceName returns the name of an instance. It puts a new instance into the queue.
 func (m *specializer) instanceName(path, generic string, args []string) string {
+	m.uses++
 	key := path + "." + generic + "[" + strings.Join(args, ";") + "]"
 	if n, ok := m.names[key]; ok {
 		return n
@@ -466,6 +482,9 @@ func (m *specializer) typeSource(t types.Type, sc *sourceScope) string {
 
 func (m *specializer) writeNamed(b *gosrc.TypeWriter, t *types.Named, sc *sourceScope) {
 	o := t.Obj()
+	if o.Pkg() != nil && o.Parent() != o.Pkg().Scope() {
+		m.fail(o.Pos(), "generic code for the local type "+o.Name(), cannotRun+": declare the type at top level")
+	}
 	if t.TypeArgs().Len() == 0 {
 		if o.Pkg() != nil && o.Pkg().Path() != "main" {
 			b.WriteString(m.packageName(o.Pkg()) + ".")

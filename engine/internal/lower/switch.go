@@ -149,7 +149,7 @@ func (s *stmtLowerer) bindWholeValue(x *ast.TypeSwitchStmt, guard *ast.AssignStm
 	return inBlock(pre, x)
 }
 
-// lowerTypeSwitch replaces a type switch that has types or interfaces of the cell among its cases.
+// lowerTypeSwitch replaces a type switch unless yaegi finds its case.
 // A generated function finds the number of the case by assertions, and an ordinary switch selects
 // the case. Yaegi finds some types in assertions that it misses in type switches. lowerTypeSwitch
 // returns nil for other type switches.
@@ -175,7 +175,7 @@ func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 			}
 		}
 	}
-	if !own {
+	if !own && s.yaegiFindsCase(x, from) {
 		return nil
 	}
 	all := value
@@ -211,6 +211,20 @@ func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 	return inBlock(append(pre, define(t, value), define(k, find)), out)
 }
 
+// yaegiFindsCase reports whether yaegi is right about a type switch without types of the cell. It misses nil in an interface
+// with methods. Without a variable, it misses most composite types.
+func (s *stmtLowerer) yaegiFindsCase(x *ast.TypeSwitchStmt, from types.Type) bool {
+	_, hasVariable := x.Assign.(*ast.AssignStmt)
+	isMissed := func(e ast.Expr) bool {
+		if s.isNil(e) {
+			return !isEmpty(from)
+		}
+		_, isBasic := types.Unalias(s.l.typeOf(e)).(*types.Basic)
+		return !hasVariable && !isBasic
+	}
+	return !slices.ContainsFunc(x.Body.List, func(c ast.Stmt) bool { return slices.ContainsFunc(c.(*ast.CaseClause).List, isMissed) })
+}
+
 // clauseValue returns the value that the variable of a type switch has in a clause.
 func (s *stmtLowerer) clauseValue(c *ast.CaseClause, value, all ast.Expr, from types.Type) ast.Expr {
 	if len(c.List) != 1 || s.l.info.Types[c.List[0]].IsNil() {
@@ -218,7 +232,7 @@ func (s *stmtLowerer) clauseValue(c *ast.CaseClause, value, all ast.Expr, from t
 	}
 	t := s.l.typeOf(c.List[0])
 	if isEmpty(t) {
-		return all
+		return callFunc(s.l.identityFunc(t), s.l.converted(value, from, t), c.Pos())
 	}
 	if s.l.isCellInterface(t) || s.l.assertsToStandard(from, t) {
 		fn, _ := s.l.assertFunc("to", from, t, c.Pos())

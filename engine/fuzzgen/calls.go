@@ -1,0 +1,188 @@
+package fuzzgen
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// callText returns a call of a function.
+func (g *generator) callText(f function) string {
+	params, spread := f.params, ""
+	if f.variadic && g.oneIn(3) {
+		spread = "..."
+	} else if f.variadic {
+		last := len(params) - 1
+		params = slices.Concat(params[:last], slices.Repeat([]*goType{params[last].elem}, g.intN(3)))
+	}
+	forwards := len(params) == 2 && spread == "" && params[0].isGlobal() && params[1].isGlobal()
+	if forwards && g.oneIn(2) {
+		return fmt.Sprintf("%s(both(%s, %s))", f.name, bare(g.expr(params[0], 1)), bare(g.expr(params[1], 1)))
+	}
+	return f.name + "(" + g.values(params, 2) + spread + ")"
+}
+
+// call generates a call of a function whose results go to new variables or to places.
+func (g *generator) call(f function) {
+	text := g.callText(f)
+	assigns := g.oneIn(2)
+	var targets []string
+	var defined []variable
+	for _, t := range f.results {
+		target := "_"
+		if assigns {
+			if p, ok := g.findPlace(func(p place) bool { return p.direct && p.addressable && p.typ.text == t.text }); ok {
+				target = p.text
+			}
+		} else if g.canDefine(t) {
+			target = g.newName("v")
+			defined = append(defined, variable{name: target, typ: t})
+		}
+		targets = append(targets, target)
+	}
+	operator := "="
+	if len(defined) > 0 {
+		operator = ":="
+	}
+	g.line("%s %s %s", strings.Join(targets, ", "), operator, text)
+	for _, v := range defined {
+		g.addVar(v.name, v.typ)
+	}
+}
+
+// returnStmt returns a return statement of a function.
+func (g *generator) returnStmt(f *function) string {
+	r := f.results
+	switch {
+	case f.namedResults && g.oneIn(4):
+		return "return"
+	case len(r) == 2 && r[0].isGlobal() && r[1].isGlobal() && g.oneIn(3):
+		return fmt.Sprintf("return both(%s, %s)", bare(g.expr(r[0], 1)), bare(g.expr(r[1], 1)))
+	}
+	return "return " + g.values(r, 2)
+}
+
+// deferStmt generates a deferred call, which may recover and may change variables.
+func (g *generator) deferStmt() {
+	g.beginStmt()
+	switch g.intN(5) {
+	case 0:
+		g.line("defer %s", g.print(bare(g.expr(g.typeWith(1, (*goType).printable), 2))))
+	case 1:
+		if p, ok := g.findPlace(func(p place) bool { return p.addressable && p.typ.setter != nil }); ok {
+			g.line("defer %s.Set(%s)", p.receiver(), g.value(p.typ.setter, 1))
+		}
+	default:
+		g.deferLiteral()
+	}
+}
+
+func (g *generator) deferLiteral() {
+	param := variable{name: g.newName("a"), typ: g.anyType(1)}
+	argument := g.value(param.typ, 1)
+	g.line("defer func(%s %s) {", param.name, param.typ.text)
+	g.block(func() {
+		g.vars = append(g.vars, param)
+		if !g.oneIn(3) {
+			g.line("caught(%d, recover())", g.nextTag())
+		}
+		for range 1 + g.intN(2) {
+			g.statement = statement{panicAllowed: g.rarely()}
+			g.guarded(g.assignment)
+		}
+		if g.rarely() {
+			g.line("if turn() { panic(\"again\") }")
+		}
+	})
+	g.line("}(%s)", argument)
+}
+
+// recoveringFunc generates a function literal that recovers from panics.
+func (g *generator) recoveringFunc() {
+	g.line("func() {")
+	g.block(func() {
+		g.branches, g.returns = nil, nil
+		g.line("defer func() { caught(%d, recover()) }()", g.nextTag())
+		for range g.intN(3) {
+			g.deferStmt()
+		}
+		g.someStmts(3)
+		g.statement = statement{}
+		switch g.intN(4) {
+		case 0:
+			g.line("if turn() { panic(%s) }", bare(g.expr(g.simpleType(), 2)))
+		case 1:
+			g.line("_ = %s.(interface{ Nope() })", g.expr(tAny, 1))
+		case 2:
+			g.panicAllowed = true
+			g.guarded(g.multipleAssignment)
+		}
+	})
+	g.line("}()")
+}
+
+// localFunc generates a function value that can change variables, and calls it.
+func (g *generator) localFunc() {
+	g.line("{")
+	g.block(func() {
+		f := function{name: g.newName("f"), params: []*goType{g.anyType(1), g.anyType(1)}[:g.intN(3)]}
+		if g.oneIn(3) {
+			f.params, f.variadic = append(f.params, sliceOf(g.anyType(1))), true
+		}
+		g.function(f.name+" := func", &f)
+		for range 1 + g.intN(2) {
+			g.beginStmt()
+			g.call(f)
+			g.guarded(g.assignment)
+		}
+	})
+	g.line("}")
+}
+
+// methodValue binds a method, changes variables, and then calls the method.
+func (g *generator) methodValue() {
+	p, ok := g.findPlace(hasMethod)
+	if !ok {
+		return
+	}
+	g.line("{")
+	g.block(func() {
+		name := g.newName("f")
+		g.line("%s := %s.M", name, p.receiver())
+		g.statement = statement{}
+		if p.addressable && len(p.guards) == 0 {
+			g.line("%s = %s", bare(p.text), g.value(p.typ, 1))
+		}
+		g.someStmts(1)
+		g.line("%s", g.print(name+"(2)"))
+	})
+	g.line("}")
+}
+
+// keptFromLoop generates a loop that keeps its variables in function values, pointers or interfaces.
+func (g *generator) keptFromLoop() {
+	t := g.anyType(1)
+	kept := pick(g.choices, t, pointerTo(t), funcOf(t, tInt))
+	list, item := g.newName("k"), g.newName("v")
+	g.line("{")
+	g.block(func() {
+		g.line("var %s []%s", list, kept.text)
+		g.loopWith(func() {
+			g.line("%s := %s", item, bare(g.expr(t, 1)))
+			g.addVar(item, t)
+			g.line("%[1]s = append(%[1]s, %[2]s)", list, g.value(kept, 1))
+			g.guarded(g.assignment)
+		})
+		g.line("for _, %s := range %s {", item, list)
+		g.block(func() {
+			g.addVar(item, kept)
+			if kept.kind == kFunc && kept != t {
+				g.line("if %s == nil { continue }", item)
+				g.line("%s_ := %[1]s(1)", item)
+				g.addVar(item+"_", t)
+			}
+		})
+		g.line("}")
+	})
+	g.line("}")
+}

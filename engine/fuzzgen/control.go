@@ -1,0 +1,292 @@
+package fuzzgen
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// branch generates a statement that may leave a loop, a switch or the function.
+func (g *generator) branch() {
+	condition := header(g.expr(tBool, 2))
+	switch {
+	case g.returns != nil && g.oneIn(2):
+		g.line("if %s { %s }", condition, g.returnStmt(g.returns))
+	case len(g.branches) > 0:
+		g.line("if %s { %s }", condition, pick(g.choices, g.branches...))
+	}
+}
+
+// initStmt returns "" or the init statement of an if or switch statement, and adds its variable.
+func (g *generator) initStmt() string {
+	if !g.oneIn(3) {
+		return ""
+	}
+	v := variable{name: g.newName("v"), typ: g.anyType(1)}
+	text := fmt.Sprintf("%s := %s; ", v.name, header(g.expr(v.typ, 2)))
+	g.vars = append(slices.Clip(g.vars), v)
+	return text
+}
+
+// useLastVar uses the variable of an init statement, if there is one.
+func (g *generator) useLastVar(init string) {
+	if init != "" {
+		g.line("\t_ = %s", g.vars[len(g.vars)-1].name)
+	}
+}
+
+func (g *generator) ifStmt() {
+	outer := g.scope
+	init := g.initStmt()
+	g.line("if %s%s {", init, header(g.expr(tBool, 3)))
+	g.useLastVar(init)
+	g.stmts(3)
+	if g.oneIn(4) {
+		g.beginStmt()
+		g.line("} else if %s {", header(g.expr(tBool, 2)))
+		g.stmts(2)
+	}
+	if g.oneIn(2) {
+		g.line("} else {")
+		g.stmts(2)
+	}
+	g.line("}")
+	g.scope = outer
+}
+
+func (g *generator) loop() { g.loopWith(func() { g.someStmts(3) }) }
+
+// loopHead is the header of a for statement.
+type loopHead struct {
+	text     string
+	vars     []variable
+	overFunc bool
+}
+
+// loopWith generates a loop with the statements of body.
+func (g *generator) loopWith(body func()) {
+	head, label := g.loopHead(), ""
+	if g.oneIn(3) {
+		label = g.newName("loop")
+		g.line("%s:", label)
+	}
+	g.line("for %s {", head.text)
+	g.block(func() {
+		if head.overFunc && !g.rarely() {
+			g.branches = nil
+		}
+		g.branches = append(g.branches, "break", "continue")
+		if label != "" {
+			g.branches = append(g.branches, "break "+label, "continue "+label)
+		}
+		g.line("if !turn() { break %s }", label)
+		for _, v := range head.vars {
+			g.addVar(v.name, v.typ)
+		}
+		g.beginStmt()
+		body()
+	})
+	g.line("}")
+}
+
+func (g *generator) loopHead() loopHead {
+	i, x := g.newName("v"), g.newName("v")
+	number := pick(g.choices, ints...)
+	counter := []variable{{name: i, typ: number}}
+	switch g.intN(9) {
+	case 0:
+		return loopHead{text: fmt.Sprintf("%[1]s := %[2]s; %[1]s < 3; %[1]s++", i, number.convert("0")), vars: counter}
+	case 1:
+		t := g.anyType(1)
+		first := header(g.expr(t, 1))
+		g.panicAllowed = false
+		text := fmt.Sprintf("%[1]s, %[2]s := 0, %[3]s; %[1]s < 3; %[1]s, %[2]s = %[1]s+1, %[4]s", i, x, first, header(g.value(t, 1)))
+		return loopHead{text: text, vars: []variable{{name: i, typ: tInt}, {name: x, typ: t}}}
+	case 2:
+		return loopHead{text: fmt.Sprintf("%s := range %s", i, header("("+g.expr(number, 1)+" % 4)")), vars: counter}
+	case 3:
+		text := fmt.Sprintf("%s, %s := range %s", i, x, header("part("+g.expr(tString, 1)+", 0, 4)"))
+		return loopHead{text: text, vars: []variable{{name: i, typ: tInt}, {name: x, typ: tRune}}}
+	case 4:
+		t := g.typeWith(1, (*goType).isGlobal)
+		text := fmt.Sprintf("%s, %s := range %s", i, x, header("pairs("+g.expr(sliceOf(t), 1)+")"))
+		return loopHead{text: text, vars: []variable{{name: i, typ: tInt}, {name: x, typ: t}}, overFunc: true}
+	case 5:
+		key, t := pick(g.choices, tInt, tString), g.anyType(1)
+		source := fmt.Sprintf("%s{%s: %s}", mapOf(key, t).text, g.value(key, 1), g.value(t, 1)) // one entry has no order
+		return loopHead{text: fmt.Sprintf("%s, %s := range %s", i, x, source), vars: []variable{{name: i, typ: key}, {name: x, typ: t}}}
+	}
+	return g.rangeOverList(i, x)
+}
+
+// rangeOverList returns the header of a loop over a slice, an array or a pointer to an array.
+func (g *generator) rangeOverList(i, x string) loopHead {
+	t := g.typeWith(2, func(t *goType) bool { return t.kind == kSlice || t.kind == kArray })
+	if t == tInt {
+		t = arrayOf(2, g.anyType(1))
+	}
+	g.tracing = g.tracing && t.kind == kSlice
+	source := header(g.expr(t, 1))
+	if t.kind == kArray && g.oneIn(3) {
+		source = header(g.address(t))
+	}
+	target, ok := g.findPlace(func(p place) bool { return p.direct && p.addressable && p.typ.text == t.elem.text })
+	if ok && g.oneIn(3) {
+		return loopHead{text: fmt.Sprintf("_, %s = range %s", target.text, source)}
+	}
+	return loopHead{text: fmt.Sprintf("%s, %s := range %s", i, x, source), vars: []variable{{name: i, typ: tInt}, {name: x, typ: t.elem}}}
+}
+
+// gotoLoop generates a block that runs twice.
+func (g *generator) gotoLoop() {
+	label, count := g.newName("again"), g.newName("n")
+	g.line("{")
+	g.block(func() {
+		g.line("%s := 0", count)
+		g.line("%s:", label)
+		g.line("%s++", count)
+		g.someStmts(3)
+		g.line("if %s < 2 && turn() { goto %s }", count, label)
+	})
+	g.line("}")
+}
+
+func (g *generator) switchStmt() {
+	outer := g.scope
+	g.branches = append(slices.Clip(g.branches), "break")
+	init, t, tag := g.initStmt(), tBool, ""
+	if !g.oneIn(3) {
+		t = g.typeWith(1, (*goType).comparable)
+		tag = header(g.expr(t, 2))
+	}
+	g.line("switch %s%s {", init, tag)
+	clauses := 1 + g.intN(3)
+	defaultAt := g.intN(clauses + 2)
+	for i := range clauses {
+		g.beginStmt()
+		switch {
+		case i == defaultAt:
+			g.line("default:")
+		case t.kind == kInt && g.oneIn(2):
+			g.line("case %d, %d:", i, i+clauses)
+		case g.oneIn(2):
+			g.line("case %s, %s:", bare(g.expr(t, 1)), bare(g.expr(t, 1)))
+		default:
+			g.line("case %s:", bare(g.expr(t, 2)))
+		}
+		g.useLastVar(init)
+		g.line("\tsay(%d)", g.nextTag())
+		g.stmts(2)
+		if i < clauses-1 && g.oneIn(3) {
+			g.line("\tfallthrough")
+		}
+	}
+	g.line("}")
+	g.scope = outer
+}
+
+func (g *generator) typeSwitch() {
+	outer := g.scope
+	g.branches = append(slices.Clip(g.branches), "break")
+	x, from := g.newName("v"), pick(g.choices, tAny, tAny, tIface)
+	cases := g.caseTypes(from)
+	source := g.expr(from, 2)
+	if t := pick(g.choices, cases...); from == tAny && t.printable() && g.oneIn(2) {
+		source = from.convert(g.expr(t, 1))
+	}
+	if strings.Contains(source, "{") {
+		source = header(source)
+	}
+	if g.oneIn(3) {
+		g.bareTypeSwitch(source, cases)
+		g.scope = outer
+		return
+	}
+	g.line("switch %s := %s.(type) {", x, source)
+	for _, t := range cases {
+		g.line("case %s:", t.text)
+		g.block(func() {
+			g.addVar(x, t)
+			g.stmt()
+		})
+	}
+	g.line("%s:", pick(g.choices, "default", "case nil"))
+	g.block(func() { g.addVar(x, from) })
+	g.line("}")
+	g.scope = outer
+}
+
+// bareTypeSwitch generates a type switch without a variable.
+func (g *generator) bareTypeSwitch(source string, cases []*goType) {
+	g.line("switch %s.(type) {", source)
+	g.line("case %s%s:", cases[0].text, pick(g.choices, "", ", nil"))
+	g.line("\tsay(%d)", g.nextTag())
+	for _, t := range cases[1:] {
+		g.line("case %s:", t.text)
+		g.line("\tsay(%d)", g.nextTag())
+	}
+	g.line("}")
+}
+
+// caseTypes returns different types that an interface can hold.
+func (g *generator) caseTypes(from *goType) (list []*goType) {
+	for range 1 + g.intN(3) {
+		t := pick(g.choices, g.boxedType(), g.boxedType(), g.typeWith(2, func(t *goType) bool { return t.kind != kAny }), tIface, tError)
+		if from == tIface {
+			t = g.declaredType(func(t *goType) bool { return t.receiver != noMethod })
+			if t == tInt {
+				t = pairOf(tInt, tBool)
+			} else if t.receiver == byPointer || g.oneIn(3) {
+				t = pointerTo(t)
+			}
+		}
+		if !slices.ContainsFunc(list, func(u *goType) bool { return u.text == t.text }) {
+			list = append(list, t)
+		}
+	}
+	return list
+}
+
+// concurrentStmt generates a block that sends values through a channel.
+func (g *generator) concurrentStmt() {
+	g.line("{")
+	g.block(func() {
+		t, c, x := g.anyType(1), g.newName("c"), g.newName("v")
+		g.line("%s := make(chan %s, 2)", c, t.text)
+		g.line("%s <- %s", c, g.value(t, 2))
+		g.guarded(g.assignment)
+		switch g.intN(3) {
+		case 0:
+			g.selectStmt(c, t)
+		case 1:
+			g.line("%s := <-%s", x, c)
+			g.addVar(x, t)
+		default:
+			g.line("%s := newGroup()", x)
+			g.line("%s.Add(1)", x)
+			g.line("go func(x %s) { defer %s.Done(); %s <- x; close(%[3]s) }(%s)", t.text, x, c, g.value(t, 1))
+			g.line("%s.Wait()", x)
+			g.line("for %s := range %s {", x, c)
+			g.block(func() { g.addVar(x, t) })
+			g.line("}")
+		}
+	})
+	g.line("}")
+}
+
+// selectStmt generates a select statement that receives from a channel with a value.
+func (g *generator) selectStmt(c string, t *goType) {
+	x := g.newName("v")
+	g.branches = append(g.branches, "break")
+	g.line("select {")
+	g.line("case %s := <-%s:", x, c)
+	g.block(func() {
+		g.addVar(x, t)
+		g.stmt()
+	})
+	g.beginStmt()
+	g.line("case make(chan int) <- %s:", g.value(tInt, 2))
+	g.line("default:")
+	g.line("\tsay(%d)", g.nextTag())
+	g.line("}")
+}

@@ -1,0 +1,76 @@
+package fuzzgen
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Program is the source of some declarations. The last one is the function that runs the program.
+type Program string
+
+// cutLine separates the statements of a program's cells.
+const cutLine = "\tcut()\n"
+
+var entryLine = regexp.MustCompile(`(?m)^func (p\d+)\(\) \{\n`)
+
+// Programs returns n programs that data determines.
+func Programs(data []byte, n int) []Program {
+	c := newChoices(data)
+	list := make([]Program, n)
+	for i := range list {
+		list[i] = program(c, i)
+	}
+	return list
+}
+
+// File returns a Go file that runs programs of one call of Programs. Split divides its output.
+func File(programs ...Program) string {
+	var decls, calls strings.Builder
+	for i, p := range programs {
+		decls.WriteString(string(p))
+		fmt.Fprintf(&calls, "\tfuel = %d\n\trun(%d, %s)\n", fuel, i, entryLine.FindStringSubmatch(string(p))[1])
+	}
+	return "package main\n\n" + sharedCode + runCode + decls.String() + "\nfunc main() {\n" + calls.String() + "}\n"
+}
+
+// Split returns the output of each program of a file that has started.
+func Split(output string) (list []string) {
+	for _, part := range strings.Split(output, "## ")[1:] {
+		_, text, _ := strings.Cut(part, "\n")
+		list = append(list, text)
+	}
+	return list
+}
+
+// Cells returns the program as cells of a namespace. Its outermost variables become variables of the namespace.
+func (p Program) Cells() []string {
+	at := entryLine.FindStringIndex(string(p))
+	body := strings.TrimSuffix(string(p[at[1]:]), "}\n")
+	first := fmt.Sprintf("%s%s\nfuel = %d", sharedFor(string(p)), p[:at[0]], fuel)
+	return append([]string{first}, strings.Split(body, cutLine)...)
+}
+
+var (
+	// declaredName finds the name of a declaration, or the type of a method.
+	declaredName = regexp.MustCompile(`^(?:func \(\w+ \*?|func |type )(\w+)`)
+	word         = regexp.MustCompile(`\w+`)
+)
+
+// sharedFor returns the parts of sharedCode that a source needs, because an engine takes long to load the others.
+func sharedFor(src string) string {
+	var needed strings.Builder
+	rest := strings.Split(sharedCode, "\n\n")
+	for added := []string{src}; len(added) > 0; {
+		words := word.FindAllString(strings.Join(added, " "), -1)
+		isNeeded := func(decl string) bool {
+			name := declaredName.FindStringSubmatch(decl)
+			return name == nil || slices.Contains(words, name[1])
+		}
+		added = filter(rest, isNeeded)
+		rest = slices.DeleteFunc(rest, isNeeded)
+		needed.WriteString(strings.Join(added, "\n") + "\n")
+	}
+	return needed.String()
+}

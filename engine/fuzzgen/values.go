@@ -1,0 +1,228 @@
+package fuzzgen
+
+import (
+	"fmt"
+	"strings"
+)
+
+// maxLeafDepth limits how deeply leaf expressions can be nested.
+const maxLeafDepth = 3
+
+// bare removes the parentheses around an expression.
+func bare(x string) string {
+	open := 0
+	for i, c := range x {
+		switch c {
+		case '(':
+			open++
+		case ')':
+			open--
+		}
+		if open == 0 {
+			if i == len(x)-1 && c == ')' {
+				return x[1:i]
+			}
+			break
+		}
+	}
+	return x
+}
+
+// header returns an expression in a form that is valid in the header of a statement.
+func header(x string) string {
+	if strings.Contains(x, "{") {
+		return "(" + bare(x) + ")"
+	}
+	return bare(x)
+}
+
+// value returns an expression that is assignable to a type. It can be constant, nil or of another type.
+func (g *generator) value(t *goType, d int) string {
+	switch {
+	case t.isSimple() && g.oneIn(4):
+		return g.untyped(t)
+	case t.hasNil() && g.oneIn(10):
+		return "nil"
+	case t.isInterface() && g.oneIn(2):
+		return bare(g.concrete(t, d))
+	case t.base != nil && !t.isSimple() && g.oneIn(4):
+		return bare(g.expr(t.base, d))
+	}
+	return bare(g.expr(t, d))
+}
+
+func (g *generator) values(list []*goType, d int) string {
+	var parts []string
+	for _, t := range list {
+		parts = append(parts, g.value(t, d))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// concrete returns an expression of a type that implements an interface.
+func (g *generator) concrete(iface *goType, d int) string {
+	switch iface.kind {
+	case kAny:
+		if g.oneIn(6) {
+			return g.untyped(pick(g.choices, tInt, tString, tBool, floats[0]))
+		}
+		return g.expr(g.boxedType(), d-1)
+	case kError:
+		return pick(g.choices, "newError(\"new\")", "(*Fault)(nil)", "(&Fault{"+g.value(tInt, 0)+"})")
+	}
+	t := g.declaredType(func(t *goType) bool { return t.receiver != noMethod })
+	switch {
+	case t == tInt:
+		return g.expr(pairOf(tInt, tBool), d-1)
+	case t.acceptsNil:
+		return g.expr(pointerTo(t), d-1)
+	case t.receiver == byPointer || g.oneIn(3):
+		return g.address(t)
+	}
+	return g.expr(t, d-1)
+}
+
+// address returns a pointer to a value of a type. It is not nil.
+func (g *generator) address(t *goType) string {
+	if !g.oneIn(4) {
+		if p, ok := g.findPlace(func(p place) bool { return p.addressable && p.typ.text == t.text }); ok {
+			return "(&" + bare(p.text) + ")"
+		}
+	}
+	switch t.kind {
+	case kStruct, kArray, kSlice, kMap:
+		return "(&" + g.literal(t, 1) + ")"
+	}
+	return "new(" + t.text + ")"
+}
+
+func (g *generator) leaf(t *goType) string {
+	if !g.oneIn(6) {
+		if p, ok := g.findPlace(ofType(t)); ok {
+			return p.text
+		}
+	}
+	g.leafDepth++
+	defer func() { g.leafDepth-- }()
+	switch {
+	case t.isSimple() && t.base != nil:
+		return t.convert(g.leaf(t.base))
+	case t.isSimple():
+		return "id(" + t.convert(g.constant(t)) + ")"
+	case t.hasNil() && (g.leafDepth > maxLeafDepth || g.oneIn(10)):
+		return t.convert("nil")
+	case g.leafDepth > maxLeafDepth:
+		return t.text + "{}"
+	case t.isInterface():
+		return t.convert(g.concrete(t, 1))
+	case t.kind == kPointer:
+		return g.address(t.elem)
+	case t.kind == kFunc && t.base != nil:
+		return t.convert(g.closure(t))
+	case t.kind == kFunc && t.isGlobal() && g.oneIn(3):
+		return g.pureFunc(t)
+	case t.kind == kFunc:
+		return g.closure(t)
+	}
+	return g.literal(t, 1)
+}
+
+// untyped returns a constant expression without a type, which fits a simple type.
+func (g *generator) untyped(t *goType) string {
+	switch {
+	case t.kind == kInt && g.oneIn(3):
+		return pick(g.choices, "huge >> 98", "seven / 2", "'a'", "3.0", "1e2", "seven", "1<<6 | 1", "0x7f")
+	case t.kind == kFloat && g.oneIn(3):
+		return pick(g.choices, "third", "seven / 2", "seven / 2.0", "huge * 1.0", "'a'", "1 << 3")
+	case t.kind == kBool && g.oneIn(3):
+		return pick(g.choices, "seven > 3", "huge < third")
+	}
+	return g.constant(t)
+}
+
+// constant returns a literal for a simple type.
+func (g *generator) constant(t *goType) string {
+	switch t.kind {
+	case kInt:
+		switch {
+		case t.signed && g.oneIn(12):
+			return fmt.Sprint(int64(-1) << (t.bits - 1))
+		case t.signed && g.oneIn(12):
+			return fmt.Sprint(uint64(1)<<(t.bits-1) - 1)
+		case t.signed && g.oneIn(6):
+			return pick(g.choices, "-1", "-2", "-7", "-100")
+		case !t.signed && g.oneIn(8):
+			return fmt.Sprint(uint64(1)<<t.bits - 1)
+		}
+		return fmt.Sprint(pick(g.choices, 0, 1, 2, 3, 5, 7, 10, 63, 100, 127))
+	case kFloat:
+		return pick(g.choices, "0.0", "1.0", "0.5", "-2.25", "1e10", "3", "1e-3", "16777217", "0.1")
+	case kComplex:
+		return pick(g.choices, "(1 + 2i)", "(0.5 - 1i)", "(3 + 0i)")
+	case kBool:
+		return pick(g.choices, "true", "false")
+	}
+	return pick(g.choices, `""`, `"a"`, `"bc"`, `"héllo"`, `"x\xffy"`, `"0123456789"`, `"日本"`)
+}
+
+// literal returns a composite literal.
+func (g *generator) literal(t *goType, d int) string { return t.text + g.elements(t, d) }
+
+// elements returns the braces of a composite literal.
+func (g *generator) elements(t *goType, d int) string {
+	var parts []string
+	switch t.kind {
+	case kStruct:
+		keyed := g.oneIn(2)
+		for _, f := range t.fields {
+			if !keyed {
+				parts = append(parts, g.value(f.typ, d-1))
+			} else if !g.oneIn(4) {
+				parts = append(parts, f.name+": "+g.value(f.typ, d-1))
+			}
+		}
+	case kArray:
+		if g.oneIn(6) {
+			return fmt.Sprintf("{%d: %s}", g.intN(t.n), g.element(t.elem, d))
+		}
+		for range t.n - g.intN(2) {
+			parts = append(parts, g.element(t.elem, d))
+		}
+	case kSlice:
+		for range g.intN(4) {
+			parts = append(parts, g.element(t.elem, d))
+		}
+	case kMap:
+		for i := range g.intN(3) {
+			parts = append(parts, g.mapKey(t.key, i)+": "+g.element(t.elem, d))
+		}
+	}
+	return "{" + strings.Join(parts, ", ") + "}"
+}
+
+// element returns an element of an array, slice or map. A literal may omit its type there.
+func (g *generator) element(t *goType, d int) string {
+	written := t
+	if t.kind == kPointer {
+		written = t.elem
+	}
+	switch written.kind {
+	case kStruct, kArray, kSlice, kMap:
+		if d > 0 && g.oneIn(3) {
+			return g.elements(written, d-1)
+		}
+	}
+	return g.value(t, d-1)
+}
+
+// closure returns a function literal without effects.
+func (g *generator) closure(t *goType) (text string) {
+	outer := g.statement
+	g.indented(func() {
+		param := variable{name: g.newName("a"), typ: t.params[0]}
+		g.vars, g.inFuncLit, g.statement = append(g.vars, param), true, statement{}
+		text = fmt.Sprintf("func(%s %s) %s { return %s }", param.name, param.typ.text, t.elem.text, g.value(t.elem, 1))
+	})
+	g.statement = outer
+	return text
+}
