@@ -162,7 +162,7 @@ func (g *generator) newType(name string) *goType {
 	g.line("type %s struct {", name)
 	for range 1 + g.intN(3) {
 		f := structField{name: g.newName(pick(g.choices, "F", "F", "f")), typ: g.anyType(2)}
-		if g.depth == 0 && g.oneIn(8) {
+		if g.oneIn(8) {
 			f.typ = pick(g.choices, pointerTo(t), sliceOf(pointerTo(t)), mapOf(tString, pointerTo(t)))
 		}
 		t.fields = append(t.fields, f)

@@ -111,7 +111,7 @@ func (tt *typeTable) typeArgNames(args iter.Seq[types.Type]) string {
 	for a := range args {
 		n, ok := types.Unalias(a).(*types.Named)
 		if !ok || n.Obj().Pkg() == nil || tt.genericOwners[n.Obj()] == nil {
-			list = append(list, types.TypeString(unaliased(a), nil))
+			list = append(list, typeArgName(a))
 			continue
 		}
 		name := tt.typeName(n)
@@ -123,20 +123,30 @@ func (tt *typeTable) typeArgNames(args iter.Seq[types.Type]) string {
 	return strings.Join(list, ",")
 }
 
-// unaliased replaces aliases in t by the types that they denote. It looks only into the most common
-// composite types.
-func unaliased(t types.Type) types.Type {
+// typeArgName formats a type argument without aliases, and without spaces between nested type arguments. It looks only into
+// the most common composite types.
+func typeArgName(t types.Type) string {
 	switch t := types.Unalias(t).(type) {
 	case *types.Pointer:
-		return types.NewPointer(unaliased(t.Elem()))
+		return "*" + typeArgName(t.Elem())
 	case *types.Slice:
-		return types.NewSlice(unaliased(t.Elem()))
+		return "[]" + typeArgName(t.Elem())
 	case *types.Array:
-		return types.NewArray(unaliased(t.Elem()), t.Len())
+		return fmt.Sprintf("[%d]%s", t.Len(), typeArgName(t.Elem()))
 	case *types.Map:
-		return types.NewMap(unaliased(t.Key()), unaliased(t.Elem()))
+		return "map[" + typeArgName(t.Key()) + "]" + typeArgName(t.Elem())
+	case *types.Named:
+		name, _, isInstance := strings.Cut(t.String(), "[")
+		if !isInstance {
+			return name
+		}
+		var args []string
+		for a := range t.TypeArgs().Types() {
+			args = append(args, typeArgName(a))
+		}
+		return name + "[" + strings.Join(args, ",") + "]"
 	default:
-		return t
+		return t.String()
 	}
 }
 

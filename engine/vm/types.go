@@ -278,7 +278,7 @@ func typeString(t types.Type) string {
 	if n, ok := t.(*types.Named); ok && n.TypeArgs().Len() > 0 {
 		var args []string
 		for a := range n.TypeArgs().Types() {
-			args = append(args, types.TypeString(unaliased(a), nil))
+			args = append(args, typeArgName(a))
 		}
 		text := n.Obj().Name() + "[" + strings.Join(args, ",") + "]"
 		if n.Obj().Pkg() != nil {

@@ -6,7 +6,7 @@ import (
 )
 
 // unexportedType returns the run-time type of a type that a native package does not export. It
-// finds the type in the exported variables, functions and types of the package. It returns nil if
+// finds the type in the exported variables, constants, functions and types of the package. It returns nil if
 // none of them mentions the type.
 func (tt *typeTable) unexportedType(o *types.TypeName) reflect.Type {
 	p := o.Pkg()
@@ -26,7 +26,7 @@ func (tt *typeTable) unexportedType(o *types.TypeName) reflect.Type {
 func (tt *typeTable) scanPackage(p *types.Package) {
 	for _, n := range p.Scope().Names() {
 		switch o := p.Scope().Lookup(n).(type) {
-		case *types.Var:
+		case *types.Var, *types.Const:
 			if v := tt.machine.symbols.Var(p.Path(), n); v.IsValid() {
 				tt.matchType(o.Type(), v.Type().Elem())
 			}

@@ -202,3 +202,11 @@ func BenchmarkGonumProduct(b *testing.B) {
 		})
 	}
 }
+
+func TestGonumConstantOfAnUnexportedType(t *testing.T) {
+	needGonum(t)
+	l := newOn(t, ns.EngineVM, LoadOptions{})
+	defer l.Close()
+	mustRun(t, l, `import ("gonum.org/v1/gonum/graph"; "gonum.org/v1/gonum/graph/simple")`)
+	wantJSON(t, l, "graph.Empty.Len() == 0 && simple.NewUndirectedGraph().Nodes() == graph.Empty", "true")
+}

@@ -288,6 +288,8 @@ func staticType(p *plan) types.Type {
 				return types.Typ[bk]
 			}
 		}
+	case p.kind == kStruct:
+		return staticStruct(p.fields)
 	case p.elem == nil || p.elem.typ == nil:
 	case p.kind == kPointer:
 		return types.NewPointer(p.elem.typ)
@@ -299,6 +301,19 @@ func staticType(p *plan) types.Type {
 		return types.NewMap(p.key.typ, p.elem.typ)
 	}
 	return nil
+}
+
+// staticStruct is staticType for a struct, whose fields are exported and not embedded.
+func staticStruct(fields []field) types.Type {
+	var vars []*types.Var
+	var tags []string
+	for _, f := range fields {
+		if f.plan.typ == nil {
+			return nil
+		}
+		vars, tags = append(vars, types.NewField(token.NoPos, nil, f.name, f.plan.typ, false)), append(tags, f.tag)
+	}
+	return types.NewStruct(vars, tags)
 }
 
 // unfindable returns the id of a type that a decoding process could not find: this type or one

@@ -88,12 +88,12 @@ func (s *stmtLowerer) redeclare(x *ast.AssignStmt) (list []ast.Stmt) {
 }
 
 func (s *stmtLowerer) declStmt(x *ast.DeclStmt) []ast.Stmt {
-	g, ok := x.Decl.(*ast.GenDecl)
-	if !ok || g.Tok != token.VAR {
-		if ok && g.Tok == token.CONST {
-			return nil // constants have been replaced by their values
-		}
-		return []ast.Stmt{x}
+	g := x.Decl.(*ast.GenDecl)
+	switch g.Tok {
+	case token.CONST:
+		return nil // constants have been replaced by their values
+	case token.TYPE:
+		return append([]ast.Stmt{x}, s.l.localFirstUses(g)...)
 	}
 	var list []ast.Stmt
 	for _, spec := range g.Specs {

@@ -42,12 +42,21 @@ func (l *lowerer) lowerBuiltin(cur *astutil.Cursor, n *ast.CallExpr, name string
 		l.lowerMake(cur, n)
 	case "print", "println":
 		l.lowerPrint(cur, n, name)
+	case "panic":
+		l.copyPanicValue(&n.Args[0])
 	case "clear":
 		cur.Replace(hostCall("Clear", n.Args[0]))
 	case "recover":
 		x := hostCall("Recover", n)
 		l.setType(x, l.info.TypeOf(n))
 		cur.Replace(x)
+	}
+}
+
+// copyPanicValue copies the operand of panic if it is a variable or a part of one, which a deferred call can change.
+func (l *lowerer) copyPanicValue(x *ast.Expr) {
+	if l.info.Types[*x].Addressable() {
+		*x = l.copied(*x, l.typeOf(*x))
 	}
 }
 

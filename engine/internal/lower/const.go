@@ -21,7 +21,7 @@ func (l *lowerer) foldConstant(cur *astutil.Cursor) bool {
 	l.at = x.Pos()
 	switch x.(type) {
 	case *ast.BasicLit, *ast.ParenExpr:
-		if _, returned := cur.Parent().(*ast.ReturnStmt); !returned && !isShiftCount(cur) { // yaegi converts a result through int
+		if !isConvertedThroughInt(cur) && !isShiftCount(cur) {
 			return true
 		}
 	}
@@ -61,6 +61,21 @@ func (l *lowerer) foldConstant(cur *astutil.Cursor) bool {
 func isTypedConstant(o types.Object) bool {
 	_, named := types.Unalias(o.Type()).(*types.Named)
 	return named
+}
+
+// isConvertedThroughInt reports whether yaegi would give a literal its default type first: as a result, or as a sent value.
+// It reports true for each integer that does not fit into that type.
+func isConvertedThroughInt(cur *astutil.Cursor) bool {
+	switch cur.Parent().(type) {
+	case *ast.ReturnStmt, *ast.SendStmt:
+		return true
+	}
+	lit, ok := cur.Node().(*ast.BasicLit)
+	if !ok || lit.Kind != token.INT {
+		return false
+	}
+	_, fits := constant.Int64Val(constant.MakeFromLiteral(lit.Value, lit.Kind, 0))
+	return !fits
 }
 
 func isShiftCount(cur *astutil.Cursor) bool {

@@ -261,6 +261,7 @@ func (se *sourceEmitter) lowerInstances(lw *lowerer) error {
 			code = append(code, ed.code)
 			maps.Copy(imports, ed.imports)
 		}
+		code[0] += lw.firstUses(in.key)
 		code = append(code, se.addImports(imports, lw.forwarders(in.key)))
 		se.instances = append(se.instances, Def{Key: in.key, Hash: in.hash, Code: strings.Join(code, "\n")})
 		maps.Copy(se.instanceImports, imports)
@@ -279,7 +280,7 @@ func (se *sourceEmitter) loweredType(v Var) string {
 // typeDef returns the definition of a type with all its methods, because yaegi cannot add methods
 // later.
 func (se *sourceEmitter) typeDef(lw *lowerer, d *Decl, ed *Code, imports map[string]string) Def {
-	parts, code := []string{"type", d.Source}, []string{ed.code}
+	parts, code := []string{"type", d.Source}, []string{ed.code + lw.firstUses(d.Names...)}
 	for _, n := range d.Names {
 		for _, m := range se.methods[n] {
 			md := se.loweredCode(m)

@@ -31,6 +31,8 @@ func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 		}
 	case *ast.IncDecStmt:
 		l.lowerIncDec(cur, n)
+	case *ast.UnaryExpr:
+		l.lowerAddressOf(cur, n)
 	case *ast.CompositeLit:
 		l.writeAddressOf(cur, n)
 		l.checkMapValues(n)

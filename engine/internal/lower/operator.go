@@ -137,6 +137,19 @@ func (l *lowerer) compareCallResults(n *ast.BinaryExpr, t types.Type) {
 	n.X, n.Y = same, ident("true", pos)
 }
 
+// lowerAddressOf replaces &*p by a call that checks p, because yaegi rejects many operands there.
+func (l *lowerer) lowerAddressOf(cur *astutil.Cursor, n *ast.UnaryExpr) {
+	star, ok := ast.Unparen(n.X).(*ast.StarExpr)
+	if n.Op != token.AND || !ok {
+		return
+	}
+	t := l.typeOf(n)
+	code := fmt.Sprintf("(p %[1]s) %[1]s { if p == nil { %[2]s.PanicNil() }; return p }", l.typeSource(t), hostName)
+	call := callFunc(l.generate("checked", code, t), star.X, n.Pos())
+	l.setType(call, t)
+	cur.Replace(call)
+}
+
 // writeIndirection replaces p[i] by (*p)[i], because yaegi cannot take the address of the short form.
 func (l *lowerer) writeIndirection(n *ast.IndexExpr) {
 	if p, ok := l.underlying(n.X).(*types.Pointer); ok {

@@ -64,7 +64,7 @@ func (s *stmtLowerer) returnStmt(x *ast.ReturnStmt) []ast.Stmt {
 	apart := len(x.Results) > 1 && len(targets) == len(x.Results)
 	needsTemp := func(i int) bool {
 		converts := len(targets) == len(x.Results) && isOperationToInterface(x.Results[i], targets[i])
-		return converts || (apart && s.needsEarlyEvaluation(x.Results[i]))
+		return converts || (apart && (s.needsEarlyEvaluation(x.Results[i]) || s.isStoredWrongly(x.Results[i])))
 	}
 	for i := 1; apart && i < len(x.Results); i++ {
 		r := x.Results[i]
@@ -93,6 +93,17 @@ func (s *stmtLowerer) returnStmt(x *ast.ReturnStmt) []ast.Stmt {
 		}
 	}
 	return append(pre, x)
+}
+
+// isStoredWrongly reports whether one of several results must not be computed in its place, as yaegi does with calls and
+// operations. A deferred call could see it there after a panic in a later result, and an operation takes its place for an
+// interface if the first result is one.
+func (s *stmtLowerer) isStoredWrongly(x ast.Expr) bool {
+	switch ast.Unparen(x).(type) {
+	case *ast.BinaryExpr, *ast.UnaryExpr, *ast.CallExpr:
+		return s.hasDeferred || s.l.isCellInterface(s.sig.Results().At(0).Type())
+	}
+	return false
 }
 
 // isBuiltinCall reports whether an expression calls a built-in function. In a return statement, yaegi stores its value as

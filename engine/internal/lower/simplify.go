@@ -93,10 +93,10 @@ func (l *lowerer) simplifyIndexes(n *ast.CompositeLit) {
 	}
 }
 
-// writeKeys gives the elements of a literal their keys if one of them reads through a pointer. Yaegi determines the type of
-// an element without a key too early, and takes *p for a type.
+// writeKeys gives the elements of a literal their keys where needed. Yaegi determines the type of an element without a key
+// too early, and then takes *p for a type, for example.
 func (l *lowerer) writeKeys(n *ast.CompositeLit) {
-	if !slices.ContainsFunc(n.Elts, l.readsThroughPointer) {
+	if !slices.ContainsFunc(n.Elts, l.isTypedTooEarly) {
 		return
 	}
 	s, isStruct := withoutPointer(l.typeOf(n)).Underlying().(*types.Struct)
@@ -134,8 +134,8 @@ func (l *lowerer) indexOf(key ast.Expr) int64 {
 	return index
 }
 
-// readsThroughPointer reports whether an element without a key contains an indirection or an index of a pointer.
-func (l *lowerer) readsThroughPointer(element ast.Expr) bool {
+// isTypedTooEarly reports whether an element without a key contains an indirection, an index of a pointer or a member of a result.
+func (l *lowerer) isTypedTooEarly(element ast.Expr) bool {
 	switch element.(type) {
 	case *ast.KeyValueExpr, *ast.CompositeLit, *ast.FuncLit:
 		return false
@@ -144,6 +144,10 @@ func (l *lowerer) readsThroughPointer(element ast.Expr) bool {
 		switch n := n.(type) {
 		case *ast.StarExpr:
 			return true
+		case *ast.SelectorExpr:
+			if containsCall(n.X) {
+				return true
+			}
 		case *ast.IndexExpr:
 			if _, isPointer := l.underlying(n.X).(*types.Pointer); isPointer {
 				return true

@@ -212,7 +212,7 @@ func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 }
 
 // yaegiFindsCase reports whether yaegi is right about a type switch without types of the cell. It misses nil in an interface
-// with methods. Without a variable, it misses most composite types.
+// with methods. Without a variable, it misses most composite types. Without a case, it skips the value.
 func (s *stmtLowerer) yaegiFindsCase(x *ast.TypeSwitchStmt, from types.Type) bool {
 	_, hasVariable := x.Assign.(*ast.AssignStmt)
 	isMissed := func(e ast.Expr) bool {
@@ -222,7 +222,11 @@ func (s *stmtLowerer) yaegiFindsCase(x *ast.TypeSwitchStmt, from types.Type) boo
 		_, isBasic := types.Unalias(s.l.typeOf(e)).(*types.Basic)
 		return !hasVariable && !isBasic
 	}
-	return !slices.ContainsFunc(x.Body.List, func(c ast.Stmt) bool { return slices.ContainsFunc(c.(*ast.CaseClause).List, isMissed) })
+	var cases []ast.Expr
+	for _, c := range x.Body.List {
+		cases = append(cases, c.(*ast.CaseClause).List...)
+	}
+	return cases != nil && !slices.ContainsFunc(cases, isMissed)
 }
 
 // clauseValue returns the value that the variable of a type switch has in a clause.

@@ -955,7 +955,13 @@ func gonum_org_v1_gonum_graphFunc(name string) any {
 	return nil
 }
 
-func gonum_org_v1_gonum_graphVar(string) any { return nil }
+func gonum_org_v1_gonum_graphVar(name string) any {
+	switch name {
+	case "Empty":
+		return new(gonum_org_v1_gonum_graph_.Empty)
+	}
+	return nil
+}
 
 func gonum_org_v1_gonum_graph_coloringType(name string) reflect.Type {
 	switch name {

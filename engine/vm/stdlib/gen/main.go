@@ -185,6 +185,10 @@ func members(w *bytes.Buffer, id string, p *types.Package) bool {
 			fmt.Fprintf(&f, "case %q:\nreturn %s\n", n, x)
 		case *types.Var:
 			fmt.Fprintf(&v, "case %q:\nreturn &%s\n", n, x)
+		case *types.Const:
+			if named, ok := o.Type().(*types.Named); ok && !named.Obj().Exported() && named.NumMethods() > 0 {
+				fmt.Fprintf(&v, "case %q:\nreturn new(%s)\n", n, x)
+			}
 		}
 	}
 	write := func(kind, result string, b bytes.Buffer) {
