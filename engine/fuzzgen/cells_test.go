@@ -20,7 +20,7 @@ const (
 	// cellPrograms is the number of programs that TestProgramsAsCells runs.
 	cellPrograms = 100
 	// maxExcusedPercent limits the share of the programs that yaegi may refuse or warn about.
-	maxExcusedPercent = 25
+	maxExcusedPercent = 10
 	// shrinkTimeout ends a smaller program that has lost the end of a loop.
 	shrinkTimeout = 500 * time.Millisecond
 )

@@ -7,12 +7,14 @@ import (
 	ns "farm/namespace"
 )
 
-func TestTypeWithoutANameIsRefusedOnYaegi(t *testing.T) {
+func TestYaegiRefusesTypesByName(t *testing.T) {
 	for what, source := range map[string]string{
 		"this use of the type encoding/binary.bigEndian": `import "encoding/binary"
 			func f() bool { order := binary.BigEndian; p := &order; return &*p == p }`,
 		"generic code for the local type L": `import "slices"
 			func f() bool { type L int; return slices.Contains([]L{1}, 1) }`,
+		"scanning into this type": `import "fmt"; type N int; func (*N) Scan(fmt.ScanState, rune) error { return nil }
+			func f() N { var n N; fmt.Sscan("1", &n); return n }`,
 		"the embedded type int8, which hides another name": `func f() int { type int8 int; type S struct{ int8 }; return int(S{1}.int8) }`,
 	} {
 		l := newOn(t, ns.EngineYaegi, LoadOptions{})

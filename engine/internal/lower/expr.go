@@ -23,11 +23,10 @@ func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 	case *ast.BinaryExpr:
 		l.lowerBinary(n)
 	case *ast.AssignStmt:
-		if n.Tok == token.SHL_ASSIGN || n.Tok == token.SHR_ASSIGN {
-			l.checkShiftCount(&n.Rhs[0])
-		}
-		if n.Tok == token.QUO_ASSIGN {
-			l.hideZero(&n.Rhs[0])
+		l.lowerAssignedValues(n)
+	case *ast.ValueSpec:
+		if n.Type == nil {
+			l.convertDeclaredFuncs(n.Values)
 		}
 	case *ast.IncDecStmt:
 		l.lowerIncDec(cur, n)
@@ -43,6 +42,7 @@ func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 		l.writeEmbeddedFields(cur, n)
 		l.lowerMethodExpr(cur, n)
 		l.lowerMethodValue(cur, n)
+		l.keepMethodsOfField(cur, n)
 	case *ast.TypeAssertExpr:
 		if n.Type != nil {
 			l.refuseAssertionTarget(n.Type)
@@ -70,10 +70,33 @@ func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 	return l.err == nil
 }
 
+func (l *lowerer) lowerAssignedValues(n *ast.AssignStmt) {
+	switch n.Tok {
+	case token.SHL_ASSIGN, token.SHR_ASSIGN:
+		l.checkShiftCount(&n.Rhs[0])
+	case token.QUO_ASSIGN:
+		l.hideZero(&n.Rhs[0])
+	case token.DEFINE:
+		l.convertDeclaredFuncs(n.Rhs)
+	}
+}
+
+// convertDeclaredFuncs turns the declared functions among the values of new variables into function values. Such a variable
+// would share its type with the declaration, and yaegi damages that type when a function returns the variable.
+func (l *lowerer) convertDeclaredFuncs(values []ast.Expr) {
+	for i, x := range values {
+		if f := l.declaredFunc(x); f != nil {
+			values[i] = callFunc(l.identityFunc(f.Type()), x, x.Pos())
+			l.setType(values[i], f.Type())
+		}
+	}
+}
+
 func (l *lowerer) lowerCall(cur *astutil.Cursor, n *ast.CallExpr) {
 	id, ok := ast.Unparen(n.Fun).(*ast.Ident)
 	if ok {
 		if b, ok := l.info.Uses[id].(*types.Builtin); ok {
+			n.Fun = id // yaegi accepts no parentheses
 			l.lowerBuiltin(cur, n, b.Name())
 			return
 		}

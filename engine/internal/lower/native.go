@@ -60,6 +60,8 @@ func (l *lowerer) lowerPackageCall(n *ast.CallExpr, sel *ast.SelectorExpr) {
 		l.refuseDeepEqual(n)
 	case "text/template.Template.Funcs": // the template passes fields to these functions
 		l.omitTagsNamed(everyType)
+	case "fmt.Sscan", "fmt.Sscanf", "fmt.Sscanln", "fmt.Fscan", "fmt.Fscanf", "fmt.Fscanln":
+		l.refuseScanners(n)
 	case "errors.As":
 		l.errorsAs(n)
 	case "errors.Is":
@@ -442,6 +444,28 @@ func (l *lowerer) stringOperand(x ast.Expr, t types.Type) ast.Expr {
 	return x
 }
 
+// isFormatter reports whether t has a method Format with the parameters of fmt.Formatter.
+func isFormatter(t types.Type) bool { return hasMethodFor(t, "Format", "fmt.State") }
+
+// hasMethodFor reports whether t has a method whose first parameter has the named type.
+func hasMethodFor(t types.Type, method, param string) bool {
+	m := types.NewMethodSet(t).Lookup(nil, method)
+	if m == nil {
+		return false
+	}
+	params := m.Type().(*types.Signature).Params()
+	return params.Len() > 0 && params.At(0).Type().String() == param
+}
+
+// refuseScanners refuses the operands of a function of package fmt that would have to call their method Scan.
+func (l *lowerer) refuseScanners(n *ast.CallExpr) {
+	for _, a := range n.Args {
+		if t := l.typeOf(a); t != nil && l.hasCellMethods(t) && hasMethodFor(t, "Scan", "fmt.ScanState") {
+			l.refuse(a.Pos(), "scanning into this type", "the engine yaegi hides its method Scan: use --engine vm")
+		}
+	}
+}
+
 // returnsText reports whether a method has the signature of String.
 func returnsText(sig *types.Signature) bool {
 	return sig.Params().Len() == 0 && sig.Results().Len() == 1 && types.Identical(sig.Results().At(0).Type(), types.Typ[types.String])
@@ -472,6 +496,7 @@ func (l *lowerer) lowerOperand(a ast.Expr, t types.Type, v verb) (x ast.Expr, ed
 		l.refuse(a.Pos(), "%#v of this type", "the engine yaegi does not keep the type's name")
 	case v.char == 'v' && v.plus && ofCell && l.hasUnexportedField(t, map[types.Type]bool{}) && !l.hasFormatMethod(t):
 		l.refuse(a.Pos(), "%+v of this type", "the engine yaegi does not keep the names of unexported fields")
+	case l.hasFormatMethod(t) && isFormatter(t): // the method gets each verb
 	case l.hasFormatMethod(t) && strings.IndexByte("vsqxXw", v.char) < 0:
 		if b, ok := t.Underlying().(*types.Basic); ok {
 			return callFunc(b.Name(), a, a.Pos()), 0

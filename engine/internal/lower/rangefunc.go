@@ -89,28 +89,33 @@ func (s *stmtLowerer) rewriteReturns(x *ast.RangeStmt) (*returnRewrite, bool) {
 		v.(*ast.DeclStmt).Decl.(*ast.GenDecl).Specs[0].(*ast.ValueSpec).Values = nil
 		b.before = append(b.before, v)
 	}
-	bare := false
 	replaceReturns(x.Body, func(r *ast.ReturnStmt) ast.Stmt {
-		out := &ast.BlockStmt{Lbrace: r.Pos(), Rbrace: r.End()}
-		bare = bare || len(r.Results) == 0 && len(temps) > 0
-		if len(r.Results) > 0 {
-			var lhs []ast.Expr
-			for _, t := range temps {
-				lhs = append(lhs, copyIdent(t))
-			}
-			out.List = append(out.List, &ast.AssignStmt{Lhs: lhs, TokPos: r.Pos(), Tok: token.ASSIGN, Rhs: r.Results})
-		}
-		out.List = append(out.List, assign(copyIdent(returned), ident("true", r.Pos())), yieldResult(false, r.Pos()))
-		return out
+		list := append(s.storeResults(r, temps), assign(copyIdent(returned), ident("true", r.Pos())), yieldResult(false, r.Pos()))
+		return &ast.BlockStmt{Lbrace: r.Pos(), List: list, Rbrace: r.End()}
 	})
 	ret := &ast.ReturnStmt{Return: pos}
-	if !bare {
-		for _, t := range temps {
-			ret.Results = append(ret.Results, copyIdent(t))
-		}
+	for _, t := range temps {
+		ret.Results = append(ret.Results, copyIdent(t))
 	}
 	b.after = &ast.IfStmt{If: pos, Cond: copyIdent(returned), Body: &ast.BlockStmt{Lbrace: pos, List: []ast.Stmt{ret}, Rbrace: pos}}
 	return b, true
+}
+
+// storeResults returns the statements that assign the results of a return statement to variables.
+func (s *stmtLowerer) storeResults(r *ast.ReturnStmt, temps []*ast.Ident) (list []ast.Stmt) {
+	if len(r.Results) == 0 {
+		for i, t := range temps {
+			if v := s.sig.Results().At(i); v.Name() != "_" {
+				list = append(list, assign(copyIdent(t), ident(s.l.nameOf(v), r.Pos())))
+			}
+		}
+		return list
+	}
+	all := &ast.AssignStmt{TokPos: r.Pos(), Tok: token.ASSIGN, Rhs: r.Results}
+	for _, t := range temps {
+		all.Lhs = append(all.Lhs, copyIdent(t))
+	}
+	return s.assignStmt(all)
 }
 
 // replaceReturns replaces the return statements of a body, but not those of function literals

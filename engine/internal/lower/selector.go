@@ -107,6 +107,26 @@ func hidesMember(t types.Type, name string) bool {
 	return count > 1
 }
 
+// keepMethodsOfField converts a field of a function type with methods to its own type, because yaegi would take it for a
+// function without methods. Calls of the field and assignments to it need no methods.
+func (l *lowerer) keepMethodsOfField(cur *astutil.Cursor, n *ast.SelectorExpr) {
+	sel := l.info.Selections[n]
+	if sel == nil || sel.Kind() != types.FieldVal || cur.Name() == "Fun" || cur.Name() == "Lhs" {
+		return
+	}
+	t := sel.Type()
+	if _, isFunc := t.Underlying().(*types.Signature); !isFunc || !l.hasCellMethods(types.NewPointer(t)) {
+		return
+	}
+	pos, x := n.Pos(), l.convert(n, t)
+	if l.info.Types[n].Addressable() {
+		pointer := l.convert(&ast.UnaryExpr{OpPos: pos, Op: token.AND, X: n}, types.NewPointer(t))
+		x = &ast.ParenExpr{Lparen: pos, X: &ast.StarExpr{Star: pos, X: pointer}, Rparen: pos}
+		l.setType(x, t)
+	}
+	cur.Replace(x)
+}
+
 // lowerMethodExpr replaces a method expression (T.M) by a function literal.
 func (l *lowerer) lowerMethodExpr(cur *astutil.Cursor, n *ast.SelectorExpr) {
 	sel := l.info.Selections[n]
