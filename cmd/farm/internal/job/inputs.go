@@ -49,7 +49,7 @@ func (in *inputs) read(verb string, c *cli.Context) error {
 	if !in.named {
 		in.Paths = []string{records.Stdin}
 	}
-	for _, flag := range []string{"in", "format", "sheet", "encoding", "separator", "decimal", "header", "no-quotes", "keep-spaces"} {
+	for _, flag := range []string{"in", "format", "sheet", "encoding", "separator", "decimal", "dates", "header", "no-quotes", "keep-spaces"} {
 		if c.IsSet(flag) && in.sweep.given() {
 			return cmdline.UsageErrorf("%s: --%s is for data files, but the inputs come from %s; --file gives a file to all inputs", verb, flag, in.sweep.flag())
 		}

@@ -66,7 +66,7 @@ func (r *run) infer(s step, name string, paths []string, survey *records.Survey)
 		return nil, err
 	}
 	imports := map[string]string{} // the local name for each path
-	inference := records.Inference{Missing: value.Missing, Qualify: func(p string) string {
+	inference := records.Inference{Missing: value.Missing, Dates: value.Dates, Qualify: func(p string) string {
 		imports[p] = before.nameForImport(p, name)
 		return imports[p]
 	}}

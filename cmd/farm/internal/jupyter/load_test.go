@@ -90,12 +90,23 @@ func TestLoadKeepsTheTypesOfReleases(t *testing.T) {
 items := []struct{ N, Price, Day, Choices, US string }{{"12", "1.50", "2024-01-31", "2,3", "2/4/2012"}, {"7", "2.25", "2024-02-01", "1", "4/13/2012"}}`)
 	for _, file := range []string{"a.parquet", "a.xlsx", "a.csv"} {
 		c.run("%save items " + file)
-		c.run("%load rows "+file, "Choices string", "declare a time.Time")
+		c.run("%load rows "+file, "Choices string", "--dates month-first reads")
 		c.shows(`day, _ := time.Parse("1/2/2006", rows[0].US)
 rows[0].N+1 == 13 && rows[0].Price*2 == 3 && rows[0].Day.Day() == 31 && day.Day() == 4`, "true")
 	}
 	c.run("%load rows a.xlsx", `columns "N", "Price", "Day", the file stores values such as "12" as text, and farm converts them`)
 	c.shows("var dates []struct{ US time.Time }\n%load dates a.csv\ndates[0].US.Day()", "4")
+}
+
+func TestLoadWithAnOrderOfDates(t *testing.T) {
+	c := open(t)
+	c.write("months.csv", "day,n\n1/2/2024,5\n1/3/2024,6\n")
+	c.write("months.json", `[{"day":"1/2/2024"},{"day":null}]`)
+	c.run("%load rows months.csv", "Day string", "--dates day-first or --dates month-first")
+	c.run("%load --dates day-first rows months.csv", "Day time.Time")
+	c.shows("rows[1].Day.YearDay()", "61")
+	c.run("%load --dates month-first rows months.json", "Day *time.Time")
+	c.shows("rows[0].Day.YearDay()", "2")
 }
 
 func TestLoadReadsJSONAsMapDoes(t *testing.T) {

@@ -36,6 +36,11 @@ func TestRoundTripsWithPython(t *testing.T) {
 			t.Fatalf("%v\n%s", err, out)
 		}
 	}
+	load := func(file, way, flags string) {
+		o := c.outcome(c.submit(fmt.Sprintf("%%load %s rows %s\n%%save rows %[2]s.%s.parquet", flags, file, way)))
+		o.outputs = slices.DeleteFunc(o.outputs, func(m message) bool { return m.Name == "stdout" }) // the declaration names every column
+		c.write(file+"."+way+".txt", o.text())
+	}
 	python("write")
 	for _, table := range tables {
 		for _, extension := range []string{".csv", ".json", ".jsonl", ".xlsx", ".parquet"} {
@@ -44,9 +49,8 @@ func TestRoundTripsWithPython(t *testing.T) {
 			said, _ := command(must(binary())(t), "map", "--call", "Same", "--in", file, "--out", file+".map.parquet", table+".go").CombinedOutput()
 			c.write(file+".map.txt", string(said))
 
-			o := c.outcome(c.submit(fmt.Sprintf("%%load rows %s\n%%save rows %[1]s.load.parquet", file)))
-			o.outputs = slices.DeleteFunc(o.outputs, func(m message) bool { return m.Name == "stdout" }) // the declaration names every column
-			c.write(file+".load.txt", o.text())
+			load(file, "load", "")
+			load(file, "dates", "--dates "+string(must(os.ReadFile(filepath.Join(c.dir, table+".order")))(t)))
 		}
 	}
 	python("compare")

@@ -30,7 +30,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{singleTasks, "Duplicates", "id unique unique-while"},
 	{allWork, "Placement", "addr ssh jobs speculate chunk cpus memory resource label duration use"},
 	{allWork, "Queues", "queue key priority wait-for-room"},
-	{jobs + ", set, scatter", "Formats of inputs", "format sheet encoding separator decimal header missing no-quotes keep-spaces strict"},
+	{jobs + ", set, scatter", "Formats of inputs", "format sheet encoding separator decimal dates header missing no-quotes keep-spaces strict"},
 
 	{"task remove", "Succeeded tasks", "force"},
 	{taskFilters, "Selection by state", "all state cause error waiting worker since until"},

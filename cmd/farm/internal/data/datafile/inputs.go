@@ -62,6 +62,7 @@ func DataFlags() []cli.Flag {
 		&cli.StringFlag{Name: "encoding", Usage: "read the data in `ENCODING`, such as windows-1252 (default: UTF-8 or UTF-16)"},
 		&cli.StringFlag{Name: "separator", Usage: "split the columns of a table at `SIGN`; the word tab means a tab (default: detected from the first rows)"},
 		&cli.StringFlag{Name: "decimal", Usage: "read `SIGN`, . or , as the decimal sign in tables and text (default: detected from the first numbers)"},
+		&cli.StringFlag{Name: "dates", Usage: "read dates such as 2/4/2012 in `ORDER`: day-first or month-first (default: the order that other dates of the column show)"},
 		&cli.StringFlag{Name: "header", Usage: "read the names of a table's columns from line `N`; the word none means that there are no names (default: the first suitable line)"},
 		&cli.StringSliceFlag{Name: "missing", Usage: "read `TEXT` in a table as an empty cell, for example NA; may be repeated", KeepSpace: true},
 		&cli.BoolFlag{Name: "no-quotes", Usage: "treat quotation marks in a table as text"},
@@ -97,6 +98,10 @@ func (o *Reader) Read(verb string, c *cli.Context) error {
 		o.Decimal = rune(s[0])
 	default:
 		return cmdline.UsageErrorf("%s: --decimal %q is neither . nor ,", verb, s)
+	}
+	var err error
+	if o.Dates, err = records.ParseDateOrder(c.String("dates")); err != nil {
+		return cmdline.UsageErrorf("%s: %v", verb, err)
 	}
 	switch s := c.String("header"); s {
 	case "":

@@ -13,8 +13,9 @@ import (
 // converter converts the cells of every format to JSON.
 type converter struct {
 	numbers notation
-	dates   dateOrder // as in style
+	dates   DateOrder // as in style
 	relied  bool      // as in style
+	order   DateOrder // the order of day and month that the user has set for all columns; 0: none
 	missing []string  // cells that mean "no value", besides empty ones
 	floats  bool      // a number of the current row becomes a float64 for the type any, and never was one
 	// remark, if set, adds a note for the user, unless there is one with this format.
@@ -22,7 +23,7 @@ type converter struct {
 }
 
 func newConverter(o *ReaderOptions) converter {
-	return converter{numbers: notation{flag: byte(o.Decimal)}, missing: o.Missing}
+	return converter{numbers: notation{flag: byte(o.Decimal)}, order: o.Dates, missing: o.Missing}
 }
 
 func (c *converter) note(format string, args ...any) {
@@ -173,8 +174,15 @@ func (c *converter) appendParsed(b []byte, s string, t *Type) ([]byte, error) {
 	return c.appendJSON(b, compactLines(value), t)
 }
 
-// appendTime adds the JSON of a time, with its day and month in the order that the column has shown.
+// needsOrder reports whether only other dates of its column can give a text its meaning.
+func (c *converter) needsOrder(text string) bool { return c.order == 0 && ordersOf(text) == bothOrders }
+
+// appendTime adds the JSON of a time, with its day and month in the order that the user has set or the column has shown.
 func (c *converter) appendTime(b []byte, s string) ([]byte, error) {
+	s, err := c.order.yearFirst(s)
+	if err != nil {
+		return nil, err
+	}
 	orders := ordersOf(s)
 	if orders != bothOrders {
 		c.dates |= orders

@@ -128,7 +128,7 @@ func (r *Reader) guessFormat(line []byte, number int, o *ReaderOptions) (Format,
 	case !bytes.ContainsAny(line, string(separators)):
 		return Text, nil
 	}
-	return "", at(number, "is not JSON: %s; --format csv reads a table, --format text reads lines of text", quote(line))
+	return "", at(number, "is not JSON: %s; %s", quote(line), formatAdvice(line, o.Type))
 }
 
 // wantsText reports whether the type takes a line as text, and could not take it as JSON.

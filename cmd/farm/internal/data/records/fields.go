@@ -285,7 +285,7 @@ func (b *tableReader) matchFields(sample []row) error {
 		b.r.note("%s has no exported field, so the function gets none of the columns", b.typ.Name)
 	case len(missing) == 0:
 	case b.header == 0 && len(filled) == 0 && b.numbered:
-		return at(1, "begins a table of %d columns without names, and %s needs %d: a field can choose its column with a tag such as `json:\"column1\"`", len(b.columns), b.typ.Name, len(b.typ.Fields))
+		return at(1, "begins a %s without names, and %s needs %d: a field can choose its column with a tag such as `json:\"column1\"`", tableOf(len(b.columns)), b.typ.Name, len(b.typ.Fields))
 	case b.typ.Tuple || len(filled) == 0:
 		b.noFields = at(max(b.header, 1), "is the header of a table: %s%s", what, b.suggestHeader(sample, len(filled)))
 		if !b.onlyNulls(sample) {

@@ -180,7 +180,7 @@ func (f *fitter) fitScalar(value []byte, t *Type) []byte {
 	place, cell := f.place(false), CellOf(value)
 	cell.Nanoseconds = true // as encoding/json writes durations
 	s := f.styles[place]
-	if t.Kind == Time && s.dates == 0 && ordersOf(cell.Text) == bothOrders {
+	if t.Kind == Time && s.dates == 0 && f.conv.needsOrder(cell.Text) {
 		s = f.lookAhead(place)
 	}
 	f.conv.use(s)

@@ -27,6 +27,8 @@ type Inference struct {
 	Table *Survey
 	// Missing is as in ReaderOptions. The reading of a table has applied it already.
 	Missing []string
+	// Dates is as in ReaderOptions. With an order, texts of JSON such as 2/4/2012 are times too.
+	Dates DateOrder
 	// Qualify returns the name under which the source can use a package, such as "time".
 	Qualify func(path string) string
 	// Notes has remarks for the user, after a call of Infer.
@@ -120,7 +122,7 @@ func (in *Inference) withoutMissing(values [][]byte) [][]byte {
 	others := slices.DeleteFunc(slices.Clone(values), func(v []byte) bool { return conv.lacks(CellOf(v), &Type{Kind: Float}) })
 	var classes scalarClass
 	for _, value := range others {
-		classes |= jsonClass(value)
+		classes |= in.classOf(value)
 	}
 	isNumeric := classes != 0 && classes&^numberClasses == 0
 	if isNumeric || classes == boolClass || classes == timeClass {
@@ -308,7 +310,7 @@ func (in *Inference) exactType(classes scalarClass) string {
 func (in *Inference) scalarType(values [][]byte) string {
 	var classes scalarClass
 	for _, value := range values {
-		classes |= jsonClass(value)
+		classes |= in.classOf(value)
 	}
 	switch exact := in.exactType(classes); {
 	case exact != "":
@@ -319,6 +321,18 @@ func (in *Inference) scalarType(values [][]byte) string {
 		return "string"
 	}
 	return "any"
+}
+
+// classOf returns the class of a scalar of JSON.
+func (in *Inference) classOf(value []byte) scalarClass {
+	if in.Dates == 0 || !isJSONText(value) {
+		return jsonClass(value)
+	}
+	text := strings.TrimSpace(keyText(value))
+	if ordered, err := in.Dates.yearFirst(text); err == nil && ordered != text {
+		return timeClass
+	}
+	return jsonClass(value)
 }
 
 func jsonClass(value []byte) scalarClass {

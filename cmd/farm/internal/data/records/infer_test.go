@@ -54,7 +54,7 @@ func TestInferredTypes(t *testing.T) {
 		if c.table {
 			in.Table = new(Survey)
 			for _, record := range members([]byte(c.data)) {
-				in.Table.file("a").addRecord(record)
+				in.Table.file("a").addRecord(record, 0)
 			}
 		}
 		if got, _ := in.Infer([]byte(c.data)); strings.Join(strings.Fields(got), " ") != c.want {
@@ -187,7 +187,7 @@ func TestWholeColumnsDecide(t *testing.T) {
 		{"A,B\n\"1,234.5\",x\n", 0, `{"A":1234.5,"B":"x"}`, ""},
 		{"A;B\n1.5;x\n1,5;y\n", 0, `{"A":"1.5","B":"x"}`, "do not fit one decimal sign"},
 		{"A;B\n" + far("2,05;3.459\n") + "2,05;3.5\n", 0, `{"A":2.05,"B":3.459}`, ""},
-		{"A,B\n" + far("2/4/2012,x\n") + "13/4/2012,x\n", 0, `{"A":"2/4/2012","B":"x"}`, "declare a time.Time"},
+		{"A,B\n" + far("2/4/2012,x\n") + "13/4/2012,x\n", 0, `{"A":"2/4/2012","B":"x"}`, "--dates day-first reads"},
 		{"A,B\n14/4/2012,x\n4/4/2012,x\n", 0, `{"A":"2012-04-14T00:00:00Z","B":"x"}`, ""},
 		{"A,B\n2/4/2012,2/4/2012\n4/13/2012,3/4/2012\n", 0, `{"A":"2/4/2012","B":"2/4/2012"}`, `column "B", the rows do not show`},
 		{"A,B\n2/4/2012,x\n4/13/2012,x\n13/4/2012,x\n", 0, `{"A":"2/4/2012","B":"x"}`, "the rows do not show"},
@@ -221,6 +221,7 @@ func TestInferredTypeCanBeRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		o := ReaderOptions{Separator: w.Comma, Decimal: []rune{0, 0, '.', ','}[rnd.IntN(4)], Missing: []string{"NA", "-999"}[:rnd.IntN(3)]}
+		o.Dates = []DateOrder{0, 0, dayFirst, monthFirst}[rnd.IntN(4)]
 		if _, list, _ := load(t, file.String(), o); len(list) != len(rows)-1 {
 			t.Fatalf("seed %d: %q has %d records", seed, file.String(), len(list))
 		}

@@ -274,13 +274,21 @@ func (j *jsonReader) check(b []byte) error {
 		return at(line, "is a comment, which JSON does not have: %s", quote(start))
 	}
 	if !bytes.ContainsAny(b[:1], `{["`) {
-		advice := "--format text reads lines of text"
-		if k := j.o.Type.Kind; k != Any && !k.scalar() {
-			advice = "--format csv reads a table"
-		}
-		return at(line, "is not JSON: %s (%s)", quote(trimBlank(text)), advice)
+		return at(line, "is not JSON: %s (%s)", quote(trimBlank(text)), formatAdvice(text, j.o.Type))
 	}
 	return at(line, "is not JSON: %s: %v at column %d", quote(text), syntax, column)
+}
+
+// formatAdvice names the formats that may read a line which is not JSON into a type.
+func formatAdvice(line []byte, t *Type) string {
+	const table, text = "--format csv reads a table", "--format text reads lines of text"
+	switch {
+	case t.Kind == Any && bytes.ContainsAny(line, string(separators)):
+		return table + ", " + text
+	case t.Kind == Any, t.Kind.scalar():
+		return text
+	}
+	return table
 }
 
 // beginsJSON reports whether b is a JSON value, or the beginning of one.

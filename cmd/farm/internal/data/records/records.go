@@ -53,19 +53,20 @@ func Formats() []string {
 // ReaderOptions describe a file. With the zero value, everything is detected.
 type ReaderOptions struct {
 	Format     Format
-	Encoding   string   // such as "windows-1252"; empty: Unicode
-	Separator  rune     // character between the fields of a table
-	Decimal    rune     // decimal sign of the numbers in tables and text: '.' or ','
-	Header     int      // line of the column names; NoHeader: there is none
-	NoQuotes   bool     // quotation marks in tables are ordinary characters
-	Strict     bool     // a named column without a field in Type is an error
-	KeepAll    bool     // the record for a struct has all columns, with their own names; a note names any that it cannot have
-	Missing    []string // cells that mean "no value", besides empty ones
-	Type       *Type    // the type of record that the caller needs; nil: any
-	JSONType   *Type    // the type of a record of a JSON file, if it is not Type
-	Command    Command  // nil unless the records become the arguments of a command
-	KeepSpaces bool     // the texts of a workbook or Parquet file keep the spaces around them
-	GoValues   bool     // the records become Go values even without a Type, so a number in them becomes a float64
+	Encoding   string    // such as "windows-1252"; empty: Unicode
+	Separator  rune      // character between the fields of a table
+	Decimal    rune      // decimal sign of the numbers in tables and text: '.' or ','
+	Dates      DateOrder // order of day and month in dates that end with the year; 0: each column shows its own
+	Header     int       // line of the column names; NoHeader: there is none
+	NoQuotes   bool      // quotation marks in tables are ordinary characters
+	Strict     bool      // a named column without a field in Type is an error
+	KeepAll    bool      // the record for a struct has all columns, with their own names; a note names any that it cannot have
+	Missing    []string  // cells that mean "no value", besides empty ones
+	Type       *Type     // the type of record that the caller needs; nil: any
+	JSONType   *Type     // the type of a record of a JSON file, if it is not Type
+	Command    Command   // nil unless the records become the arguments of a command
+	KeepSpaces bool      // the texts of a workbook or Parquet file keep the spaces around them
+	GoValues   bool      // the records become Go values even without a Type, so a number in them becomes a float64
 	// AsStored gives the records that the third release gave, so that its jobs can continue. Texts keep their
 	// spaces, a command gets no empty cells of columns without a name, and the values of JSON are not converted. See also SourceOptions.AsStored.
 	AsStored  bool
@@ -145,6 +146,7 @@ type Reader struct {
 	rules []string // see Rules
 
 	survey  *fileSurvey
+	dates   DateOrder // as in ReaderOptions
 	isJSON  bool
 	hasRows bool // the file has rows instead of lines
 	closers []io.Closer
@@ -175,7 +177,7 @@ func at(line int, format string, args ...any) error {
 // NewReader detects the format of in and returns a reader of its records. name is the path
 // of the file. It appears in messages, and its extension can determine the format.
 func NewReader(in io.Reader, name string, o ReaderOptions) (*Reader, error) {
-	r := &Reader{name: name, survey: o.Survey.file(name)}
+	r := &Reader{name: name, survey: o.Survey.file(name), dates: o.Dates}
 	if o.Type == nil {
 		o.Type = &Type{Kind: Any}
 	} else if o.Command == nil {
@@ -246,7 +248,7 @@ func (r *Reader) Next() (Record, error) {
 		return Record{}, r.wrap(err)
 	}
 	if err == nil && r.isJSON && r.survey.collects() && rec.JSON[0] != '[' {
-		r.survey.addRecord(rec.JSON)
+		r.survey.addRecord(rec.JSON, r.dates)
 	}
 	return rec, err
 }

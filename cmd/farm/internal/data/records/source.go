@@ -203,7 +203,7 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 	if r.survey.collects() {
 		r.survey.describe(source, table.columns)
 	}
-	r.about = fmt.Sprintf("%s, table of %d columns", source.Layout(), len(names))
+	r.about = source.Layout() + ", " + tableOf(len(names))
 	if table.header > 0 {
 		r.about += fmt.Sprintf(", header in row %d", table.header)
 	}

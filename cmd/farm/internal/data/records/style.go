@@ -1,9 +1,6 @@
 package records
 
-import (
-	"strings"
-	"time"
-)
+import "strings"
 
 // maxLookahead is the number of bytes of further rows in which a reader looks for the order of day and month.
 const maxLookahead = 16 << 20
@@ -11,7 +8,7 @@ const maxLookahead = 16 << 20
 // style is what the texts of one column have shown about their spelling.
 type style struct {
 	decimal byte      // '.' or ','; 0: unknown
-	dates   dateOrder // the orders that its dates have proved
+	dates   DateOrder // the orders that its dates have proved
 	relied  bool      // a date was read in that order, although it has two meanings
 }
 
@@ -58,46 +55,6 @@ func (n *number) provedSign() byte {
 		return '.'
 	}
 	return 0
-}
-
-// dateOrder is a set of the orders in which a date such as 2/4/2012 can have its day and month.
-type dateOrder uint8
-
-const (
-	monthFirst dateOrder = 1 << iota
-	dayFirst
-
-	bothOrders = monthFirst | dayFirst
-)
-
-// slashDates returns the dates that a text with the year last means in each order. They are nil if there is no such date.
-func slashDates(s string) (ifMonthFirst, ifDayFirst *time.Time) {
-	s = strings.ReplaceAll(s, "-", "/")
-	return dateIn("1/2/2006", s), dateIn("2/1/2006", s)
-}
-
-// ordersOf returns the orders in which a time has a meaning. It returns none if the order does not matter.
-func ordersOf(s string) dateOrder {
-	s = strings.TrimSpace(s)
-	const longestFirstNumber = 2
-	if i := strings.IndexAny(s, "/-"); i < 1 || i > longestFirstNumber {
-		return 0
-	}
-	m := splitTime(s)
-	if m == nil {
-		return 0
-	}
-	switch month, day := slashDates(m[1]); {
-	case month == nil && day == nil:
-		return 0
-	case day == nil:
-		return monthFirst
-	case month == nil:
-		return dayFirst
-	case month.Equal(*day):
-		return 0
-	}
-	return bothOrders
 }
 
 // learnOrder notes the order of day and month in a time, if only one is possible.

@@ -50,8 +50,9 @@ type columnSurvey struct {
 	unaligned   bool // other numbers have more or fewer
 	endsInZeros bool // a fraction has a zero at its end
 
-	style     style
-	twoOrders string // the first date that has two meanings
+	style      style
+	twoOrders  string // the first date that has two meanings
+	otherOrder string // the first date that does not fit --dates
 
 	remark remark
 }
@@ -135,8 +136,8 @@ func (f *fileSurvey) add(column string, cell Cell, conv *converter) {
 }
 
 // addRecord notes the members of a record of a JSON file, which can be read together with tables.
-func (f *fileSurvey) addRecord(record []byte) {
-	conv := &converter{numbers: notation{usual: allFloats}}
+func (f *fileSurvey) addRecord(record []byte, order DateOrder) {
+	conv := &converter{numbers: notation{usual: allFloats}, order: order}
 	if record[0] != '{' {
 		f.add(valueColumn, CellOf(record), conv)
 		return
@@ -188,11 +189,16 @@ func (c *columnSurvey) classOf(text string, conv *converter) scalarClass {
 	if strings.EqualFold(text, "true") || strings.EqualFold(text, "false") {
 		return boolClass
 	}
-	if _, err := timeText(text, monthFirst); err != nil {
+	ordered, err := conv.order.yearFirst(text)
+	if err != nil {
+		c.otherOrder = cmp.Or(c.otherOrder, text)
+		return timeClass
+	}
+	if _, err := timeText(ordered, monthFirst); err != nil {
 		return textClass
 	}
 	c.style.learnOrder(text)
-	if c.twoOrders == "" && ordersOf(text) == bothOrders {
+	if c.twoOrders == "" && conv.needsOrder(text) {
 		c.twoOrders = text
 	}
 	return timeClass
@@ -240,8 +246,10 @@ const (
 	listRemark       = "%s can be a list or a number, so such cells stay text; --decimal , reads the comma as the decimal sign"
 	signsRemark      = "numbers such as %s do not fit one decimal sign, so they stay text (--decimal sets the sign)"
 	twoNumbersRemark = "%s can be a fraction or have thousands, so such cells stay text; --decimal . or --decimal , sets the decimal sign"
-	twoDatesRemark   = "the rows do not show whether %s begins with the day or the month, so such dates stay text; read them with time.Parse"
-	oneOrderRemark   = "dates such as %s stay text; declare a time.Time to read them in the order of day and month that other rows show"
+	twoDatesRemark   = "the rows do not show whether %s begins with the day or the month, so such dates stay text; --dates day-first or --dates month-first reads them as times"
+	dayFirstRemark   = "dates such as %s stay text; --dates day-first reads them as times, in the order that other rows show"
+	monthFirstRemark = "dates such as %s stay text; --dates month-first reads them as times, in the order that other rows show"
+	otherOrderRemark = "%s has its day and month in another order than --dates says, so the dates stay text"
 	fractionRemark   = "farm reads %s as a fraction (--decimal sets the decimal sign); if the cells are lists or codes, declare a string"
 	thousandsRemark  = "farm reads %s as a whole number with thousands (--decimal sets the decimal sign); if the cells are lists or codes, declare a string"
 	digitsRemark     = "neither int nor float64 keeps the digits of all numbers, so those such as %s become text; declare a float64 to round them"
@@ -348,7 +356,6 @@ func (c *columnSurvey) staysText(format, example string) {
 // decideText lets a column stay text for the reasons that do not depend on other columns.
 func (f *fileSurvey) decideText(c *columnSurvey) {
 	others := c.classes &^ textClass
-	hasOneOrder := c.style.dates == monthFirst || c.style.dates == dayFirst
 	flag := signsOf(f.numbers.flag)
 	switch {
 	case c.classes == textClass, c.classes == 0, c.words:
@@ -356,15 +363,26 @@ func (f *fileSurvey) decideText(c *columnSurvey) {
 		c.staysText(storedTextRemark, c.first)
 	case c.word != "" && others&^numberClasses == 0 && !strings.ContainsFunc(c.word, unicode.IsDigit):
 		c.staysText(wordRemark, c.word)
-	case c.classes == timeClass && c.twoOrders != "" && hasOneOrder: // notebooks of releases parse these texts themselves
-		c.staysText(oneOrderRemark, c.twoOrders)
-	case c.classes == timeClass && c.twoOrders != "":
-		c.staysText(twoDatesRemark, c.twoOrders)
+	case c.classes == timeClass && c.otherOrder != "":
+		c.staysText(otherOrderRemark, c.otherOrder)
+	case c.classes == timeClass && c.twoOrders != "": // even in a known order, because notebooks of releases parse these texts themselves
+		c.staysText(remarkAboutOrder(c.style.dates), c.twoOrders)
 	case c.isNumeric() && c.signs|flag == pointSign|commaSign:
 		c.staysText(signsRemark, cmp.Or(c.comma, c.first))
 	case c.isNumeric() && c.stored && !c.classes.fitsNumber():
 		c.staysText(digitsRemark, c.first)
 	}
+}
+
+// remarkAboutOrder returns the remark for dates with two meanings, in a column whose other dates show some orders.
+func remarkAboutOrder(shown DateOrder) string {
+	switch shown {
+	case dayFirst:
+		return dayFirstRemark
+	case monthFirst:
+		return monthFirstRemark
+	}
+	return twoDatesRemark
 }
 
 // decideSign gives a column of numbers its decimal sign. It names the doubt if only other columns or habits decide.

@@ -232,7 +232,7 @@ func (b *tableReader) match(names []Cell, sample []row) error {
 		return b.matchFields(sample)
 	default:
 		if !b.typ.Kind.scalar() || len(b.columns) > 1 {
-			return at(max(b.header, 1), "begins a table of %d columns, and the function takes %s: a row needs a struct, a map or any", len(b.columns), b.typ.Name)
+			return at(max(b.header, 1), "begins a %s, and the function takes %s: a row needs a struct, a map or any", tableOf(len(b.columns)), b.typ.Name)
 		}
 		for i := range b.columns {
 			b.columns[i].typ = b.typ
@@ -284,9 +284,9 @@ func (b *tableReader) describe(separator rune) string {
 	if name == "" {
 		name = quote(string(separator))
 	}
-	out := fmt.Sprintf("table of %d columns, separated by %s", len(b.columns), name)
-	if len(b.columns) == 1 {
-		out = "table of one column"
+	out := tableOf(len(b.columns))
+	if len(b.columns) != 1 {
+		out += ", separated by " + name
 	}
 	if sign := cmp.Or(b.conv.numbers.flag, b.conv.numbers.shown.only()); sign != 0 {
 		out += fmt.Sprintf(", decimal sign %c", sign)
@@ -295,6 +295,14 @@ func (b *tableReader) describe(separator rune) string {
 		return out + fmt.Sprintf(", header on line %d", b.header)
 	}
 	return out + ", without header"
+}
+
+// tableOf returns words such as "table of 3 columns".
+func tableOf(columns int) string {
+	if columns == 1 {
+		return "table of one column"
+	}
+	return fmt.Sprintf("table of %d columns", columns)
 }
 
 func (b *tableReader) next() (Record, error) {
@@ -527,7 +535,7 @@ func (b *tableReader) appendCell(out []byte, r *row, i int) (_ []byte, err error
 		c.Shown = ""
 	}
 	b.noteCell(r.line, c, col)
-	if col.typ.Kind == Time && col.style.dates == 0 && ordersOf(c.Text) == bothOrders {
+	if col.typ.Kind == Time && col.style.dates == 0 && b.conv.needsOrder(c.Text) {
 		b.lookAhead(i)
 	}
 	b.conv.use(col.style)

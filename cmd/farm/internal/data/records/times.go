@@ -25,7 +25,7 @@ var dateLayouts = []string{
 
 // timeText returns a time in the notation of RFC 3339. A time without a zone is in UTC. If order has
 // one member, it decides about a date that has two meanings.
-func timeText(s string, order dateOrder) (string, error) {
+func timeText(s string, order DateOrder) (string, error) {
 	if _, err := time.Parse(time.RFC3339Nano, s); err == nil && s[len("2006-01-02T15")] == ':' && !strings.Contains(s, ",") {
 		return s, nil
 	}
@@ -34,14 +34,6 @@ func timeText(s string, order dateOrder) (string, error) {
 		return "", notTime(s)
 	}
 	date, other := parseDate(m[1])
-	switch {
-	case other == nil, order == monthFirst:
-	case order == dayFirst:
-		date = other
-	default:
-		return "", fmt.Errorf("%s can be %s or %s, and no other dates decide: write dates as 2024-01-31; or use a string, and read it with time.Parse",
-			quote(s), date.Format(time.DateOnly), other.Format(time.DateOnly))
-	}
 	number := func(i int) int {
 		n, _ := strconv.Atoi(m[i]) // a part that is absent is 0
 		return n
@@ -49,6 +41,14 @@ func timeText(s string, order dateOrder) (string, error) {
 	hour, half := number(2), strings.ToUpper(m[6])
 	if date == nil || hour > 23 || half != "" && hour > 12 || number(3) > 59 || number(4) > 59 || number(8) > 23 || number(9) > 59 {
 		return "", notTime(s)
+	}
+	switch {
+	case other == nil, order == monthFirst:
+	case order == dayFirst:
+		date = other
+	default:
+		return "", fmt.Errorf("%s can be %s or %s, and no other dates decide: --dates day-first or --dates month-first sets the order",
+			quote(s), date.Format(time.DateOnly), other.Format(time.DateOnly))
 	}
 	switch half {
 	case "A":

@@ -73,6 +73,7 @@ def write(seed):
     fields = "".join(f"F{i} {c.go_type} `{'column' if ',' in name else 'json'}:{json.dumps(name)}`\n" for i, (name, c) in enumerate(t.items()))
     source = 'import "time"\ntype Row struct {\n' + fields + "}\nfunc Same(r Row) Row { return r }\n"
     pathlib.Path(f"{seed}.go").write_text(source)
+    pathlib.Path(f"{seed}.order").write_text("day-first" if any(c.values[-1] == "13/04/2012" for c in t.values()) else "month-first")
 
 
 def equal(column, i, got):
@@ -101,7 +102,7 @@ def problems(seed, extension, way):
     if got.num_rows != ROWS or got.num_columns != len(t):
         yield f"{got.num_rows} rows and {got.num_columns} columns"
         return
-    if way == "load":
+    if way != "map":
         if set(got.column_names) != set(t):
             yield f"the columns are {got.column_names}, not {list(t)}"
         else:
@@ -110,6 +111,9 @@ def problems(seed, extension, way):
         wrong = [(c.values[i], value) for i, value in enumerate(back.to_pylist()) if not equal(c, i, value)]
         if wrong and not is_named(name):
             yield f"column {name!r}: {wrong[0][0]!r} came back as {wrong[0][1]!r}"
+        has_fields = "json" not in extension or "2024" not in t  # a key with a digit first makes maps of the objects
+        if way == "dates" and has_fields and c.values[-1] in ("13/04/2012", "04/13/2012") and not str(back.type).startswith("timestamp"):
+            yield f"column {name!r} has the type {back.type} in spite of --dates"
         stored = {"float64": "double", "Int64": "int64", "object": "string", "bool": "bool"}.get(c.dtype)
         is_named_date = c.moments and is_named(name)
         if way == "load" and extension == "parquet" and stored and str(back.type) != stored and not is_named_date:
@@ -119,7 +123,7 @@ def problems(seed, extension, way):
 def compare(seeds):
     duckdb.sql("set TimeZone = 'UTC'")
     found = [f"{seed}.{extension}, {way}: {problem}" for seed in seeds for extension in ["csv", "json", "jsonl", "xlsx", "parquet"]
-             for way in ["map", "load"] for problem in problems(seed, extension, way)]
+             for way in ["map", "load", "dates"] for problem in problems(seed, extension, way)]
     sys.exit("\n".join(found) or None)
 
 
