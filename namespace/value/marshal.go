@@ -122,6 +122,7 @@ type jsonWriter struct {
 	nonstandard  bool        // some value has a notation that encoding/json does not read
 	display      bool        // the output is for Display
 	links        *valueLinks // collects information that JSON cannot represent; nil if it is not needed
+	export       *exporter   // nil unless the output is for Export
 
 	// The following fields are set only during the second attempt, which reports the place of a
 	// cycle.
@@ -184,6 +185,9 @@ func (w *jsonWriter) put(s string) { w.out = append(w.out, s...) }
 // leave ends the level.
 func (w *jsonWriter) enter() {
 	w.depth++
+	if w.export != nil {
+		w.export.steps = append(w.export.steps, exportStep{})
+	}
 	switch {
 	case w.open != nil:
 		w.path = append(w.path, "")
@@ -200,6 +204,9 @@ func (w *jsonWriter) enter() {
 
 func (w *jsonWriter) leave() {
 	w.depth--
+	if w.export != nil {
+		w.export.steps = w.export.steps[:w.depth]
+	}
 	if w.open != nil {
 		w.path = w.path[:len(w.path)-1]
 	}
@@ -211,6 +218,9 @@ func (w *jsonWriter) pathText(n int) string { return "$" + strings.Join(w.path[:
 // value writes the value of type t at the current offset and moves to its end. addressable
 // reports whether encoding/json would call methods with pointer receivers.
 func (w *jsonWriter) value(t int, addressable bool) {
+	if w.export != nil && w.exportValue(t, addressable) {
+		return
+	}
 	d := &w.descs[t]
 	switch d.kind {
 	case kBool, kInt, kInt8, kInt16, kInt32, kInt64, kUint, kUint8, kUint16, kUint32, kUint64, kUintptr, kFloat32, kFloat64, kString:
@@ -232,7 +242,8 @@ func (w *jsonWriter) value(t int, addressable bool) {
 	switch d.kind {
 	case kOpaque:
 		if stdTypes[d.pkg+"."+d.name] == nil { // without the type, its JSON is unknown
-			panic(&MethodError{typeText(w.descs, t), "MarshalJSON"})
+			w.leaveToMethod(t, "MarshalJSON")
+			return
 		}
 		w.bytes(w.count(1))
 		w.put("{}")
@@ -242,10 +253,7 @@ func (w *jsonWriter) value(t int, addressable bool) {
 		w.object(t, addressable)
 	case kInterface:
 		if held, ok := w.interfaceType(); ok {
-			if w.links != nil {
-				w.holds(held)
-			}
-			w.value(held, false)
+			w.heldValue(held)
 			return
 		}
 		w.put("null")
@@ -256,6 +264,20 @@ func (w *jsonWriter) value(t int, addressable bool) {
 	default:
 		w.referenceTarget(d)
 	}
+}
+
+// heldValue writes the value in an interface.
+func (w *jsonWriter) heldValue(t int) {
+	if w.links != nil {
+		w.holds(t)
+	}
+	if w.export == nil {
+		w.value(t, false)
+		return
+	}
+	w.export.interfaces++
+	w.value(t, false)
+	w.export.interfaces--
 }
 
 func (w *jsonWriter) basic(d *typeDesc) {
@@ -327,6 +349,9 @@ func (w *jsonWriter) list(t, n int, addressable bool) {
 		if w.open != nil {
 			w.path[len(w.path)-1] = "[" + strconv.Itoa(i) + "]"
 		}
+		if w.export != nil {
+			w.export.at(exportStep{kind: kSlice, index: i})
+		}
 		w.value(t, addressable)
 		if len(w.out) > w.opt.MaxBytes {
 			panic(&LimitError{"MaxBytes", w.opt.MaxBytes, len(w.out)})
@@ -340,7 +365,12 @@ func (w *jsonWriter) list(t, n int, addressable bool) {
 func (w *jsonWriter) object(t int, addressable bool) {
 	w.enter()
 	w.put("{")
-	w.eachField(t, func(f *jsonFieldInfo) bool { return w.field(f, addressable || f.pointed) })
+	w.eachField(t, func(f *jsonFieldInfo) bool {
+		if w.export != nil {
+			return w.exportField(t, *f, addressable || f.pointed)
+		}
+		return w.field(f, addressable || f.pointed)
+	})
 	w.out = append(w.out, '}')
 	w.leave()
 }
@@ -376,7 +406,7 @@ func (w *jsonWriter) eachField(t int, visit func(f *jsonFieldInfo) bool) {
 // field writes the name and value of the field at the current offset. It reports false if the
 // field's tag omits it.
 func (w *jsonWriter) field(f *jsonFieldInfo, addressable bool) bool {
-	if f.omitEmpty && w.omitsEmpty(f.typ) || f.omitZero && w.omitsZero(f.typ) {
+	if w.omits(f) {
 		return false
 	}
 	if w.out[len(w.out)-1] != '{' {
@@ -451,6 +481,9 @@ func (w *jsonWriter) referenceTarget(d *typeDesc) {
 	case r.tag == tagNil:
 		w.put("null")
 	case r.tag == tagStd && (w.display || w.opt.Result && isStdError(r.name)):
+		w.out = plainjson.AppendText(w.out, stdText(r.name))
+	case r.tag == tagStd && w.export != nil:
+		w.export.ofCell.add(Loss{LostContent, w.export.place("")})
 		w.out = plainjson.AppendText(w.out, stdText(r.name))
 	case r.tag == tagStd: // an error or a time zone, which have no exported fields
 		w.put("{}")
@@ -601,6 +634,9 @@ func (w *jsonWriter) mapObject(obj int) {
 		if w.open != nil {
 			w.path[len(w.path)-1] = "[" + strconv.Quote(e.key) + "]"
 		}
+		if w.export != nil {
+			w.export.atKey(e.key, i > 0 && entries[i-1].key == e.key)
+		}
 		w.off = e.val
 		w.value(d.elem, false)
 		if len(w.out) > w.opt.MaxBytes {
@@ -688,9 +724,9 @@ func (w *jsonWriter) mapPairs(o *unitObject, d *typeDesc) {
 			w.path[len(w.path)-1] = "[" + strconv.Itoa(i) + "]"
 		}
 		w.put("[")
-		w.value(d.key, false)
+		w.pairPart(d.key, "column1")
 		w.put(",")
-		w.value(d.elem, false)
+		w.pairPart(d.elem, "column2")
 		if len(w.out) > w.opt.MaxBytes {
 			panic(&LimitError{"MaxBytes", w.opt.MaxBytes, len(w.out)})
 		}
@@ -698,6 +734,14 @@ func (w *jsonWriter) mapPairs(o *unitObject, d *typeDesc) {
 	}
 	w.put("]")
 	w.leave()
+}
+
+// pairPart writes the key or the value of a pair. A table that has a row for each pair has the part in a column.
+func (w *jsonWriter) pairPart(t int, column string) {
+	if w.export != nil {
+		w.export.at(exportStep{kind: kMap, name: column})
+	}
+	w.value(t, false)
 }
 
 // exact reports whether the JSON contains the complete value.
@@ -918,19 +962,19 @@ func (w *jsonWriter) valueByMethod(t int, addressable bool, method string) bool 
 	if !ok {
 		return false
 	}
-	if own {
-		if d := &w.descs[t]; d.kind == kPointer {
-			if at := w.off; w.readRef(d).tag == tagNil {
-				w.put("null")
-				return true
-			} else {
-				w.off = at
-			}
-		}
-		panic(&MethodError{w.typeName(t), method})
+	begin, d := w.off, &w.descs[t]
+	if d.kind == kPointer && w.readRef(d).tag == tagNil {
+		w.put("null")
+		return true
 	}
-	begin := w.off
-	d := &w.descs[t]
+	w.off = begin
+	if w.export != nil {
+		w.loseBesideEmbedded(t, path)
+	}
+	if own {
+		w.leaveToMethod(t, method)
+		return true
+	}
 	there := true
 	if len(path) > 0 {
 		there = w.seekField(t, begin, path)
@@ -983,6 +1027,11 @@ func (w *jsonWriter) opaque(d *typeDesc) {
 	}
 }
 
+// omits reports whether the tag of a field omits the value at the current offset.
+func (w *jsonWriter) omits(f *jsonFieldInfo) bool {
+	return (f.omitEmpty && w.omitsEmpty(f.typ)) || (f.omitZero && w.omitsZero(f.typ))
+}
+
 // omitsEmpty reports whether the tag option omitempty omits the value at the current offset.
 func (w *jsonWriter) omitsEmpty(t int) bool {
 	defer func(off int) { w.off = off }(w.off)
@@ -1017,7 +1066,8 @@ func (w *jsonWriter) omitsZero(t int) bool {
 		t = d.elem
 	}
 	if own {
-		panic(&MethodError{w.typeName(t), "IsZero"})
+		w.needMethod(w.typeName(t), "IsZero")
+		return false
 	}
 	if len(path) > 0 {
 		if !w.seekField(t, w.off, path) {

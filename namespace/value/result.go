@@ -42,7 +42,7 @@ func (e *textError) Error() string {
 
 // checkText panics with a *textError if a result cannot have the text.
 func (w *jsonWriter) checkText(text []byte) []byte {
-	if w.opt.Result && !utf8.Valid(text) {
+	if w.opt.Result && w.export == nil && !utf8.Valid(text) {
 		panic(&textError{string(text)})
 	}
 	return text
@@ -63,7 +63,7 @@ func (w *jsonWriter) emptiedValue(t int) bool {
 		w.off = begin
 		w.skip(t, 0)
 	case w.isError(t):
-		panic(&MethodError{w.typeName(t), "Error"})
+		w.leaveToMethod(t, "Error")
 	default:
 		return false
 	}

@@ -88,6 +88,10 @@ func (r *resultFile) report(o tasks.InputResult) {
 // add writes one outcome.
 func (r *resultFile) add(o tasks.InputResult) (err error) {
 	r.count(plainjson.OrNull(o.Value))
+	if r.zeros != nil {
+		r.zeros.Watch(o.Value, r.schema)
+		o.Value = r.zeros.Fill(o.Value, r.schema)
+	}
 	if r.display.cell != nil && (r.table != nil || r.beside != nil) {
 		o.Value = r.display.cell(o.Value)
 	}

@@ -69,6 +69,8 @@ type resultFile struct {
 	file   *datafile.Output // nil if the results go to standard output or nowhere
 	table  *records.Table   // nil if the results are lines
 	beside *records.Beside  // has the rows of the table until the end, if they contain the inputs
+	zeros  *records.Zeros   // nil if the results are lines
+	schema *records.Schema  // of the results in a table; can be nil
 
 	side sideOutcomes
 
@@ -128,6 +130,7 @@ func (r *resultFile) openTable() (err error) {
 	if r.signature != nil {
 		input, result = records.InputSchema(r.signature), records.ResultSchema(r.signature)
 	}
+	r.zeros, r.schema = records.NewZeros(r.format), result
 	if r.withInputs {
 		if r.beside, err = records.NewBeside(); err != nil {
 			return err
@@ -218,7 +221,7 @@ func (r *resultFile) writeTable() (notes []string, err error) {
 	if note := r.file.TypeNote(r.table); note != "" {
 		notes = append(notes, note)
 	}
-	return notes, err
+	return append(notes, r.zeros.Notes()...), err
 }
 
 // discard releases the file. Before commit it leaves the old file unchanged.

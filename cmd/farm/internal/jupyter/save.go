@@ -4,19 +4,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"go/token"
 	"go/types"
 	"io"
-	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/data/datafile"
 	"farm/cmd/farm/internal/data/records"
-	"farm/internal/work/jsonfit"
 	"farm/namespace"
+	"farm/namespace/value"
 )
 
 // rowPerKeyAdvice continues a message about the table of a map.
@@ -39,33 +36,26 @@ func (r *run) save(s step) error {
 	if content.Markup != "" {
 		return cmdline.UsageErrorf("%s: farm does not write %s files; use .jsonl, .csv, .xlsx or .parquet", path, content.Markup)
 	}
-	items, err := r.items(r.name)
+	declared, err := r.scope(r.name)
 	if err != nil {
 		return err
 	}
-	typ, err := namespace.VariableType(items, name)
-	if err != nil {
-		return err
+	typ := declared.typeOf(name)
+	if typ == nil {
+		return fmt.Errorf("%w: %s", namespace.ErrNoVariable, name)
 	}
-	v, err := r.namespace().Variable(r.work, name)
-	if err != nil {
-		return err
-	}
-	described, schema := records.TypeOf(typ), records.SchemaOf(typ)
-	described.NameSchema(schema)
-	value := described.NameColumns(v.JSON)
-	rows := []json.RawMessage{value}
-	isTableOfMap, rowPerKey := content.IsTable() && schema.Kind == records.Map, s.flags.Bool("row-per-key")
-	switch {
-	case rowPerKey && !isTableOfMap:
+	isTableOfMap, rowPerKey := content.IsTable() && mapOf(typ) != nil, s.flags.Bool("row-per-key")
+	if rowPerKey && !isTableOfMap {
 		return cmdline.UsageErrorf("--row-per-key needs a map and the name of a table, such as %s.csv", name)
-	case rowPerKey:
-		rows, schema = records.MapRows(value, schema)
-	case content.Format != records.JSON:
-		rows, schema = savedRows(value, schema)
 	}
+	whole, losses, err := r.export(declared, name, value.ExportOptions{Table: content.IsTable(), RowPerKey: rowPerKey})
+	if err != nil {
+		return err
+	}
+	zeros := records.NewZeros(content.Format)
+	rows, schema := fileRows(whole, typ, content, rowPerKey, zeros)
 	notes, err := writeRows(path, content, rows, schema, s.flags.Bool("raw-csv"))
-	isOneRow := isTableOfMap && !rowPerKey
+	isOneRow := isTableOfMap && !rowPerKey && schema != nil && schema.Kind == records.Map
 	switch {
 	case isOneRow && errors.Is(err, records.ErrLimit):
 		return fmt.Errorf("write %s: %w; %s", path, err, rowPerKeyAdvice)
@@ -74,18 +64,71 @@ func (r *run) save(s step) error {
 	case isOneRow:
 		notes = append(notes, "the table has one row, with a column for each key; "+rowPerKeyAdvice)
 	}
-	for _, note := range append(notes, lostFields(typ)...) {
+	for _, note := range append(notes, lossNotes(losses, zeros)...) {
 		r.out.note("%s: %s", path, note)
 	}
 	return nil
 }
 
-// savedRows returns the records of a value, and their schema: the elements of a list, or else the value itself.
-func savedRows(value json.RawMessage, s *records.Schema) (rows []json.RawMessage, row *records.Schema) {
-	if s.Kind != records.List && value[0] != '[' {
-		return []json.RawMessage{value}, s
+// mapOf returns the map that a type is or points to. It returns nil for other types, and if a method writes the JSON.
+func mapOf(t types.Type) *types.Map {
+	if pointer, ok := t.Underlying().(*types.Pointer); ok {
+		t = pointer.Elem()
 	}
-	for _, element := range records.Parts(value) {
+	m, _ := t.Underlying().(*types.Map)
+	if m == nil || records.WritesItself(t) {
+		return nil
+	}
+	return m
+}
+
+// fileRows returns the records of a file for the JSON of a value of a type, and their schema.
+func fileRows(whole json.RawMessage, t types.Type, content records.Output, rowPerKey bool, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
+	described, schema := describeSaved(t)
+	whole = described.NameColumns(whole)
+	switch {
+	case rowPerKey && (whole[0] == '[' || schema.Kind != records.Map):
+		return pairRows(records.Pairs(whole), mapOf(t), zeros)
+	case rowPerKey:
+		return records.MapRows(zeros.FillEntries(whole, schema), schema)
+	case content.Format == records.JSON:
+		return []json.RawMessage{whole}, schema
+	}
+	rows, row = savedRows(whole, schema)
+	if content.IsTable() {
+		for i := range rows {
+			rows[i] = zeros.Fill(rows[i], row)
+		}
+	}
+	return rows, row
+}
+
+// describeSaved returns the description of a type, and its schema with the names of the columns.
+func describeSaved(t types.Type) (*records.Type, *records.Schema) {
+	described, schema := records.TypeOf(t), records.SchemaOf(t)
+	described.NameSchema(schema)
+	return described, schema
+}
+
+// pairRows returns a row for each entry of a map whose keys have no text, and the schema of these rows.
+func pairRows(pairs []records.Pair, m *types.Map, zeros *records.Zeros) (rows []json.RawMessage, row *records.Schema) {
+	var schemas [2]*records.Schema
+	for side, t := range []types.Type{m.Key(), m.Elem()} {
+		described, schema := describeSaved(t)
+		for i := range pairs {
+			pairs[i][side] = zeros.Fill(described.NameColumns(pairs[i][side]), schema)
+		}
+		schemas[side] = schema
+	}
+	return records.PairRows(pairs, schemas)
+}
+
+// savedRows returns the records of a value, and their schema: the elements of a list, or else the value itself.
+func savedRows(whole json.RawMessage, s *records.Schema) (rows []json.RawMessage, row *records.Schema) {
+	if s.Kind != records.List && whole[0] != '[' {
+		return []json.RawMessage{whole}, s
+	}
+	for _, element := range records.Parts(whole) {
 		rows = append(rows, element)
 	}
 	return rows, s.Elem
@@ -137,34 +180,4 @@ func writeLines(to io.Writer, rows []json.RawMessage) error {
 		}
 	}
 	return nil
-}
-
-// lostFields describes the fields of a type that its JSON lacks, and so each data file.
-func lostFields(t types.Type) (notes []string) {
-	var private, hidden []string
-	var visit func(*records.Type)
-	visit = func(part *records.Type) {
-		private, hidden = append(private, part.Private...), append(hidden, part.Hidden...)
-		if part.Elem != nil {
-			visit(part.Elem)
-		}
-		for _, f := range part.Fields {
-			visit(f.Type)
-		}
-	}
-	visit(records.TypeOf(t))
-	list := func(names []string) string {
-		return strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", ")
-	}
-	if len(private) > 0 {
-		notes = append(notes, fmt.Sprintf("the file lacks %s, because it has only the fields whose names begin with a capital letter", list(private)))
-	}
-	if len(hidden) > 0 {
-		return append(notes, fmt.Sprintf("the file lacks fields with the name %s, because several have that name; give them different json tags", list(hidden)))
-	}
-	asResult := types.NewSignatureType(nil, nil, nil, nil, types.NewTuple(types.NewParam(token.NoPos, nil, "", t)), false)
-	if omitted := jsonfit.Omitted(asResult); omitted != "" {
-		notes = append(notes, omitted)
-	}
-	return notes
 }

@@ -99,3 +99,55 @@ func TestLoadGivesASavedMapBack(t *testing.T) {
 	c.write("rows.csv", "a,b\n1,2\n3,4\n")
 	c.fails("%load counts rows.csv", "needs either one row")
 }
+
+func TestSaveFindsLossesInTheValue(t *testing.T) {
+	c := open(t)
+	c.write("left.csv", "id,Amount (€)\n1,2\n")
+	c.write("right.csv", "id,city\n1,Rome\n")
+	c.run("%load left left.csv\n%load right right.csv")
+	c.run(`import ("errors"; "strings"; "time"; "gonum.org/v1/gonum/mat")
+type Fault struct{ code string }
+func (f Fault) Error() string { return "fault " + f.code }
+type Grade int
+func (g Grade) MarshalText() ([]byte, error) { return []byte(strings.Repeat("*", int(g))), nil }
+type Half struct{ B, secret int }
+type Count struct{ ID int; N int "json:\"n,omitempty\"" }
+type Place struct{ ID int; City string }
+type Link struct{ Next *Link }
+func double(n int) int { return 2 * n }`)
+	for _, s := range []struct{ value, flags, want, note string }{
+		{value: `[]struct{ Err error }{{errors.New("boom")}}`, want: "Err\nboom\n"},
+		{value: `[]error{Fault{"x"}, errors.Join(errors.New("a"))}`, want: "value\nfault x\na\n"},
+		{value: `[]struct{ Err error; F func(int) int }{{Fault{"x"}, double}}`, want: "Err,F\n{},\"{\"\"$func\"\":\"\"double\"\"}\"\n", note: "has {} for values of Err"},
+		{value: `[]any{Half{2, 4711}}`, want: "B\n2\n", note: "lacks secret,"},
+		{value: `[]struct{ G Grade; In any }{{2, []Half{{}}}}`, want: "G,In\n**,\"[{\"\"B\"\":0}]\"\n", note: "lacks In.secret,"},
+		{value: `[]any{left[0]}`, want: "id,Amount (€)\n1,2\n"},
+		{value: `[]struct{ A string }{{"Müller"[:2]}}`, want: "A\nM\ufffd\n", note: "texts in A are not valid UTF-8"},
+		{value: `map[string]int{"\xff": 1}`, flags: "--row-per-key", want: "key,value\n\ufffd,1\n", note: "texts in key are not valid UTF-8"},
+		{value: `[]Count{{1, 0}, {2, 4}}`, want: "ID,n\n1,0\n2,4\n", note: `farm wrote the zeros that omitempty or omitzero omits in "n"`},
+		{value: `[]any{Count{1, 0}}`, want: "ID,n\n1,0\n", note: `omits in "n"`},
+		{value: `[]any{Count{1, 0}, map[string]Grade{"n": 1}}`, want: "ID,n\n1,\n,*\n", note: `cells of "n" are empty`},
+		{value: `map[string]*Count{"a": {1, 0}, "b": nil}`, flags: "--row-per-key", want: "key,ID,n\na,1,0\nb,,\n", note: `omits in "n"`},
+		{value: `map[Place]Count{{7, "Rome"}: {1, 0}}`, flags: "--row-per-key", want: "key_ID,City,ID,n\n7,Rome,1,0\n", note: `omits in "n"`},
+		{value: `map[[2]int]bool{{1, 2}: true}`, flags: "--row-per-key", want: "key,value\n\"[1,2]\",true\n"},
+		{value: `map[Place]int(nil)`, flags: "--row-per-key", want: "ID,City,value\n"},
+		{value: `[]struct{ leftRow; rightRow }{{left[0], right[0]}}`, want: "Amount (€),city\n2,Rome\n", note: "copy the values into a struct"},
+		{value: `mat.NewDense(2, 2, []float64{1, 2, 3, 4})`, want: "column1,column2\n1,2\n3,4\n"},
+		{value: `[]struct{ D time.Duration }{{time.Second}}`, want: "D\n1000000000\n", note: "durations in D are numbers of nanoseconds"},
+		{value: `[]time.Month{3}`, want: "value\n3\n", note: "the values of value, and not the texts"},
+		{value: `[]time.Time{time.Date(12000, 1, 1, 0, 0, 0, 0, time.UTC)}`, want: "value\n12000-01-01T00:00:00Z\n"},
+		{value: `[]struct{ time.Time; N int }{{time.Unix(0, 0).UTC(), 1}}`, want: "value\n1970-01-01T00:00:00Z\n", note: "lacks N, because of an embedded"},
+	} {
+		c.run("v := " + s.value)
+		said := c.run("%save "+s.flags+" v v.csv", s.note).text()
+		if got := must(os.ReadFile(filepath.Join(c.dir, "v.csv")))(t); string(got) != s.want || (s.note == "" && said != "") {
+			t.Errorf("%s has %q, want %q; the notes are %q", s.value, got, s.want, said)
+		}
+	}
+	c.run("counts := []Count{{1, 0}}\n%save counts counts.jsonl")
+	if got := must(os.ReadFile(filepath.Join(c.dir, "counts.jsonl")))(t); string(got) != `{"ID":1}`+"\n" {
+		t.Errorf("JSON has %s, although the tag omits the zero", got)
+	}
+	c.run("ring := &Link{}\nring.Next = ring")
+	c.fails("%save ring ring.csv", "$.Next leads back to $")
+}

@@ -2,8 +2,20 @@ package records
 
 import (
 	"encoding/json"
+	"go/token"
+	"go/types"
 	"slices"
 )
+
+// ColumnOfTag returns the name of the column for a field with a tag, or "" if that is its name in JSON.
+func ColumnOfTag(tag string) string {
+	field := types.NewField(token.NoPos, nil, "Field", types.Typ[types.Int], false)
+	fields := TypeOf(types.NewStruct([]*types.Var{field}, []string{tag})).Fields
+	if len(fields) == 0 {
+		return ""
+	}
+	return fields[0].column
+}
 
 // columnName returns the name under which a file has the field with a name in JSON, and the type of that field or nil.
 func (t *Type) columnName(name string) (string, *Type) {

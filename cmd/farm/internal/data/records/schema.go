@@ -26,6 +26,9 @@ type Schema struct {
 	Elem     *Schema // of a List or Map
 	Fields   []SchemaField
 	Tuple    bool // the Fields of a Struct have no names, and the JSON is an array
+
+	omission *omission // of a field; nil if its tag takes no value from a table
+	omits    bool      // some part has an omission
 }
 
 // is reports whether a schema, which can be nil, has a kind.
@@ -83,6 +86,7 @@ func variablesSchema(variables []*types.Var) *Schema {
 	s, maker := &Schema{Kind: Struct}, new(schemaMaker)
 	for i, v := range variables {
 		s.Fields = append(s.Fields, SchemaField{argumentName(v.Name(), i), maker.schema(v.Type())})
+		s.omits = s.omits || s.Fields[i].Schema.omits
 	}
 	return s
 }
@@ -113,21 +117,31 @@ func (m *schemaMaker) schema(t types.Type) *Schema {
 	case *types.Interface:
 		return &Schema{Kind: Any}
 	case *types.Array:
-		return &Schema{Kind: List, Elem: m.schema(u.Elem())}
+		return m.collection(List, nil, u.Elem())
 	case *types.Slice:
 		if types.Identical(u.Elem().Underlying(), types.Typ[types.Byte]) && schemaByMethod(u.Elem()) == nil {
 			return &Schema{Kind: Bytes}
 		}
-		return &Schema{Kind: List, Elem: m.schema(u.Elem())}
+		return m.collection(List, nil, u.Elem())
 	case *types.Map:
 		if key := keySchema(u.Key()); key != nil {
-			return &Schema{Kind: Map, Key: key, Elem: m.schema(u.Elem())}
+			return m.collection(Map, key, u.Elem())
 		}
 	case *types.Struct:
 		return m.structSchema(u)
 	}
 	return &Schema{Kind: Other}
 }
+
+// collection returns the schema of a List or Map.
+func (m *schemaMaker) collection(k Kind, key *Schema, elem types.Type) *Schema {
+	s := &Schema{Kind: k, Key: key, Elem: m.schema(elem)}
+	s.omits = s.Elem.omits
+	return s
+}
+
+// WritesItself reports whether the JSON of a type does not follow from its structure.
+func WritesItself(t types.Type) bool { return schemaByMethod(t) != nil }
 
 // schemaByMethod returns the schema of a type whose JSON does not follow from its structure, or else nil.
 func schemaByMethod(t types.Type) *Schema {
@@ -190,20 +204,21 @@ func keySchema(key types.Type) *Schema {
 }
 
 func (m *schemaMaker) structSchema(s *types.Struct) *Schema {
-	all := writtenFields(s, nil)
+	all := writtenFields(s, nil, "")
 	if m.fields+len(all) > maxSchemaFields {
 		return &Schema{Kind: Other}
 	}
 	m.fields += len(all)
 	out := &Schema{Kind: Struct}
-	for _, f := range all {
-		if slices.ContainsFunc(all, f.yieldsTo) {
-			continue
-		}
+	written := slices.DeleteFunc(slices.Clone(all), func(f *writtenField) bool { return slices.ContainsFunc(all, f.yieldsTo) })
+	for _, f := range written {
 		field := SchemaField{f.name, m.schema(f.typ)}
+		omitted := omissionOf(f, field.Schema, written)
 		if f.quoted {
 			field.Schema = &Schema{Kind: String}
 		}
+		field.Schema.omission = omitted
+		out.omits = out.omits || omitted != nil || field.Schema.omits
 		out.Fields = append(out.Fields, field)
 	}
 	return out
@@ -211,18 +226,21 @@ func (m *schemaMaker) structSchema(s *types.Struct) *Schema {
 
 // writtenField is a field that encoding/json writes, unless it yields to another one.
 type writtenField struct {
-	name           string
-	typ            types.Type
-	level          int // number of embedded structs around it
-	tagged, quoted bool
+	name     string
+	typ      types.Type
+	level    int    // number of embedded structs around it
+	pointers string // the way to the innermost embedded pointer around it; "" if there is none
+
+	tagged, quoted, omitEmpty, omitZero bool
 }
 
 func (f *writtenField) yieldsTo(other *writtenField) bool {
 	return other != f && other.name == f.name && (other.level < f.level || other.level == f.level && (other.tagged || !f.tagged))
 }
 
-// writtenFields returns the fields of a struct and of those that it embeds. outer are the structs that embed it.
-func writtenFields(s *types.Struct, outer []*types.Struct) (all []*writtenField) {
+// writtenFields returns the fields of a struct and of those that it embeds. outer are the structs that embed it,
+// and way has the names of these embedded fields, each followed by "*" for a pointer and by "." otherwise.
+func writtenFields(s *types.Struct, outer []*types.Struct, way string) (all []*writtenField) {
 	if slices.Contains(outer, s) {
 		return nil
 	}
@@ -236,10 +254,18 @@ func writtenFields(s *types.Struct, outer []*types.Struct) (all []*writtenField)
 		switch {
 		case tag == "-":
 		case embedsStruct && name == "":
-			all = append(all, writtenFields(structOf(f.Type()), append(slices.Clip(outer), s))...)
+			step := f.Name() + "."
+			if _, isPointer := types.Unalias(f.Type()).(*types.Pointer); isPointer {
+				step = f.Name() + "*"
+			}
+			all = append(all, writtenFields(structOf(f.Type()), append(slices.Clip(outer), s), way+step)...)
 		case embedsStruct, f.Exported():
-			quoted := slices.Contains(strings.Split(options, ","), "string") && isBasic(f.Type()) && methodOf(f.Type(), "MarshalJSON", true) == nil
-			all = append(all, &writtenField{cmp.Or(name, f.Name()), f.Type(), len(outer), name != "", quoted})
+			has := func(option string) bool { return slices.Contains(strings.Split(options, ","), option) }
+			all = append(all, &writtenField{
+				name: cmp.Or(name, f.Name()), typ: f.Type(), level: len(outer), pointers: way[:strings.LastIndex(way, "*")+1],
+				tagged: name != "", omitEmpty: has("omitempty"), omitZero: has("omitzero"),
+				quoted: has("string") && isBasic(f.Type()) && methodOf(f.Type(), "MarshalJSON", true) == nil,
+			})
 		}
 	}
 	return all

@@ -1,0 +1,89 @@
+package records
+
+import (
+	"encoding/json"
+	"slices"
+)
+
+// Pair is an entry of a map whose keys have no text. The JSON of such a map is a list of [key, value].
+type Pair [2]json.RawMessage
+
+// pairColumns has the columns for the keys and for the values, if these are not objects.
+var pairColumns = [2]string{keyColumn, valueColumn}
+
+// Pairs returns the entries in the JSON of a map whose keys have no text.
+func Pairs(list json.RawMessage) (pairs []Pair) {
+	for _, entry := range members(list) {
+		key, rest := cutValue(entry[1 : len(entry)-1])
+		value, _ := cutValue(rest)
+		pairs = append(pairs, Pair{key, value})
+	}
+	return pairs
+}
+
+// PairRows returns a row for each pair, and the schema of these rows. A key or value that is an object has a column for
+// each of its fields. If both have a name, "key_" comes before that of the key.
+func PairRows(pairs []Pair, schemas [2]*Schema) (rows []json.RawMessage, row *Schema) {
+	var columns [2][]SchemaField
+	var positions [2]map[string]int
+	for side, s := range schemas {
+		columns[side], positions[side] = pairFields(pairs, side, s)
+	}
+	used := map[string]int{}
+	for _, f := range columns[1] {
+		used[f.Name] = 1
+	}
+	for i, f := range columns[0] {
+		if used[f.Name] > 0 {
+			f.Name = keyColumn + "_" + f.Name
+		}
+		columns[0][i].Name = unusedName(f.Name, used)
+	}
+	for _, pair := range pairs {
+		b := []byte{'{'}
+		for side, part := range pair {
+			spreadPairPart(part, side, func(name string, value json.RawMessage) {
+				b = append(appendKey(b, appendText(nil, columns[side][positions[side][name]].Name)), value...)
+			})
+		}
+		rows = append(rows, append(b, '}'))
+	}
+	return rows, &Schema{Kind: Struct, Fields: slices.Concat(columns[0], columns[1])}
+}
+
+// pairFields returns the columns for the keys (side 0) or the values (side 1), and their positions by name.
+// A column has no schema if only its values tell its type.
+func pairFields(pairs []Pair, side int, s *Schema) (fields []SchemaField, positions map[string]int) {
+	switch s.Kind {
+	case Any, Other, Map:
+	case Struct:
+		fields = slices.Clone(s.Fields)
+	default:
+		fields = []SchemaField{{pairColumns[side], s}}
+	}
+	positions = map[string]int{}
+	for i, f := range fields {
+		positions[f.Name] = i
+	}
+	for _, pair := range pairs {
+		spreadPairPart(pair[side], side, func(name string, _ json.RawMessage) {
+			if _, known := positions[name]; !known {
+				positions[name], fields = len(fields), append(fields, SchemaField{Name: name})
+			}
+		})
+	}
+	return fields, positions
+}
+
+// spreadPairPart calls f with the columns of a key or value.
+func spreadPairPart(part json.RawMessage, side int, f func(name string, value json.RawMessage)) {
+	switch shapeOf(part) {
+	case NullShape:
+	case ObjectShape:
+		for name, value := range Parts(part) {
+			f(name, value)
+		}
+	default:
+		f(pairColumns[side], part)
+	}
+}

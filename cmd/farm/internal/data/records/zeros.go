@@ -1,0 +1,231 @@
+package records
+
+import (
+	"encoding/json"
+	"fmt"
+	"go/types"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// omission describes a field that JSON omits if it is zero, and for which an empty cell would be wrong. Such a cell
+// suits only nil, an empty text, list or map, and the zero time.
+type omission struct {
+	zero json.RawMessage // nil if only the code of the type knows it
+	// witnesses are the positions of the fields behind the same embedded pointer. If a record has none of
+	// them, the pointer can be nil. There are no witnesses without such a pointer.
+	witnesses []int
+	alwaysHas bool // a record has one of the witnesses unless the pointer is nil
+}
+
+// omissionOf returns the omission of one of the fields of a struct, or nil.
+func omissionOf(f *writtenField, s *Schema, all []*writtenField) *omission {
+	if !f.omitEmpty && !f.omitZero {
+		return nil
+	}
+	o := &omission{}
+	switch u := f.typ.Underlying().(type) {
+	case *types.Basic:
+		if u.Info()&types.IsString != 0 {
+			return nil
+		}
+		o.zero = basicZero(f, u, s)
+	case *types.Struct, *types.Array:
+		if !f.omitZero || isTimeMethod(methodOf(f.typ, "IsZero", true)) {
+			return nil
+		}
+	default:
+		return nil
+	}
+	for i, other := range all {
+		if f.pointers != "" && strings.HasPrefix(other.pointers, f.pointers) {
+			o.witnesses = append(o.witnesses, i)
+			o.alwaysHas = o.alwaysHas || (other.pointers == f.pointers && !other.omitEmpty && !other.omitZero)
+		}
+	}
+	return o
+}
+
+// basicZero returns the JSON that an omitted number or bool would have, or nil if a method decides about it.
+func basicZero(f *writtenField, b *types.Basic, s *Schema) json.RawMessage {
+	hasOwnJSON := schemaByMethod(f.typ) != nil && !s.Duration
+	if hasOwnJSON || (f.omitZero && methodOf(f.typ, "IsZero", true) != nil) {
+		return nil
+	}
+	zero := "0"
+	switch {
+	case b.Info()&types.IsComplex != 0:
+		return json.RawMessage(`"(0+0i)"`)
+	case b.Info()&types.IsBoolean != 0:
+		zero = "false"
+	}
+	if f.quoted {
+		zero = strconv.Quote(zero)
+	}
+	return json.RawMessage(zero)
+}
+
+// Zeros gives the records of a table the zeros that the tag options omitempty and omitzero have taken from their JSON.
+// Without them, readers of the table would see missing values.
+type Zeros struct {
+	nested          bool // the fields inside a cell have columns too
+	filled, unknown map[string]bool
+
+	objects int                    // number of the objects that Watch has seen
+	watched map[string]*watchedKey // their keys
+}
+
+// watchedKey describes the values of a key in records without a schema.
+type watchedKey struct {
+	count   int
+	cleared bool // some value shows that no tag has omitted a number or bool
+}
+
+// NewZeros returns the Zeros for a table of a format.
+func NewZeros(f Format) *Zeros {
+	return &Zeros{nested: f == Parquet, filled: map[string]bool{}, unknown: map[string]bool{}, watched: map[string]*watchedKey{}}
+}
+
+// Fill returns a valid JSON record with the zeros of its schema, which can be nil.
+func (z *Zeros) Fill(record json.RawMessage, s *Schema) json.RawMessage {
+	if s == nil || !s.omits || isNull(record) {
+		return record
+	}
+	return z.appendFilled(nil, trimBlank(record), s, "")
+}
+
+// FillEntries is like Fill for a map whose values are records.
+func (z *Zeros) FillEntries(object json.RawMessage, s *Schema) json.RawMessage {
+	if !s.omits || isNull(object) {
+		return object
+	}
+	b := []byte{'{'}
+	for key, value := range members(object) {
+		b = append(appendKey(b, key), z.Fill(value, s.Elem)...)
+	}
+	return append(b, '}')
+}
+
+// appendKey begins a member of the object or list that is open at the end of b. The key is nil in a list.
+func appendKey(b, key []byte) []byte {
+	if last := b[len(b)-1]; last != '{' && last != '[' {
+		b = append(b, ',')
+	}
+	if key == nil {
+		return b
+	}
+	return append(append(b, key...), ':')
+}
+
+// appendFilled appends a value with its zeros. prefix begins the names of its fields in notes.
+func (z *Zeros) appendFilled(b, value []byte, s *Schema, prefix string) []byte {
+	if s == nil || !s.omits || (value[0] != '{' && value[0] != '[') {
+		return append(b, value...)
+	}
+	b = append(b, value[0])
+	present, n := make([]bool, len(s.Fields)), 0
+	for key, member := range members(value) {
+		inner, innerPrefix, i := s.Elem, prefix, -1
+		switch {
+		case s.Tuple && n < len(s.Fields):
+			inner = s.Fields[n].Schema
+		case s.Kind == Struct && key != nil:
+			i = fieldIndex(s.Fields, keyText(key))
+		}
+		if i >= 0 {
+			present[i], inner, innerPrefix = true, s.Fields[i].Schema, prefix+s.Fields[i].Name+"."
+		}
+		if !z.nested {
+			inner = nil
+		}
+		b = z.appendFilled(appendKey(b, key), member, inner, innerPrefix)
+		n++
+	}
+	if value[0] == '{' {
+		b = z.appendOmitted(b, s.Fields, present, prefix)
+	}
+	return append(b, value[len(value)-1])
+}
+
+// appendOmitted appends the members for the fields that an object lacks because they are zero.
+func (z *Zeros) appendOmitted(b []byte, fields []SchemaField, present []bool, prefix string) []byte {
+	for i, f := range fields {
+		o := f.Schema.omission
+		if o == nil || present[i] {
+			continue
+		}
+		exists := o.witnesses == nil || slices.ContainsFunc(o.witnesses, func(j int) bool { return present[j] })
+		switch {
+		case exists && o.zero != nil:
+			b = append(appendKey(b, appendText(nil, f.Name)), o.zero...)
+			z.NoteFilled(prefix + f.Name)
+		case exists || !o.alwaysHas:
+			z.NoteUnknown(prefix + f.Name)
+		}
+	}
+	return b
+}
+
+// NoteFilled records that a column has a zero that its tag omits.
+func (z *Zeros) NoteFilled(column string) { z.filled[column] = true }
+
+// NoteUnknown records that a column lacks such a zero.
+func (z *Zeros) NoteUnknown(column string) { z.unknown[column] = true }
+
+// Watch looks at a valid JSON record for signs of omitted zeros, unless its schema, which can be nil, describes it.
+func (z *Zeros) Watch(record json.RawMessage, s *Schema) {
+	record = trimBlank(record)
+	if (s != nil && s.Kind != Any) || shapeOf(record) != ObjectShape {
+		return
+	}
+	z.objects++
+	for name, value := range Parts(record) {
+		key := z.watched[name]
+		if key == nil {
+			if len(z.watched) == MaxColumns {
+				continue
+			}
+			key = &watchedKey{}
+			z.watched[name] = key
+		}
+		key.count++
+		isKept := string(value) == "true" || (isJSONNumber(value) && string(value) != "0")
+		key.cleared = key.cleared || !isKept
+	}
+}
+
+// Notes names the columns that have got zeros, and those that may lack some.
+func (z *Zeros) Notes() (notes []string) {
+	doubtful := map[string]bool{}
+	for name, key := range z.watched {
+		if key.count < z.objects && !key.cleared {
+			doubtful[name] = true
+		}
+	}
+	add := func(columns map[string]bool, format string) {
+		if len(columns) > 0 {
+			notes = append(notes, fmt.Sprintf(format, columnList(slices.Sorted(maps.Keys(columns)))))
+		}
+	}
+	add(z.filled, "farm wrote the zeros that omitempty or omitzero omits in %s; use a pointer for a value that can be missing")
+	add(z.unknown, "cells of %s are empty where omitempty or omitzero omits a value; remove the option from the tag to keep all values")
+	add(doubtful, "cells of %s are empty where results lack the key; if a tag with omitempty or omitzero omits 0 or false there, remove the option")
+	return notes
+}
+
+// maxListedColumns limits the names in a columnList.
+const maxListedColumns = 20
+
+// columnList returns the names of columns for a message.
+func columnList(names []string) string {
+	var quoted []string
+	for _, name := range names[:min(len(names), maxListedColumns)] {
+		quoted = append(quoted, quote(name))
+	}
+	if len(names) > maxListedColumns {
+		quoted = append(quoted, "…")
+	}
+	return strings.Join(quoted, ", ")
+}
