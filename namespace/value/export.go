@@ -69,7 +69,7 @@ const maxLossPlaces = 100
 // Export returns root index of a unit as JSON for a data file, and what that JSON lacks. The JSON is that of a result,
 // with these differences:
 //
-//   - A matrix of gonum and a time zone appear as in Display.
+//   - A matrix of gonum appears as in Display.
 //   - Text that is not valid UTF-8 is a loss, and no error.
 //   - Inside interfaces, fields have the names of their columns, and the rows of a table have the zeros that tags omit.
 //     Elsewhere the caller can add both, because they follow from the type.

@@ -482,10 +482,10 @@ func (w *jsonWriter) referenceTarget(d *typeDesc) {
 		w.put("null")
 	case r.tag == tagStd && (w.display || w.opt.Result && isStdError(r.name)):
 		w.out = plainjson.AppendText(w.out, stdText(r.name))
-	case r.tag == tagStd && w.export != nil:
-		w.export.ofCell.add(Loss{LostContent, w.export.place("")})
-		w.out = plainjson.AppendText(w.out, stdText(r.name))
 	case r.tag == tagStd: // an error or a time zone, which have no exported fields
+		if w.export != nil {
+			w.export.lose(LostContent, "")
+		}
 		w.put("{}")
 	case d.kind == kMap:
 		w.withCycleCheck(valueKey{-1, r.object, 0}, func() { w.mapObject(r.object) })

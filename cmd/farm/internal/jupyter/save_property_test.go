@@ -166,6 +166,9 @@ func savedFaults(columns []savedColumn, shown []map[string]json.RawMessage, file
 			}
 			continue
 		}
+		if _, renamed := shown[0]["X"+c.name]; renamed { // yaegi exports the private fields of a value in an interface
+			c.name = "X" + c.name
+		}
 		for i, row := range shown {
 			cell := ""
 			if position := slices.Index(file[0], c.name); position >= 0 {
