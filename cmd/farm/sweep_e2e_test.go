@@ -109,3 +109,29 @@ func TestSweepOfACell(t *testing.T) {
 	expect("--call Grow --in twice.csv grow.go", `leaves out "rate"`, "Rate,Value,error\n3,6,\n")
 	expect("--call Simulate --in args.csv model.go", `leaves out "sample"`, "rate,seed,result_Seed,Value,error\n2,3,3,6,\n")
 }
+
+// A table has the zeros that a tag omits from JSON, but none for a failed input.
+func TestOmittedZerosInTables(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	startFarm(t, dir)
+	writeTree(t, dir, map[string]string{"count.go": "package count\n\ntype R struct{ N int `json:\"n,omitempty\"` }\n\n" +
+		"func Count(i int) R { return R{4 / i} }\n\nfunc Held(i int) any { return Count(i) }\n"})
+	run := func(line, message string) {
+		t.Helper()
+		r := runProcess(t, dir, "4\n5\n0\n", strings.Fields("map --max-failures -1 "+line+" count.go")...)
+		if r.code != exitFailed || !strings.Contains(r.err, message) {
+			t.Errorf("%s: %+v; want %q", line, r, message)
+		}
+	}
+	const filled = `farm wrote the zeros that omitempty or omitzero omits in "n"`
+	run("--call Count --out a.csv", filled)
+	wantFile(t, filepath.Join(dir, "a.csv"), "n\n1\n0\n\"\"\n")
+	run("--call Count --with-inputs --out a.parquet", filled)
+	if r := runProcess(t, dir, "", "map", "--preview", "--in", "a.parquet"); !strings.Contains(r.out, `{"input":5,"n":0,"error":null}`) {
+		t.Errorf("the Parquet file has %+v", r)
+	}
+	run("--call Count --out a.jsonl", "")
+	wantFile(t, filepath.Join(dir, "a.jsonl"), "{\"n\":1}\n{}\nnull\n")
+	run("--call Held --out b.csv", `cells of "n" are empty`)
+}
