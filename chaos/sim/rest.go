@@ -108,7 +108,9 @@ func (c *checker) checkRestBegins(k *expectedTask, t *scheduler.TaskRecord, w *s
 		if o == w || !c.couldRun(o, t) {
 			continue
 		}
-		runsJob := slices.ContainsFunc(c.state.Assigned(o.ID), func(a *scheduler.TaskRecord) bool { return a.Job == k.job && a.FoldOf == "" })
+		runsJob := slices.ContainsFunc(c.state.Assigned(o.ID), func(a *scheduler.TaskRecord) bool {
+			return a.Job == k.job && a.FoldOf == "" && a.ID != k.id // the retry of k has come after the decision
+		})
 		isAvailable := runsJob || o.Assigned() < int(o.Slots)
 		if isAvailable && c.health[o.ID].failures == 0 && !rests {
 			c.w.fail("rest", "%s keeps failing job %s beside the healthy worker %s, but does not rest", w.ID, k.job, o.ID)
