@@ -96,6 +96,7 @@ type State struct {
 	workerless []*NamespaceRecord // namespaces whose first task needs no worker
 	commits    []*TaskRecord      // tasks of the kind Commit that are first in their lines
 	extensible []*NamespaceRecord // namespaces whose series may get more transactions
+	cancelled  []*TaskRecord      // tasks that were revoked while they were being cancelled
 	stopping   []*Job             // jobs that may have to cancel tasks, see sweep
 
 	// Jobs.

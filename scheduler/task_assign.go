@@ -99,6 +99,10 @@ func (s *State) assignCandidates() (barred bool) {
 // followUp takes one step that needs no worker, and returns false if there is none.
 func (s *State) followUp() bool {
 	switch {
+	case len(s.cancelled) > 0:
+		if t := takeFirst(&s.cancelled); t.State == Queued {
+			s.finish(t, Cancelled, nil)
+		}
 	case len(s.stopping) > 0:
 		s.sweep(takeFirst(&s.stopping))
 	case len(s.blocked.changed) > 0:

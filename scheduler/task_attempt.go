@@ -278,11 +278,18 @@ func (s *State) requeueWithSuccessors(t *TaskRecord) {
 	s.enqueueNamespace(n)
 }
 
+// revokedCancellations is the level from which a task that is being cancelled ends when it is revoked. Otherwise it
+// waits for its turn and for a worker, which may never come.
+const revokedCancellations = 5
+
 // revoke takes a running task back from its worker, and tells the worker.
 func (s *State) revoke(t *TaskRecord) {
 	s.revokeFollowers(t) // first, or the worker would return them
 	s.emit(Effect{Kind: Revoked, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()})
 	s.requeue(t)
+	if t.Cancelling && s.Level >= revokedCancellations {
+		s.cancelled = append(s.cancelled, t)
+	}
 }
 
 // revokeNamespace revokes all running tasks of a namespace and ends its placement.

@@ -35,7 +35,7 @@ import (
 //
 // Running means assigned: the worker may not have received the task yet, or may hold it behind others.
 // A Cancel therefore only marks a running task as Cancelling and asks its worker to stop. The attempt
-// can still succeed.
+// can still succeed. If it is revoked first, the task ends in followUp.
 //
 // A queued task waits for one thing after the other, and each wait has its own place:
 //

@@ -602,6 +602,7 @@ func (c *checker) addTask(k *expectedTask) {
 
 // followEffects updates the checker with the effects of a step.
 func (c *checker) followEffects(cmd scheduler.Command, r scheduler.Result, effects []scheduler.Effect) {
+	c.checkRevoked(effects)
 	stale := false
 	if _, complete := cmd.(*scheduler.Complete); complete {
 		stale = r.Code != scheduler.OK

@@ -65,6 +65,8 @@
 //	          receives no such task that a healthy worker could run
 //	second    a straggler has at most one further attempt, on a free slot of another worker that no task wants; the
 //	          first success ends the other attempt, and the failure or loss of one costs the task nothing
+//	stop      a worker that has received all instructions goes on with no attempt that is void or whose
+//	          task is being cancelled, and such a task does not return to the queue
 //	limit     attempts obey the limits of their queue and key, and none starts in a paused
 //	          queue
 //	unique    one task at a time holds a unique key, and a duplicate names that task

@@ -25,6 +25,7 @@ type link struct {
 	broken  bool              // it is broken, so no more messages arrive in either direction
 	started map[string]uint32 // started attempts that the worker reported to the node
 
+	onTheirWay       int           // messages that the node has sent and the worker has not handled
 	toWorker, toNode time.Duration // arrival times of the last messages
 }
 
@@ -87,6 +88,7 @@ func (l *link) send() {
 	}
 	m := l.out
 	l.out = nil
+	l.onTheirWay++
 	l.toWorker = max(l.toWorker, l.node.w.now+l.node.messageDelay())
 	l.node.w.at(l.toWorker, func() {
 		if !l.broken {

@@ -300,10 +300,24 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`			x.assign(s, t)
 			continue`,
 		`			continue`}}, []string{"live"}, "1"},
+	{"a cancelled task that is assigned again is not stopped", false, []edit{{"replica/leases/leases.go",
+		`if t.Cancelling { // it was revoked`,
+		`if false { // it was revoked`}}, []string{"stop"}, "cancelled-behind-another.txt"},
+	{"a cancelled task that is revoked waits for a worker", false, []edit{{"scheduler/task_attempt.go",
+		`t.Cancelling && s.Level >= revokedCancellations`,
+		`false`}}, []string{"stop"}, "cancelled-behind-another.txt"},
+	{"a new leader does not stop cancelled tasks", false, []edit{{"replica/leases/leases.go",
+		`only just sent
+		if t.Cancelling {`,
+		`only just sent
+		if false {`}}, []string{"stop"}, "1"},
+	{"a new leader does not void old attempts", false, []edit{{"replica/leases/leases.go",
+		`x.revoke(a.Task, a.Number, "")`,
+		`_ = a`}}, []string{"stop"}, "1"},
 	{"an assigned attempt counts as started", false, []edit{{"replica/leases/leases.go",
-		`		delete(held, t.ID)
+		`		delete(held, current)
 		x.assigned[t.ID] = t.Attempt`,
-		`		delete(held, t.ID)
+		`		delete(held, current)
 		x.assigned[t.ID] = t.Attempt
 		x.began[t.ID] = t.Attempt`}}, []string{"blame"}, "held-not-begun.txt"},
 	{"farm accepts the submissions of a refused report", true, []edit{{"scheduler/task_attempt.go",

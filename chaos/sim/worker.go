@@ -40,23 +40,23 @@ type worker struct {
 
 	tracker     *attempts.Tracker
 	running     int
-	lastReports []*api.Complete // last reports, also of earlier lives
+	stopping    map[*attempts.Attempt]bool // running attempts that were cancelled
+	lastReports []*api.Complete            // last reports, also of earlier lives
 }
 
 // execution is a running attempt.
 type execution struct {
 	*attempts.Attempt
-	worker    *worker
-	work      work
-	view      view          // of a task that shares
-	sickness  string        // of its worker when it started
-	delay     time.Duration // see doSlow
-	cancelled bool
-	slotFree  bool
+	worker   *worker
+	work     work
+	view     view          // of a task that shares
+	sickness string        // of its worker when it started
+	delay    time.Duration // see doSlow
+	slotFree bool
 }
 
 // Cancel implements attempts.Execution.
-func (x *execution) Cancel() { x.cancelled = true }
+func (x *execution) Cancel() { x.worker.stopping[x.Attempt] = true }
 
 // Discard implements attempts.Execution. The slot becomes free a little later, when the child
 // process would have ended.
@@ -103,7 +103,7 @@ func (k *worker) start() {
 	k.life++
 	k.up, k.stopped, k.inbox = true, false, nil
 	k.slots, k.resized = k.initialSlots, false
-	k.tracker = attempts.New(k, k.initialSlots)
+	k.tracker, k.stopping = attempts.New(k, k.initialSlots), map[*attempts.Attempt]bool{}
 	k.running, k.link, k.ready, k.out, k.sending = 0, nil, false, &api.FromWorker{}, false
 	k.after(k.w.randomDuration(k.rnd, time.Millisecond, 50*time.Millisecond), k.dial)
 	k.after(tickTime, k.returnLate)
@@ -225,6 +225,7 @@ func (k *worker) beat() {
 	if k.ready {
 		k.link.sendToNode(&api.FromWorker{})
 	}
+	k.checkStopped()
 	k.after(beatTime, k.beat)
 }
 
@@ -273,6 +274,7 @@ func (k *worker) receive(l *link, instructions []*api.Instruction) {
 	if k.link != l || !k.up {
 		return
 	}
+	l.onTheirWay--
 	k.checkVoided(l, instructions)
 	ok := true
 	for _, i := range instructions {
@@ -289,6 +291,7 @@ func (k *worker) receive(l *link, instructions []*api.Instruction) {
 	if !ok {
 		k.unlink(l)
 	}
+	k.checkStopped()
 }
 
 // returnAfter is the time after which a waiting attempt returns to the leader.
@@ -356,6 +359,7 @@ func (k *worker) finish(x *execution) {
 	if x.State == attempts.Running {
 		r = k.report(x)
 	}
+	delete(k.stopping, x.Attempt)
 	k.tracker.Finish(x.Attempt, r, k.now())
 	k.evict()
 	k.dispatch()
@@ -363,7 +367,7 @@ func (k *worker) finish(x *execution) {
 
 // report returns the outcome of an attempt.
 func (k *worker) report(x *execution) attempts.Report {
-	if x.sickness != "" && !x.cancelled {
+	if x.sickness != "" && !k.stopping[x.Attempt] {
 		return k.sickReport(x)
 	}
 	in, op := x.Assign, x.work.op
@@ -381,7 +385,7 @@ func (k *worker) report(x *execution) attempts.Report {
 		r.Cause = x.view.fingerprint()
 	}
 	switch {
-	case x.cancelled:
+	case k.stopping[x.Attempt]:
 		r.Ending, r.Done = api.Ending_STOPPED, 0
 	case op == opPermanent:
 		r.Ending, r.Cause, r.Done = api.Ending_PERMANENT, "for good", 0

@@ -123,10 +123,21 @@ func (g *Agent) putPatiently(ctx context.Context, group []*attempts.Attempt, sta
 			return nil
 		}
 		g.cfg.Log.Warn("cannot upload the large values of a task; retrying", "task", group[wanted].Task, "error", err, "retry_in", delay)
+		g.uploadFailed(group)
 		if !WaitAndDouble(ctx, &delay) {
 			return ctx.Err()
 		}
 	}
+}
+
+// uploadFailed gives up the reports of the cancelled tasks in a group.
+func (g *Agent) uploadFailed(group []*attempts.Attempt) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, a := range group {
+		g.tracker.UploadFailed(a)
+	}
+	g.Dispatch()
 }
 
 // readBytes is the size of the reads from a bundle. Each one can open a file.

@@ -136,6 +136,22 @@ func TestSmallBundlesTravelInTheirReports(t *testing.T) {
 	})
 }
 
+func TestCancelledTaskDoesNotWaitForRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newUploadRig(t, 0)
+		r.create("a", "A", 1)
+		a := r.expectPut("A")
+		r.create("b", "B", 1)
+		b := r.expectPut("B")
+		r.leader.say(stop("a"), stop("b"))
+		synctest.Wait()
+		a.answer <- errors.New("no room")
+		r.leader.awaitReturns("a")
+		b.answer <- nil
+		r.leader.awaitReports("b")
+	})
+}
+
 func TestSmallUploadsShareRequestsAndPassALargeOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newUploadRig(t, 0)

@@ -14,6 +14,7 @@
 package leases
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -644,16 +645,17 @@ func (x *Session) RevokedAtStart() int { return x.revokedAtStart }
 // resync compares the attempts of a worker that has just connected with the state. It sends the
 // tasks that the worker lacks, and revokes attempts that no longer belong to it.
 func (x *Session) resync(s *scheduler.State, hello *api.Hello) {
-	held := map[string]uint32{}
+	held := map[scheduler.AttemptRef]bool{} // a stream can break between a new attempt of a task and the end of the old one
 	for _, h := range hello.Holds {
-		held[h.Task] = h.Attempt
+		held[scheduler.AttemptRef{Task: h.Task, Number: h.Attempt}] = true
 	}
 	for _, t := range s.Assigned(x.worker) {
-		if held[t.ID] != t.Attempt {
+		current := scheduler.AttemptRef{Task: t.ID, Number: t.Attempt}
+		if !held[current] {
 			x.assign(s, t)
 			continue
 		}
-		delete(held, t.ID)
+		delete(held, current)
 		x.assigned[t.ID] = t.Attempt
 		if t.Home() != "" && s.Head(t.Namespace) == t {
 			x.versions[t.Namespace] = s.Namespace(t.Namespace).Version
@@ -665,8 +667,12 @@ func (x *Session) resync(s *scheduler.State, hello *api.Hello) {
 		}
 	}
 	x.revokedAtStart = len(held)
-	for _, id := range slices.Sorted(maps.Keys(held)) {
-		x.revoke(id, held[id], "")
+	for _, a := range slices.SortedFunc(maps.Keys(held), compareAttempts) {
+		x.revoke(a.Task, a.Number, "")
 	}
 	x.recordBegun(hello.Began)
+}
+
+func compareAttempts(a, b scheduler.AttemptRef) int {
+	return cmp.Or(cmp.Compare(a.Task, b.Task), cmp.Compare(a.Number, b.Number))
 }

@@ -262,3 +262,14 @@ func TestCancelledTaskIsAssignedAgain(t *testing.T) {
 	l.step(&scheduler.Return{Worker: "w", Incarnation: 1, LacksNamespace: true, Attempts: []scheduler.AttemptRef{{Task: "a", Number: 1}}})
 	l.wantList("instructions", k.sent, "assign a/1", "assign b/1", "stop b/1", "voided b/1", "assign a/2", "assign b/2", "stop b/2")
 }
+
+// A worker can hold several attempts of one task. Each one that is not current must end.
+func TestEachOldAttemptOfTaskIsVoided(t *testing.T) {
+	l := newLeader(t)
+	l.step(&scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 2})
+	l.step(&scheduler.Submit{ID: "a", Kind: scheduler.Run})
+	l.step(&scheduler.Return{Worker: "w", Incarnation: 1, LacksNamespace: true, Attempts: []scheduler.AttemptRef{{Task: "a", Number: 1}}})
+	holds := []*api.AttemptRef{attemptRef("a", 1), attemptRef("b", 1), attemptRef("a", 2), attemptRef("b", 2)}
+	k, _ := l.attach(&api.Hello{Worker: "w", Incarnation: 1, Holds: holds})
+	l.wantList("instructions", k.sent, "voided a/1", "voided b/1", "voided b/2")
+}

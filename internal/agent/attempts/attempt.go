@@ -54,6 +54,7 @@ type Attempt struct {
 	sent         bool       // the report was sent on this stream
 	uploaded     bool       // the cluster has the chunks
 	uploadQueued bool       // the chunks are being uploaded, or wait for it
+	stopped      bool       // the leader has asked to stop it
 	saves        bool       // it has sent a checkpoint
 
 	queuedAt time.Time // time from which an attempt without a namespace has waited for a slot

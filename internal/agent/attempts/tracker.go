@@ -238,12 +238,16 @@ func (t *Tracker) DiscardRunning() {
 
 // stop stops a running attempt, or returns one that has not started.
 func (t *Tracker) stop(a *Attempt) {
-	switch {
-	case a == nil:
-	case a.State == Waiting:
+	if a == nil {
+		return
+	}
+	a.stopped = true
+	switch a.State {
+	case Waiting:
 		t.Return(a)
-	case a.State == Running:
+	case Running:
 		a.execution.Cancel()
+	default:
 	}
 }
 

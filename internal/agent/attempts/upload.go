@@ -111,3 +111,12 @@ func (t *Tracker) CountUploads() (n int) {
 	}
 	return n
 }
+
+// UploadFailed returns an attempt whose task is being cancelled. Its upload could otherwise keep the task running for as
+// long as the farm has no room.
+func (t *Tracker) UploadFailed(a *Attempt) {
+	if a.stopped && a.State == Reported && !a.sent {
+		t.void(a)
+		t.Return(a)
+	}
+}
