@@ -137,11 +137,11 @@ func (s *meteredStream) takeLocked(unread, buffers int) bool {
 	return true
 }
 
-// take counts further unread bytes, and reports whether there is room for them.
-func (s *meteredStream) take(n int) bool {
+// take counts further unread bytes, unless there is no room for them or the stream has ended.
+func (s *meteredStream) take(n int) (taken, ended bool) {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
-	return s.takeLocked(n, 0)
+	return s.takeLocked(n, 0), s.ended
 }
 
 // give gives back the room of decoded bytes. The remaining bytes keep as much as they can need at worst.

@@ -72,3 +72,18 @@ func TestMeterFollowsStreams(t *testing.T) {
 		}
 	}
 }
+
+// A call can end while the node decompresses its request. Only a lack of room may close the connection.
+func TestEndedStreamLeavesItsConnectionOpen(t *testing.T) {
+	const size = 1 << 20
+	closed := false
+	c := newMeteredConn(pieceConn{}, "", budget.New[string](2*size).Open(""), func() { closed = true })
+	ended := c.begin(0)
+	c.end(c.last)
+	if _, err := (meteredWriter{new(bytes.Buffer), ended}).Write([]byte("request")); err == nil || closed {
+		t.Fatalf("after the end of the stream: error %v, closed %t", err, closed)
+	}
+	if _, err := (meteredWriter{new(bytes.Buffer), c.begin(0)}).Write(make([]byte, size)); err == nil || !closed {
+		t.Errorf("without room: error %v, closed %t", err, closed)
+	}
+}

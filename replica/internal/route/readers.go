@@ -245,7 +245,10 @@ func (w meteredWriter) Write(b []byte) (int, error) {
 	if w.to.Len()+len(b) > api.MaxMessage {
 		return 0, fmt.Errorf("the compressed message has more than %d bytes", api.MaxMessage)
 	}
-	if !w.stream.take(len(b)) {
+	switch taken, ended := w.stream.take(len(b)); {
+	case ended: // the other streams of the connection go on
+		return 0, context.Canceled
+	case !taken:
 		_ = w.stream.conn.Close() // after an error of the codec, the client would not try again
 		return 0, errNoRoomForMessage
 	}
