@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"farm/internal/work/names"
 	"farm/tasks"
 )
 
@@ -80,6 +81,9 @@ func (f filterForm) parse(now time.Time) (filter tasks.Filter, err error) {
 	}
 	if filter.State != "" && !slices.Contains(taskStates, filter.State) {
 		return filter, fmt.Errorf("%w: %.40q is not a state of a task", tasks.ErrInvalid, filter.State)
+	}
+	if err := names.CheckTokenFilter(filter.By); err != nil {
+		return filter, fmt.Errorf("%w: %.40q %w", tasks.ErrInvalid, filter.By, err)
 	}
 	if filter.Labels, err = parseLabels(f["label"]); err != nil {
 		return filter, err

@@ -207,6 +207,7 @@ func TestFiltersAndMistakes(t *testing.T) {
 		"tasks?job=sweep":                         ">60 tasks<",
 		"tasks?error=converge&job=sweep":          ">1 task<",
 		"tasks?since=yesterday":                   "neither an age",
+		"tasks?by=alice":                          "is not the ID of a token",
 		"tasks?label=gpu":                         "KEY=VALUE",
 		"tasks?state=bored":                       "not a state",
 		"tasks?cursor=x":                          "invalid",

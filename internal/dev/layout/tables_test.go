@@ -84,7 +84,7 @@ var places = []place{
 	{pkg: "compat/oracle", tests: []string{"localfarm", "internal/net/ports"}},
 	{pkg: "coord"},
 	{pkg: "backup", uses: shared("replica", "fsm", "scheduler", "tasks"), tests: []string{"worker", "localfarm"}},
-	{pkg: "dashboard", uses: []string{"tasks", "internal/work/straggler", "internal/work/wording", "internal/work/argv", "internal/text/present", "internal/taskopts"}, tests: []string{"localfarm"}},
+	{pkg: "dashboard", uses: []string{"tasks", "internal/work/straggler", "internal/work/wording", "internal/work/argv", "internal/work/names", "internal/text/present", "internal/taskopts"}, tests: []string{"localfarm"}},
 	{pkg: "packaging/monitoring", tests: shared("localfarm", "tasks")},
 	{pkg: "packaging/slurm", tests: []string{"localfarm", "tasks"}},
 	{pkg: "embedded", uses: shared("replica", "worker", "tasks"), tests: []string{"internal/sandbox"}},

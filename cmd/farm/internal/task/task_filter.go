@@ -3,7 +3,6 @@ package task
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/view"
 	"farm/internal/taskopts"
+	"farm/internal/work/names"
 	"farm/tasks"
 )
 
@@ -24,7 +24,7 @@ func filterFlags(f *tasks.Filter) []cli.Flag {
 		&cli.StringFlag{Name: "parent", Usage: "select only tasks that the task `ID` submitted", Destination: &f.Parent},
 		&cli.GenericFlag{Name: "by", Usage: "select only tasks of the token `ID`", Value: cmdline.Setter(func(text string) error {
 			f.By = text
-			return checkTokenID(text)
+			return names.CheckTokenFilter(text)
 		})},
 		&cli.StringFlag{Name: "queue", Usage: "select only tasks in `QUEUE`", Destination: &f.Queue},
 		&cli.StringFlag{Name: "key", Usage: "select only tasks that were submitted with --key `KEY`", Destination: &f.Key},
@@ -37,17 +37,6 @@ func filterFlags(f *tasks.Filter) []cli.Flag {
 		pastTimeFlag("since", "select only tasks that ended (if unfinished: were submitted) since `TIME`: an age such as 2h, a date, or RFC 3339", &f.Since),
 		pastTimeFlag("until", "select only tasks that ended (if unfinished: were submitted) before `TIME`", &f.Until),
 	}
-}
-
-// tokenIDEnd matches the end of each scheduler.TokenID.
-var tokenIDEnd = regexp.MustCompile(`\.[0-9a-f]{8}$`)
-
-// checkTokenID refuses the name of a token. It would select nothing, as if the token had no tasks.
-func checkTokenID(text string) error {
-	if text != "" && !tokenIDEnd.MatchString(text) {
-		return errors.New(`is not the ID of a token, such as alice.3f9a12c4: "farm token list" and "farm audit" show the IDs`)
-	}
-	return nil
 }
 
 // pastTimeFlag returns a flag for a time that can also be given as an age.
@@ -73,13 +62,13 @@ func parsePastTime(text string, now time.Time) (time.Time, error) {
 
 // stateFlag returns the flag that selects tasks in one of the given states.
 func stateFlag(usage string, to *tasks.State, states ...tasks.State) cli.Flag {
-	var names []string
+	var valid []string
 	for _, s := range states {
-		names = append(names, string(s))
+		valid = append(valid, string(s))
 	}
 	return &cli.GenericFlag{Name: "state", Usage: usage, Value: cmdline.Setter(func(text string) error {
-		if text != "" && !slices.Contains(names, text) {
-			return fmt.Errorf("is not one of %s", strings.Join(names, ", "))
+		if text != "" && !slices.Contains(valid, text) {
+			return fmt.Errorf("is not one of %s", strings.Join(valid, ", "))
 		}
 		*to = tasks.State(text)
 		return nil

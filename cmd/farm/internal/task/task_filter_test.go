@@ -18,14 +18,3 @@ func TestParsePastTime(t *testing.T) {
 		}
 	}
 }
-
-func TestNameOfTokenIsNoID(t *testing.T) {
-	for _, name := range []string{"alice", "ci.nightly"} {
-		if checkTokenID(name) == nil {
-			t.Errorf("the name %q is accepted", name)
-		}
-		if err := checkTokenID(name + ".00ab07f3"); err != nil {
-			t.Errorf("the ID of %q: %v", name, err)
-		}
-	}
-}

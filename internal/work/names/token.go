@@ -1,0 +1,21 @@
+package names
+
+import (
+	"errors"
+	"strings"
+)
+
+// tokenIDDigits is the number of hexadecimal digits behind the last dot of a scheduler.TokenID.
+const tokenIDDigits = 8
+
+// CheckTokenFilter refuses the name of a token in a filter. It would select nothing, as if the token had no tasks. The text of
+// the error continues a sentence that begins with the value.
+func CheckTokenFilter(s string) error {
+	dot := strings.LastIndexByte(s, '.')
+	digits := s[dot+1:]
+	isID := dot >= 0 && len(digits) == tokenIDDigits && strings.Trim(digits, "0123456789abcdef") == ""
+	if s != "" && !isID {
+		return errors.New(`is not the ID of a token, such as alice.3f9a12c4: "farm token list" and "farm audit" show the IDs`)
+	}
+	return nil
+}
