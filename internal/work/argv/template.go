@@ -14,8 +14,8 @@ import (
 // Template is a command line with placeholders. It is safe for concurrent use.
 //
 //	{}                     the input; for an input with columns, each of its values
-//	{.} {/} {//} {/.}      the same without extension; its last name; its folder; its last name without extension
-//	{..} {/..}             the input, and its last name, without any extension
+//	{.} {/} {//} {/.}      the same without extension; its basename; its folder; its basename without extension
+//	{..} {/..}             the input, and its basename, without any extension
 //	{#}                    the number of the input
 //	{NAME} {NAME.} …       a column; those of an array are called 1, 2 and so on, and a single value is 1
 //	{{}} {{NAME}} …        the text {} or {NAME}

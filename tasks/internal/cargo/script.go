@@ -55,7 +55,7 @@ func checkEnvironment(program string) error {
 func Travels(name string) bool { return shell.IsRelative(name) }
 
 // nameInFolder returns the name that a command's own executable has in the private folder. A file outside the
-// current folder gets its last name.
+// current folder gets its basename.
 func nameInFolder(executable string) string {
 	if filepath.IsLocal(executable) {
 		return path.Clean(executable)

@@ -44,7 +44,7 @@ func (a *actions) runCommand() *cli.Command {
 		Description: "The command can have these placeholders, shown for the input in/a.tar.gz:\n\n" +
 			"{}\tthe input: in/a.tar.gz\n" +
 			"{.}, {..}\twithout its extension, or without any: in/a.tar, in/a\n" +
-			"{/}\tits last name: a.tar.gz\n" +
+			"{/}\tits basename: a.tar.gz\n" +
 			"{/.}, {/..}\tthat name without its extension, or without any: a.tar, a\n" +
 			"{//}\tits folder: in\n" +
 			"{#}\tits number\n" +
