@@ -2275,9 +2275,10 @@ func (x *NamedFile) GetCommon() bool {
 type LeftFiles struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	States        []uint64               `protobuf:"fixed64,1,rep,packed,name=states,proto3" json:"states,omitempty"`
-	Written       []bool                 `protobuf:"varint,2,rep,packed,name=written,proto3" json:"written,omitempty"` // for each file: it has changed during the run
-	Unsteady      string                 `protobuf:"bytes,3,opt,name=unsteady,proto3" json:"unsteady,omitempty"`       // path of a file for which another run could have another effect, although nothing changes any more
-	Unfollowed    string                 `protobuf:"bytes,4,opt,name=unfollowed,proto3" json:"unfollowed,omitempty"`   // path of a file that is not the one which the client sees; its state is that of the client
+	Written       []bool                 `protobuf:"varint,2,rep,packed,name=written,proto3" json:"written,omitempty"`                             // for each file: it has changed during the run
+	Unsteady      string                 `protobuf:"bytes,3,opt,name=unsteady,proto3" json:"unsteady,omitempty"`                                   // path of a file for which another run could have another effect, although nothing changes any more
+	Unfollowed    string                 `protobuf:"bytes,4,opt,name=unfollowed,proto3" json:"unfollowed,omitempty"`                               // path of a file that is not the one which the client sees; its state is that of the client
+	ChangedCommon string                 `protobuf:"bytes,1300,opt,name=changed_common,json=changedCommon,proto3" json:"changed_common,omitempty"` // path of a regular file that all inputs name, and that has changed since the submission
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2336,6 +2337,13 @@ func (x *LeftFiles) GetUnsteady() string {
 func (x *LeftFiles) GetUnfollowed() string {
 	if x != nil {
 		return x.Unfollowed
+	}
+	return ""
+}
+
+func (x *LeftFiles) GetChangedCommon() string {
+	if x != nil {
+		return x.ChangedCommon
 	}
 	return ""
 }
@@ -16450,14 +16458,16 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Scope\x12\b\n" +
 	"\x04TREE\x10\x00\x12\t\n" +
 	"\x05ENTRY\x10\x01\x12\v\n" +
-	"\aPATTERN\x10\x02\"y\n" +
+	"\aPATTERN\x10\x02\"\xa1\x01\n" +
 	"\tLeftFiles\x12\x16\n" +
 	"\x06states\x18\x01 \x03(\x06R\x06states\x12\x18\n" +
 	"\awritten\x18\x02 \x03(\bR\awritten\x12\x1a\n" +
 	"\bunsteady\x18\x03 \x01(\tR\bunsteady\x12\x1e\n" +
 	"\n" +
 	"unfollowed\x18\x04 \x01(\tR\n" +
-	"unfollowed\"\xdd\a\n" +
+	"unfollowed\x12&\n" +
+	"\x0echanged_common\x18\x94\n" +
+	" \x01(\tR\rchangedCommon\"\xdd\a\n" +
 	"\x06Submit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +

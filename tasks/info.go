@@ -351,6 +351,9 @@ type Info struct {
 	ReusedFrom   string   // task that has computed its result, if that is another one. See Map.Reuse
 	Discarded    string   // name of one file that it has created and lost, because it lacks KeepFiles; usually empty
 	Notice       string   // a sentence of the worker that the user should read once for each job; usually empty
+	// ChangedFile is a file that all commands of its job name, and that has changed between the submission and the end of this
+	// command. The results that the job has reused can then be out of date. It is usually empty.
+	ChangedFile string
 
 	// Duplicate reports that Client.Run or RunAsync has created no task, because this one held the unique key.
 	Duplicate bool
@@ -417,6 +420,9 @@ func newInfo(t *api.Task) *Info {
 	i.DuplicateSubtasks = t.GetDuplicateSubtasks()
 	i.Grants, i.CreatedBytes = grantsIn(t.GetNeeds()), int64(t.GetFiles().GetSize())
 	i.Discarded, i.Notice = t.GetDiscarded(), t.GetNotice()
+	if t.GetReusedFrom() == "" { // otherwise the change belongs to the earlier job
+		i.ChangedFile = t.GetLeft().GetChangedCommon()
+	}
 	i.Labels, _ = label.SplitCapabilities(t.GetNeeds())
 	i.Handler = kinds.HandlerIn(t.GetNeeds())
 	if i.Queue != "" {

@@ -98,6 +98,7 @@ func TestRun(t *testing.T) {
 		"Attributes": f.testAttributes, "OutFolders": f.testOutFolders, "Attach": f.testAttach,
 		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits,
 		"Reuse": f.testReuse, "ReuseAfterEdits": f.testReuseAfterEdits, "ReuseHere": f.testReuseHere, "ReuseOfReplicates": f.testReuseOfReplicates,
+		"ReuseWithChangedCommonFile": f.testReuseWithChangedCommonFile, "KeptOptions": f.testKeptOptions,
 		"ReuseIsNeverStale": f.testReuseIsNeverStale, "ReuseInPipeline": f.testReuseInPipeline, "AdviceForWaitingJobs": f.testAdviceForWaitingJobs,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
@@ -173,6 +174,39 @@ func (f commandFarm) testTables(t *testing.T) {
 	}
 	f.run(t, "", "run --out lines.parquet -- printf", `a\n\n`).has(t, 0)
 	f.run(t, "", "map --preview --in lines.parquet").prints(t, `"a\n"`+"\n")
+}
+
+// A repeated ID names each option that it ignores, and no other.
+func (f commandFarm) testKeptOptions(t *testing.T) {
+	writeTree(t, f.dir, map[string]string{"kept/f.go": "func F(n int) int { return n }"})
+	const options = " --priority 2 --retries 2 --backoff 2s --queue kept --key a --label kept=a --keep 48h --cpus 1 --memory 1GiB --duration 1m --fail-after-losses 2"
+	changes := []string{"--priority 1", "--priority 3", "--retries 1", "--backoff 3s", "--backoff-max 9m", "--queue other", "--key b", "--label other=b",
+		"--keep 49h", "--cpus 2", "--memory 2GiB", "--duration 2m", "--fail-after-losses 3", "--timeout 5m"}
+	all := strings.Join(changes[1:], " ")
+	for id, c := range map[string]struct{ verb, work string }{
+		"kept-task": {"submit --delay 1h", "-c 1"}, "kept-map": {"map --grid n=1 --call F", "kept/f.go"}, "kept-run": {"run --grid n=1", "-- echo {n}"},
+	} {
+		repeat := func(flags string) commandResult {
+			return f.run(t, "", c.verb+" --detach --id "+id+options+" "+flags+" "+c.work)
+		}
+		for range 2 {
+			if r := repeat(""); r.code != 0 || strings.Contains(r.err, "exists already") {
+				t.Errorf("%s with the same options: %+v", id, r)
+			}
+		}
+		lower := repeat(changes[0])
+		lower.prints(t, id+"\n")
+		lower.has(t, 0, "earlier --priority; a change needs a new --id")
+		changed := repeat(all)
+		for _, change := range changes {
+			changed.has(t, 0, strings.Fields(change)[0])
+		}
+	}
+	f.run(t, "", "submit --detach --id kept-task"+options+" --delay 2h --deadline 3h --unique u --after kept-run.0 -c 1").
+		has(t, 0, "earlier --delay, --unique, --after and --deadline;")
+	f.run(t, "", "task cancel kept-task").has(t, 0)
+	f.run(t, "", "job cancel kept-map").has(t, 0)
+	f.run(t, "", "job cancel kept-run").has(t, 0)
 }
 
 func (f commandFarm) testAdvice(t *testing.T) {

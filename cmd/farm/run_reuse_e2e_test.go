@@ -100,6 +100,26 @@ func (f commandFarm) testReuseAfterEdits(t *testing.T) {
 	}
 }
 
+// One input writes a file that all inputs name. The other input reads it, and has got its earlier result by then.
+func (f commandFarm) testReuseWithChangedCommonFile(t *testing.T) {
+	const warning = `all inputs name "common/db"`
+	writeTree(t, f.dir, map[string]string{"common/build": "echo 1 >$1", "common/report": "cat $1", "common/db": ""})
+	run := func(id string, warns bool) {
+		t.Helper()
+		f.run(t, "common/build\ncommon/report\n", "run --here --reuse --detach -j 1 --id "+id+" -- sh {} common/db").has(t, 0)
+		for _, verb := range []string{"wait", "results"} {
+			if r := f.run(t, "", "job "+verb, id); r.code != 0 || strings.Contains(r.err, warning) != warns {
+				t.Errorf("job %s %s: %+v; a warning is wanted: %t", verb, id, r, warns)
+			}
+		}
+	}
+	run("common-first", false)
+	writeTree(t, f.dir, map[string]string{"common/report": "cat $1 $1"})
+	run("common-report", false)
+	writeTree(t, f.dir, map[string]string{"common/build": "echo 22 >$1"})
+	run("common-build", true)
+}
+
 func (f commandFarm) testReuse(t *testing.T) {
 	// Each run prints its own ID, which shows where a result comes from.
 	const script = `echo $FARM_TASK; echo made >{n}.made; echo said >&2`

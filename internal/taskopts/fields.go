@@ -1,6 +1,7 @@
 package taskopts
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"reflect"
@@ -240,12 +241,21 @@ func (o *Values) Size() int {
 }
 
 // Differences returns the nouns of the options in which o and other differ.
-func (o *Values) Differences(other *Values) (nouns []string) {
+func (o *Values) Differences(other *Values) []string {
+	return o.differences(other, func(row *Option) string { return row.Noun })
+}
+
+// DifferentFlags returns the names of the flags of the options in which o and other differ.
+func (o *Values) DifferentFlags(other *Values) []string {
+	return o.differences(other, func(row *Option) string { return cmp.Or(row.Flag, row.Noun) })
+}
+
+func (o *Values) differences(other *Values, nameOf func(*Option) string) (names []string) {
 	for i := range Table {
 		row, f := o.field(i)
 		if _, g := other.field(i); !reflect.DeepEqual(f.Interface(), g.Interface()) {
-			nouns = append(nouns, row.Noun)
+			names = append(names, nameOf(row))
 		}
 	}
-	return slices.Compact(nouns)
+	return slices.Compact(names)
 }

@@ -101,9 +101,20 @@ func (r *Run) End(ctx context.Context) (*api.LeftFiles, error) {
 		case after[i].tooLarge, written && r.isUnsteady(name, before, after[i]):
 			left.Unsteady = cmp.Or(left.Unsteady, name.Path)
 		}
+		if r.hasChangedCommonFile(name, before, after[i]) {
+			left.ChangedCommon = cmp.Or(left.ChangedCommon, name.Path)
+		}
 		left.States, left.Written = append(left.States, state), append(left.Written, written)
 	}
 	return left, nil
+}
+
+// hasChangedCommonFile reports whether a name is a regular file of all inputs, and has changed since the client has seen it.
+// The results that the job has reused belong to the earlier state.
+func (r *Run) hasChangedCommonFile(name *api.NamedFile, before, after sight) bool {
+	isFile := name.Scope == api.NamedFile_ENTRY && len(before.files)+len(after.files) > 0
+	changedEarlier := !r.remote && before.state != name.State
+	return name.Common && isFile && (changedEarlier || after.state != before.state)
 }
 
 // isUnsteady reports whether the effect of a run may depend on what a name was before its change.

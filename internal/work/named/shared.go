@@ -52,6 +52,7 @@ func (f *Finder) ChangedMeanwhile(ctx context.Context) string {
 
 // SharedData returns a path that several inputs of a job with Job.Reuse name, and that one of them may still change for the others.
 // It returns "" if there is none. A path that all inputs name does not count, because nearly every job has one, such as its script.
+// The workers report a change of such a file in api.LeftFiles.
 func (f *Finder) SharedData() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()

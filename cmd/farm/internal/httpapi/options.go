@@ -1,12 +1,10 @@
 package httpapi
 
 import (
-	"cmp"
 	"net/http"
 	"strings"
-	"time"
 
-	"farm/api"
+	"farm/cmd/farm/internal/view"
 	"farm/internal/taskopts"
 	"farm/tasks"
 )
@@ -33,31 +31,13 @@ func (c *call) compareWithTask(t *tasks.Task) error {
 // compareOptions returns a conflict if an existing task has other options than a request. what names that task.
 // accept removes the differences that are no conflict.
 func compareOptions(what string, existing *tasks.Task, asked *taskopts.Values, isCommand bool, accept func(has, wants *taskopts.Values)) error {
-	var request api.Submit
-	if err := asked.FillRequest(&request); err != nil { // fills in the defaults
+	has, wants, err := view.ComparableOptions(existing, asked, isCommand)
+	if err != nil {
 		return badRequest("%v", err)
 	}
-	if isCommand { // a duration does not give it a timeout
-		request.Timeout = int64(asked.Timeout)
-	}
-	has, wants := keptOptions(*taskopts.Of(existing)), keptOptions(taskopts.FromRequest(&request))
 	accept(has, wants)
 	if different := has.Differences(wants); len(different) > 0 {
 		return refuse(http.StatusConflict, "%s exists with different options (%s): use another ID", what, strings.Join(different, ", "))
 	}
 	return nil
-}
-
-// keptOptions returns options in the form in which the farm keeps them. It forgets the start of a task when that
-// has come, and moves a deadline with its calendar.
-func keptOptions(o taskopts.Values) *taskopts.Values {
-	o.Delay, o.At, o.Deadline = 0, time.Time{}, time.Time{}
-	o.Queue, o.AfterWhen = cmp.Or(o.Queue, tasks.DefaultQueue), cmp.Or(o.AfterWhen, string(tasks.AllSucceeded))
-	if len(o.After) == 0 {
-		o.After = nil
-	}
-	if len(o.Labels) == 0 {
-		o.Labels = nil
-	}
-	return &o
 }

@@ -291,6 +291,7 @@ func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id s
 	}
 	a.tellDiscarded(j)
 	a.tellFoldOrder(j)
+	a.warnOfChangedFile(ctx, conn, id)
 	a.tellOfWorkers(ctx, conn, id, byRetrying)
 	a.tellStored(ctx, conn, id)
 	if asJSON {

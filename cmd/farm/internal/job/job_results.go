@@ -159,6 +159,7 @@ func (a *actions) runJobResults(ctx context.Context, conn *connect.Connection, i
 		}
 		return work.TaskEnd(a.io, work.Source{Name: "program"}, nil, err, "")
 	}
+	a.warnOfChangedFile(ctx, conn, id)
 	if o.outDir != "" {
 		work.TellSaved(a.io, conn, o.outDir)
 		a.tellStored(ctx, conn, id)

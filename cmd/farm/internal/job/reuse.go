@@ -9,6 +9,7 @@ import (
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/console"
+	"farm/internal/work/kinds"
 	"farm/tasks"
 )
 
@@ -35,6 +36,31 @@ func (a *actions) tellOfReuse(ctx context.Context, conn *connect.Connection, id 
 		}
 	}
 }
+
+// warnOfChangedFile warns if a job has reused results, and a file that all its inputs name has changed while the others ran. It is
+// for the commands that return to a job. The command that starts a job and waits for it looks at the files itself.
+func (a *actions) warnOfChangedFile(ctx context.Context, conn *connect.Connection, id string) {
+	j, err := conn.Job(ctx, id)
+	if err != nil || j.Kind != string(kinds.Command) || j.Reused == 0 || j.Reused == j.Inputs {
+		return
+	}
+	for cursor, more := "", true; more; {
+		page, err := conn.Search(ctx, tasks.Filter{Job: id, Limit: tasksPerPage}, cursor)
+		if err != nil {
+			a.io.Message("cannot tell whether the reused results of job %s are up to date: %v", id, err)
+			return
+		}
+		if i := slices.IndexFunc(page.Tasks, func(t *tasks.Info) bool { return t.ChangedFile != "" }); i >= 0 {
+			a.io.Message("warning: all inputs name %.200q, which has changed during job %s, so a reused result can be out of date; "+
+				"if inputs depend on each other, run the job without --reuse", page.Tasks[i].ChangedFile, id)
+			return
+		}
+		cursor, more = page.Next, page.Next != ""
+	}
+}
+
+// tasksPerPage is the greatest page of tasks.Client.Search.
+const tasksPerPage = 1000
 
 // warnOfRefresh warns if the last job that was to compute the same work anew has not got all its inputs.
 func (a *actions) warnOfRefresh(ctx context.Context, conn *connect.Connection, id string) {

@@ -158,11 +158,7 @@ func (a *actions) runSubmit(ctx context.Context, o *submitOptions) error {
 			return work.TaskEnd(a.io, src, nil, err, "")
 		}
 	}
-	if t.ID != "" && (t.CPUs != 0 || t.Memory != 0) {
-		if i, err := conn.Get(ctx, t.ID); err == nil {
-			a.io.Message("task %s exists already, and keeps its CPUs and memory; choose another --id to change them", i.ID)
-		}
-	}
+	a.tellKeptOptions(ctx, conn, t)
 	if o.detach {
 		return a.runDetached(ctx, conn, *t, o.json)
 	}
