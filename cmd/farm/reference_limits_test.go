@@ -242,6 +242,7 @@ var limitTables = []struct {
 		{"JSON of a variable for %plot", "cmd/farm/internal/jupyter.maxPlotted", "bytes"},
 		{"notebooks that the kernels of a user recognize", "cmd/farm/internal/jupyter/catalog.maxEntries", "number"},
 		{"fields of a struct that %load infers", "cmd/farm/internal/data/records.maxInferredFields", "number"},
+		{"different numbers of a column in which %load looks for two spellings", "cmd/farm/internal/data/records.maxSpellings", "number"},
 		{"records of one %load, as JSON", "cmd/farm/internal/jupyter.maxLoadedJSON", "bytes"},
 		{"message to the kernel", "cmd/farm/internal/jupyter/protocol.MaxMessage", "bytes"},
 	}},

@@ -36,7 +36,7 @@ func (r *run) runCode(s step) error {
 	if data := valueBundle(info); data != nil {
 		r.out.result(data)
 	}
-	return nil
+	return r.noteDeclared(s.code)
 }
 
 // runTask checks and runs a cell, and passes the events of its task to observe. It returns the finished

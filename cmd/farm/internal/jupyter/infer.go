@@ -66,7 +66,8 @@ func (r *run) infer(s step, name string, paths []string, survey *records.Survey)
 		return nil, err
 	}
 	imports := map[string]string{} // the local name for each path
-	inference := records.Inference{Missing: value.Missing, Dates: value.Dates, Qualify: func(p string) string {
+	earlier := before.earlierType(name, n.Inferred[name])
+	inference := records.Inference{Missing: value.Missing, Dates: value.Dates, Earlier: earlier, Qualify: func(p string) string {
 		imports[p] = before.nameForImport(p, name)
 		return imports[p]
 	}}
@@ -91,30 +92,42 @@ func (r *run) infer(s step, name string, paths []string, survey *records.Survey)
 		return nil, fmt.Errorf("the type of the data does not fit the namespace, so declare %s yourself: %w\n%s", name, err, found.declaration)
 	}
 	found.typ, found.noted.Hash = records.TypeOf(after.typeOf(name)), hashOfType(after.typeOf(name))
+	if earlier != nil {
+		found.remarks = append(found.remarks, records.Changes(name, earlier, after.typeOf(name))...)
+	}
 	return found, nil
 }
 
-// declare declares a variable with its inferred type, and shows the declaration.
-func (r *run) declare(name string, found *inferred) error {
-	before, err := r.scope(r.name)
-	if err != nil {
-		return err
+// assignInferred is assign for a variable with an inferred type. It also shows and notes the declaration.
+func (r *run) assignInferred(before *scope, name string, found *inferred, set func(variable string) error) error {
+	declaration := found.declaration
+	if t := before.typeOf(name); t != nil && hashOfType(t) == found.noted.Hash {
+		declaration = ""
 	}
-	if t := before.typeOf(name); t == nil || hashOfType(t) != found.noted.Hash {
-		if err := r.runDeclaration(r.name, found.declaration); err != nil {
-			return err
-		}
+	if err := r.assign(before, name, declaration, set); err != nil {
+		return err
 	}
 	fmt.Fprintln(r.io.Out, console.Visible(found.declaration))
 	for _, remark := range found.remarks {
 		r.io.Message("%s", remark)
 	}
-	return r.changeNotes(r.wait, func(n *notes) {
-		maps.DeleteFunc(n.Inferred, func(variable string, note inferredNote) bool {
+	return r.changeInferred(func(inferred map[string]inferredNote) {
+		maps.DeleteFunc(inferred, func(variable string, note inferredNote) bool {
 			return before.typeOf(variable) == nil && !before.hasRowType(note)
 		})
-		n.Inferred[name] = found.noted
+		inferred[name] = found.noted
 	})
+}
+
+// earlierType returns the type that the last %load has inferred for a variable, or nil if the namespace no longer has it.
+func (s *scope) earlierType(variable string, earlier inferredNote) types.Type {
+	if t := s.typeOf(variable); t != nil && hashOfType(t) == earlier.Hash {
+		return t
+	}
+	if s.hasRowType(earlier) {
+		return types.NewSlice(s.pkg.Scope().Lookup(earlier.Row).Type())
+	}
+	return nil
 }
 
 // explainInferred adds a remedy to the failure of a cell that compiles only if the lists of %load have no inferred type.

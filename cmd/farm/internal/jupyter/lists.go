@@ -49,20 +49,8 @@ func (s *scope) join(listType string, parts [][]byte) (list []byte, err error) {
 	return list, err
 }
 
-// canSet reports whether a variable has a type, and shares no memory with other variables.
-func (s *scope) canSet(name, typ string) bool {
-	t := s.typeOf(name)
-	if t == nil || s.source(t) != typ {
-		return false
-	}
-	_, err := namespace.SetJSON(s.items, name, []byte("null"))
-	return !errors.Is(err, namespace.ErrNeedsEngine)
-}
-
-// storeParts sets a variable of a namespace to the elements of the parts. It first declares the variable, unless it
-// can use the present one. An interrupt does not stop it between these changes.
+// storeParts sets a variable of a namespace to the elements of the parts. It declares the variable, unless that has the type of the list.
 func (r *run) storeParts(ns, name, listType string, parts [][]byte) error {
-	in := r.conn.Namespace(ns)
 	before, err := r.scope(ns)
 	if err != nil {
 		return err
@@ -71,24 +59,11 @@ func (r *run) storeParts(ns, name, listType string, parts [][]byte) error {
 	if err != nil {
 		return err
 	}
-	if before.canSet(name, listType) {
-		return r.setList(in, name, list)
+	declaration := ""
+	if t := before.typeOf(name); t == nil || before.source(t) != listType {
+		declaration = fmt.Sprintf("var %s %s", name, listType)
 	}
-	old, err := in.Show(r.work)
-	if err != nil && !errors.Is(err, tasks.ErrNotFound) {
-		return err
-	}
-	declaration := fmt.Sprintf("var %s %s", name, listType)
-	if err := r.runDeclaration(ns, declaration); err != nil {
-		return err
-	}
-	err = r.setList(in, name, list)
-	if _, refused := errors.AsType[*tasks.TaskError](err); old != nil && (refused || errors.Is(err, tasks.ErrLimit) || errors.Is(err, tasks.ErrInvalid)) {
-		if now, _ := in.Show(r.wait); now != nil && now.Version == old.Version+1 {
-			err = errors.Join(err, in.Restore(r.wait, old.Version))
-		}
-	}
-	return err
+	return r.assign(before, name, declaration, func(variable string) error { return r.setList(r.conn.Namespace(ns), variable, list) })
 }
 
 // setList stores an encoded list. See namespace.Given for this use of SetJSON.

@@ -44,15 +44,23 @@ func (r *run) load(s step) error {
 	if err := value.ReadFiles(r.work); err != nil {
 		return err
 	}
+	before, err := r.scope(r.name)
+	if err != nil {
+		return err
+	}
+	set := func(variable string) error { return r.setLoaded(variable, value, typ) }
 	if found != nil {
-		if err := r.declare(name, found); err != nil {
-			return err
-		}
+		return r.assignInferred(before, name, found, set)
 	}
-	if len(value.JSON) > tasks.MaxSetBytes && value.JSON[0] == '[' && typ != nil {
+	return r.assign(before, name, "", set)
+}
+
+// setLoaded stores the content of files in a variable that shares no memory with others. typ is nil if they were read without a type.
+func (r *run) setLoaded(name string, value *datafile.Value, typ *records.Type) error {
+	switch {
+	case len(value.JSON) > tasks.MaxSetBytes && value.JSON[0] == '[' && typ != nil:
 		return r.setLargeList(name, value)
-	}
-	if value.Strict {
+	case value.Strict:
 		return r.namespace().SetJSONStrict(r.wait, name, value.JSON)
 	}
 	return r.namespace().SetJSON(r.wait, name, value.JSON)
@@ -64,15 +72,6 @@ func (r *run) setLargeList(name string, value *datafile.Value) error {
 	s, err := r.scope(r.name)
 	if err != nil {
 		return err
-	}
-	listType := s.source(s.typeOf(name))
-	if !s.canSet(name, listType) {
-		if err := r.runDeclaration(r.name, fmt.Sprintf("var %s %s", name, listType)); err != nil {
-			return err
-		}
-		if s, err = r.scope(r.name); err != nil {
-			return err
-		}
 	}
 	delta, err := namespace.SetJSONStrict(s.items, name, value.JSON, value.Strict)
 	if err != nil {
@@ -88,7 +87,7 @@ func (r *run) setLargeList(name string, value *datafile.Value) error {
 }
 
 // declaredType returns the type that the user has given to a variable. It returns nil if the variable does not
-// exist, or has the type that %load has inferred.
+// exist, or if %load has inferred its type and the user has not declared that since.
 func (r *run) declaredType(name string) (*records.Type, error) {
 	items, err := r.items(r.name)
 	if err != nil {

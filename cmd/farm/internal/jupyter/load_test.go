@@ -119,13 +119,128 @@ func TestLoadReadsJSONAsMapDoes(t *testing.T) {
 	c.run("import \"time\"\nvar rows []struct{ Temp float64; At time.Time }\n%load rows lines.json\nrows[1].At.Day()", `line 2 has null at "temp"`, "31")
 }
 
+// The oracle is Go's assignment: slices and elements keep the old rows, and pointers and closures follow the variable.
+func TestLoadAssignsAsACellDoes(t *testing.T) {
+	c := open(t)
+	c.write("jan.csv", "id,price\n1,2.5\n2,\n")
+	c.write("feb.csv", "id,price\n3,4.5\n4,\n")
+	c.write("jan.json", `{"a": 1}`)
+	c.write("feb.json", `{"b": 2}`)
+	c.write("bad.json", `[{"id": "x"}]`)
+	for engine, id := range map[string]string{"vm": "id := func()", "yaegi": "func id()"} { // yaegi keeps no closures
+		ns := "assign-" + tasks.NewID()
+		must(sharedFarm(t).Run(t.Context(), tasks.Task{Namespace: ns, Engine: engine, Source: "rowsNext := 7"}))(t)
+		c.run("%ns " + ns)
+		for _, declaration := range []string{"", "var rows []struct{ Id int; Price *float64 }\nvar counts map[string]int\n"} {
+			c.run(declaration + "%load rows jan.csv\n%load counts jan.json")
+			c.run("top, first, whole, old := rows[:1], &rows[0], &rows, counts\n" + id + " int { return rows[0].Id }")
+			c.run("%load rows feb.csv\n%load counts feb.json")
+			const state = "[]int{top[0].Id, first.Id, (*whole)[0].Id, id(), rows[1].Id, old[`a`], len(counts), counts[`b`], rowsNext}"
+			c.shows(`import "fmt"`+"\nfmt.Sprint("+state+")", `"[1 1 3 3 4 1 1 2 7]"`)
+		}
+		c.fails("%load rows bad.json")
+		c.shows("rows[0].Id", "3")
+		c.fails("rowsNext2", "undefined")
+		c.run("%load rows jan.csv")
+		c.run("%undo", "Took back the change of ")
+		c.shows("rows[0].Id", "3")
+	}
+}
+
+func TestFailedLoadLeavesTheOldTypeAndValue(t *testing.T) {
+	c := open(t)
+	c.write("good.json", `[{"n": 1}]`)
+	c.write("bad.json", `[{"n": [1e999, "x"]}]`) // any takes no such number
+	c.run("%load rows good.json\nfunc twice() int { return 2 * rows[0].N }")
+	if said := c.fails("%load rows bad.json").text(); strings.Contains(said, "Removed") {
+		t.Errorf("nothing is removed, but the cell says %s", said)
+	}
+	c.shows("twice()", "2")
+	c.run("%load rows good.json", "type rowsRow struct")
+}
+
+func TestLoadKeepsATypeThatTheUserHasDeclared(t *testing.T) {
+	c := open(t)
+	c.write("jan.csv", "Price\n2.5\n")
+	c.write("feb.csv", "Price\n5\n")
+	const half, change = "%load s feb.csv\ns[0].Price / 2", `the column "Price" has changed from float64 to int`
+	for _, declaration := range []string{"type sRow struct { Price float64 }", "var s []sRow", "s := []sRow{}"} {
+		c.run("%reset\n%load s jan.csv")
+		c.run(declaration)
+		c.shows(half, "2.5")
+	}
+	c.run("%reset\n%load s jan.csv")
+	c.run("type sRow struct { Price float64 }\nvar s []sRow")
+	c.reopen()
+	c.run("n := 1")
+	c.run("%undo")
+	c.shows(half, "2.5")
+	c.run("%undo")
+	c.run("%undo") // the declaration
+	c.run(half, change)
+
+	// The type that %undo brings back is an inferred one, and a cell that only uses it declares nothing.
+	c.run("%undo")
+	c.run("s := s[:1]\nfunc f() { var s []sRow; _ = s }")
+	c.fails("var s []sRow\npanic(1)")
+	c.run(half, change)
+
+	c.run("%reset\n%load s jan.csv\ntype sRow struct { Price float64 }\n%remove s")
+	c.run("%load s feb.csv\nsRow{5}.Price / 2", "var s []sRow2", "2.5")
+
+	c.write("jan.txt", "2.5\n1\n")
+	c.write("feb.txt", "5\n1\n")
+	c.run("%load xs jan.txt\n%load xs feb.txt", "xs has changed from []float64 to []int")
+	c.run("%load xs jan.txt\nvar xs []float64\n%load xs feb.txt\nxs[0] / 2", "2.5")
+}
+
+func TestTypedNames(t *testing.T) {
+	for code, want := range map[string]string{
+		"import \"time\"\ntype (\n\tA int // a\n\tB struct{ C time.Time }\n)\nvar x, y []A": "A B x y",
+		"a, b := []int{1}, f(); var c, d = 1, make([]int, 2); e := []int(nil) // e":         "a d e",
+		"a := a[1:]\nb = []int{}\nvar c, d = f()":                                           "",
+		"func f() { var a int }\nfor b := []int{}; ; { type T int }\ns := `\nvar c int\n`":  "",
+	} {
+		if got := strings.Join(typedNames(code), " "); got != want {
+			t.Errorf("%q has the names %q, want %q", code, got, want)
+		}
+	}
+}
+
+func TestLoadKeepsTheFieldsOfColumns(t *testing.T) {
+	c := open(t)
+	c.write("jan.csv", "Change ($),Change (%)\n100,5\n")
+	c.write("feb.csv", "Change (%),Change ($)\n6,200\n")
+	c.write("mar.csv", "Change (%),Change (€)\n7,300\n")
+	c.run("%load s jan.csv\njan := s")
+	c.run("%load s feb.csv", `Change2 is the column "Change (%)"`)
+	c.shows("jan[0].Change + s[0].Change", "300")
+	c.run("%load s mar.csv", `the field Change has changed from the column "Change ($)" to "Change (€)"`)
+}
+
+func TestLoadReadsFilesOfOneArray(t *testing.T) {
+	c := open(t)
+	c.write("a.jsonl", `[{"n":1},{"n":2}]`+"\n")
+	c.write("b.json", "[\n{\"n\":3}\n]\n")
+	c.write("pairs.jsonl", `[["n",1],["m",2]]`+"\n")
+	c.run("var rows []struct{ N int }\nvar maps []map[string]int\nvar lists [][]struct{ N int }")
+	c.run("%load rows a.jsonl\nrows[1].N == 2", "its elements are the records", "true")
+	c.run("%load rows a.jsonl b.json\nrows[2].N == 3", "true")
+	c.run("%load maps a.jsonl\nmaps[1][`n`] == 2", "true")
+	c.shows("%load maps pairs.jsonl\nmaps[0][`m`]", "2")
+	c.shows("%load lists a.jsonl\nlists[0][1].N", "2")
+}
+
 // The names of the columns make the JSON of the rows larger than the farm accepts.
 func TestLoadLargeTable(t *testing.T) {
 	c := open(t)
 	name := strings.Repeat("n", 1000)
 	rows := tasks.MaxSetBytes/len(name) + 1
 	c.write("large.csv", name+",last\n"+strings.Repeat("1,2\n", rows-1)+"1,7\n")
+	c.write("small.csv", name+",last\n1,2\n")
+	c.run("%load rows small.csv\nold := rows")
 	c.run("%load rows large.csv")
+	c.shows("len(old)", "1")
 	c.shows("len(rows) * rows[len(rows)-1].Last", fmt.Sprint(7*rows))
 }
 

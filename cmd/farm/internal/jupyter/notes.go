@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"farm/tasks"
@@ -31,7 +32,7 @@ type notes struct {
 	// Scattered has the TARGETS of each list, until %%px runs in other ones. They are empty if %scatter has
 	// not finished.
 	Scattered map[string]string `json:"scattered"`
-	// Inferred describes the types that %load has declared, by variable.
+	// Inferred describes the types that %load has declared and the user has not, by variable.
 	Inferred map[string]inferredNote `json:"inferred"`
 	// Maps has the jobs of %map whose success no kernel has seen, by the variable for their results.
 	Maps map[string]mapNote `json:"maps,omitempty"`
@@ -42,6 +43,8 @@ type notes struct {
 	// version that %undo has created, Restored has the version with the same content.
 	Before   map[uint64]uint64 `json:"before"`
 	Restored map[uint64]uint64 `json:"restored"`
+	// InferredBefore has the earlier content of Inferred, for each version at which that has changed.
+	InferredBefore map[uint64]map[string]inferredNote `json:"inferredBefore,omitempty"`
 	// Remote is the last magic that has changed other namespaces, and RemoteAt the version at that time.
 	Remote   string `json:"remote,omitempty"`
 	RemoteAt uint64 `json:"remoteAt,omitempty"`
@@ -96,7 +99,32 @@ func (n *notes) keepVersionsOf(info *tasks.NamespaceInfo) {
 	stale := func(version, _ uint64) bool { return other || version+maxNotedVersions < info.Version }
 	maps.DeleteFunc(n.Before, stale)
 	maps.DeleteFunc(n.Restored, stale)
+	maps.DeleteFunc(n.InferredBefore, func(version uint64, _ map[string]inferredNote) bool { return stale(version, 0) })
 	if other {
 		n.Created, n.Remote = info.Created, ""
 	}
+}
+
+// setInferred replaces Inferred from the newest version of the namespace on.
+func (n *notes) setInferred(version uint64, inferred map[string]inferredNote) {
+	if maps.Equal(n.Inferred, inferred) {
+		return
+	}
+	if n.InferredBefore == nil {
+		n.InferredBefore = map[uint64]map[string]inferredNote{}
+	}
+	if n.InferredBefore[version] == nil {
+		n.InferredBefore[version] = n.Inferred
+	}
+	n.Inferred = inferred
+}
+
+// inferredAt returns the content that Inferred had at a recent version.
+func (n *notes) inferredAt(version uint64) map[string]inferredNote {
+	for _, changed := range slices.Sorted(maps.Keys(n.InferredBefore)) {
+		if changed > version {
+			return n.InferredBefore[changed]
+		}
+	}
+	return n.Inferred
 }

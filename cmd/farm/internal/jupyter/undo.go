@@ -77,6 +77,7 @@ func (r *run) undo(step) error {
 	return r.changeNotes(r.wait, func(n *notes) {
 		n.keepVersionsOf(after)
 		n.Restored[after.Version] = cmp.Or(n.Restored[to], to)
+		n.setInferred(after.Version, n.inferredAt(to))
 	})
 }
 

@@ -41,6 +41,7 @@ func (v *Value) ReadAs(variable *records.Type) {
 		v.mapType = variable
 	}
 	if v.isList {
+		v.Arrays = records.ArraysWholeIfFitting
 		return
 	}
 	v.JSONType = variable

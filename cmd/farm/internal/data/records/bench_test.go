@@ -36,3 +36,16 @@ func BenchmarkNumbers(b *testing.B) {
 		b.Fatal(err)
 	}
 }
+
+func BenchmarkFittingJSON(b *testing.B) {
+	const line = `{"id": 12345, "name": "some text", "count": 7, "values": [1.5, 2.5, 3.5]}` + "\n"
+	o := ReaderOptions{MaxRecord: 1 << 20, Type: typeOf(b, "struct{ID int; Name string; Count int64; Values []float64}{}")}
+	b.SetBytes(int64(len(line)))
+	r, err := NewReader(&endless{line: line, left: b.N + 1}, "a.jsonl", o)
+	for err == nil {
+		_, err = r.Next()
+	}
+	if !errors.Is(err, io.EOF) {
+		b.Fatal(err)
+	}
+}

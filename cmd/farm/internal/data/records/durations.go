@@ -23,7 +23,8 @@ var periodPattern = sync.OnceValue(func() *regexp.Regexp {
 
 // isDuration reports whether the type is time.Duration or a pointer to it.
 func (t *Type) isDuration() bool {
-	return t.Kind == Integer && strings.TrimLeft(t.Name, "*") == "time.Duration"
+	const name = "time.Duration"
+	return t.Kind == Integer && len(t.Name) >= len(name) && strings.TrimLeft(t.Name, "*") == name
 }
 
 // appendDuration adds the nanoseconds of a text that is not empty.

@@ -22,6 +22,8 @@ type Field struct {
 	Tag string
 
 	column string // Tag, unless that may be a name with an unknown option
+
+	behindPointer bool // the field belongs to a struct that is embedded as a pointer
 }
 
 // columnTag is the key of the tag that names the column of a field, and leaves its name in JSON as it is.
@@ -30,6 +32,11 @@ const columnTag = "column"
 // accepts reports whether a column or key has a name of the field.
 func (f *Field) accepts(name string) bool {
 	return strings.EqualFold(f.Name, name) || strings.EqualFold(cmp.Or(f.Tag, f.Name), name)
+}
+
+// needsKey reports whether the field cannot show that an object has had no key for it.
+func (f *Field) needsKey() bool {
+	return !f.Type.mayBeNull() && !f.Type.takesJSON() && !f.behindPointer
 }
 
 // candidate is a field that other fields with the same name may hide.
@@ -80,7 +87,11 @@ func (t *Type) candidates(s *types.Struct, depth int, path []*types.Struct) (all
 		switch {
 		case f.Embedded() && inner != nil && !c.tagged:
 			if !slices.Contains(path, inner) {
-				all = append(all, t.candidates(inner, depth, append(slices.Clip(path), inner))...)
+				_, isPointer := types.Unalias(f.Type()).(*types.Pointer)
+				for _, promoted := range t.candidates(inner, depth, append(slices.Clip(path), inner)) {
+					promoted.behindPointer = promoted.behindPointer || isPointer
+					all = append(all, promoted)
+				}
 			}
 			continue
 		case !f.Exported() && (!f.Embedded() || inner == nil):

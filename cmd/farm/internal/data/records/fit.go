@@ -148,16 +148,18 @@ type fitter struct {
 	styles   map[string]style      // by place
 	searched map[string]bool       // the places for which the fitter has looked ahead
 	noted    map[string]bool       // see noteAt
+	lacked   map[*Field]bool       // the fields whose missing key has a note
 
-	begun  bool
-	unfits int // number of records with an object of which no key fits
+	begun       bool
+	hasUnitNote bool // a duration without a unit has a note
+	unfits      int  // number of records with an object of which no key fits
 }
 
 func newFitter(values scanner, r *Reader, o *ReaderOptions) *fitter {
 	f := &fitter{
 		scanner: values, r: r, whole: cmp.Or(o.JSONType, o.Type), max: o.MaxRecord, asStored: o.AsStored, conv: newConverter(o),
 		known: map[*Field]*knownKeys{}, similar: map[similarKey]keyUse{}, assigned: map[*Field]assignment{},
-		styles: map[string]style{}, searched: map[string]bool{}, noted: map[string]bool{},
+		styles: map[string]style{}, searched: map[string]bool{}, noted: map[string]bool{}, lacked: map[*Field]bool{},
 	}
 	f.typ = f.whole
 	if o.JSONType != nil && o.JSONType.Kind == List { // the file can have the elements without the list
@@ -242,7 +244,7 @@ func (f *fitter) noteKeys(rec Record, typ *Type) {
 	f.begun = true
 }
 
-// noteFirstKeys reports an object, or the first one in a list, that has both a key without a field and a field without a key.
+// noteFirstKeys reports an object, or the first one in a list, with a key that misses the field for which it is probably meant.
 func (f *fitter) noteFirstKeys(value []byte, line int, t *Type) {
 	if t.Kind == List && value[0] == '[' {
 		if first, _ := cutValue(value[1 : len(value)-1]); len(first) > 0 {
@@ -253,13 +255,7 @@ func (f *fitter) noteFirstKeys(value []byte, line int, t *Type) {
 		return
 	}
 	keys, _ := keysOf(value)
-	advice := t.keyAdvice(keys)
-	hasUnused := slices.ContainsFunc(keys, func(key string) bool { return t.field(key) == nil })
-	empty := slices.DeleteFunc(t.Unfilled(keys), func(field Field) bool { return field.Type.mayBeNull() })
-	if advice == "" && hasUnused && len(empty) > 0 {
-		advice = fmt.Sprintf(", and no key is called %s; the keys are %s", cmp.Or(empty[0].Tag, empty[0].Name), quote(strings.Join(keys, ", ")))
-	}
-	if advice != "" {
+	if advice := t.keyAdvice(keys); advice != "" {
 		f.r.note("the record on line %d has a key that fits no field of %s%s", line, t.Name, advice)
 	}
 }

@@ -16,12 +16,16 @@ type knownKey struct {
 	quoted  []byte
 	field   *Field // nil if the key has the name of none
 	similar bool   // it has only the same words as a field
+	seenIn  *int   // nil unless the key is awaited: the number of the last object that had a key for the field
 }
 
 // knownKeys has the keys for one struct, in the order of their first appearance.
 type knownKeys struct {
 	list  []knownKey
 	index map[string]int
+
+	awaited map[*Field]*int // knownKey.seenIn for each field whose missing key needs a note
+	objects int             // the number of objects so far
 }
 
 // fitsAsItIs reports whether a record needs neither a conversion nor a note.
@@ -48,7 +52,7 @@ func (f *fitter) skipFitting(b []byte, at int, t *Type) int {
 		return f.skipMembers(b, at, t)
 	default:
 		end := skipValue(b, at)
-		if !t.reads(b[at:end]) {
+		if !t.reads(b[at:end]) || (t.Kind == Integer && f.lacksUnit(b[at:end], t)) {
 			return unsure
 		}
 		return end
@@ -80,17 +84,14 @@ func (f *fitter) skipMembers(b []byte, at int, t *Type) int {
 	return at + 1
 }
 
-// skipStruct is like skipFitting for the object of a struct. One of its keys must have a field.
+// skipStruct is like skipFitting for the object of a struct. One of its keys must have a field, and it must have all awaited keys.
 func (f *fitter) skipStruct(b []byte, at int, t *Type) int {
 	if len(t.Fields) == 0 {
 		return unsure
 	}
-	known := f.known[&t.Fields[0]]
-	if known == nil {
-		known = &knownKeys{index: map[string]int{}}
-		f.known[&t.Fields[0]] = known
-	}
-	hasField := false
+	known := f.keysFor(t)
+	known.objects++
+	hasField, lacking := false, len(known.awaited)
 	at = skipSeparators(b, at+1)
 	for i := 0; b[at] != '}'; i++ {
 		if i >= len(known.list) || !bytes.HasPrefix(b[at:], known.list[i].quoted) {
@@ -100,6 +101,10 @@ func (f *fitter) skipStruct(b []byte, at int, t *Type) int {
 			return unsure
 		}
 		key := &known.list[i]
+		if key.seenIn != nil && *key.seenIn != known.objects {
+			*key.seenIn = known.objects
+			lacking--
+		}
 		var inner *Type
 		if key.field != nil {
 			inner, hasField = key.field.Type, true
@@ -110,10 +115,25 @@ func (f *fitter) skipStruct(b []byte, at int, t *Type) int {
 		}
 		at = skipSeparators(b, at)
 	}
-	if !hasField {
+	if !hasField || lacking > 0 {
 		return unsure
 	}
 	return at + 1
+}
+
+// keysFor returns the known keys for a struct that has fields.
+func (f *fitter) keysFor(t *Type) *knownKeys {
+	if known := f.known[&t.Fields[0]]; known != nil {
+		return known
+	}
+	known := &knownKeys{index: map[string]int{}, awaited: map[*Field]*int{}}
+	for i := range t.Fields {
+		if f.awaitsKey(&t.Fields[i]) {
+			known.awaited[&t.Fields[i]] = new(int)
+		}
+	}
+	f.known[&t.Fields[0]] = known
+	return known
 }
 
 // find returns the position of a key for a struct in the list, which it extends. It returns unsure if the list is full.
@@ -126,6 +146,7 @@ func (k *knownKeys) find(quoted []byte, t *Type) int {
 	}
 	name := keyText(quoted)
 	key := knownKey{quoted: slices.Clone(quoted), field: t.field(name)}
+	key.seenIn = k.awaited[key.field]
 	key.similar = key.field == nil && t.similarField(name) != nil
 	k.index[string(quoted)] = len(k.list)
 	k.list = append(k.list, key)

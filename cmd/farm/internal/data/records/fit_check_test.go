@@ -2,14 +2,18 @@ package records
 
 import (
 	"encoding/json"
+	"fmt"
+	"maps"
 	"math/rand/v2"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
 	"farm/internal/dev/seeds"
 )
 
-const checkedRow = "struct{ID int; Name string; UnitPrice *float64; Values []float64; In struct{N int}; By map[string]bool; At time.Time; Any any}"
+const checkedRow = "struct{ID int; Name string `json:\",omitempty\"`; UnitPrice *float64; Values []float64; In *struct{N int}; By map[string]bool; At *time.Time; Any any}"
 
 // The quick check accepts only records that the conversion leaves alone without a note.
 func TestQuickCheckAgreesWithTheConversion(t *testing.T) {
@@ -62,5 +66,61 @@ func TestRecordsThatFitAreOnlyCopied(t *testing.T) {
 	})
 	if allocations > 1 {
 		t.Errorf("a record needs %v allocations, want 1", allocations)
+	}
+}
+
+// Each field that cannot be nil is named once, with the first record that lacks its key.
+func TestMissingKeysAreReportedOnce(t *testing.T) {
+	typ := compileInferred(t, "struct{ID, A, B int; C string; P *int; L []int; O int `json:\",omitempty\"`}")
+	values := map[string]string{"A": "1", "B": "2.0", "C": `"x"`, "P": "1", "L": "[]", "O": "1", "other": "1"}
+	for seed := range seeds.Range(100, 1000) {
+		rnd := rand.New(rand.NewPCG(seed, 0))
+		values["B"] = []string{"2", "2.0"}[rnd.IntN(2)] // the second one leaves the quick check
+		file, want := "", map[string][]string{}
+		for line := 1; line <= 8; line++ {
+			parts := []string{`"id":1`}
+			for _, key := range slices.Sorted(maps.Keys(values)) {
+				copies := []int{0, 1, 1, 1, 1, 1, 2}[rnd.IntN(7)]
+				parts = append(parts, slices.Repeat([]string{fmt.Sprintf("%q:%s", key, values[key])}, copies)...)
+				if copies == 0 && strings.Contains("ABC", key) && want[key] == nil {
+					want[key] = []string{fmt.Sprint(line)}
+				}
+			}
+			rnd.Shuffle(len(parts), func(i, j int) { parts[i], parts[j] = parts[j], parts[i] })
+			file += "{" + strings.Join(parts, ",") + "}\n"
+		}
+		got := map[string][]string{}
+		for _, note := range readAll(strings.NewReader(file), "a.jsonl", ReaderOptions{Type: typ}).notes {
+			start, _, _ := strings.Cut(note, ", and such a field")
+			line, keys, _ := strings.Cut(strings.TrimPrefix(start, "the record on line "), " has no key ")
+			for key := range strings.SplitSeq(strings.ReplaceAll(keys, `"`, ""), ", ") {
+				got[key] = append(got[key], line)
+			}
+		}
+		if !reflect.DeepEqual(got, want) {
+			t.Fatalf("seed %d: the notes name the lines %v, want %v\n%s", seed, got, want, file)
+		}
+	}
+}
+
+func TestMissingKeysInsideRecords(t *testing.T) {
+	for _, c := range []fileCase{
+		{"a.jsonl", "{\"in\":[{\"n\":1}]}\n{\"in\":[{\"n\":1},{}]}", "struct{In []struct{N int}}", "", `line 2 has no key "N" at "in[1]"`},
+		{"a.jsonl", `{"in":{"m":1}}`, "struct{In struct{N int}}", "", `no key "N" at "in"`},
+		{"a.jsonl", `{}`, "struct{N int}", "", `no key "N",`},
+		{"a.jsonl", `{"n":1}`, "struct{N int; *inner}\ntype inner struct{M int}", "", ""},
+		{"a.jsonl", `{"n":1}`, "struct{N int; inner}\ntype inner struct{M int}", "", `no key "M"`},
+	} {
+		c.check(t, ReaderOptions{})
+	}
+}
+
+func TestDurationsOfJSONNeedAUnit(t *testing.T) {
+	typ := &Type{Kind: Integer, Name: "time.Duration", Bits: 64}
+	for text, want := range map[string]int{"0\n90000\n5\n": 1, "0\n\"90\"\n": 1, "0\n\"1m30s\"\n": 0} {
+		notes := readAll(strings.NewReader(text), "a.jsonl", ReaderOptions{Type: typ}).notes
+		if len(notes) != want || (want > 0 && !strings.Contains(notes[0], "line 2 has a number without a unit")) {
+			t.Errorf("%q has the notes %q", text, notes)
+		}
 	}
 }

@@ -2,6 +2,7 @@ package records
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -121,7 +122,46 @@ func (f *fitter) fieldsFor(t *Type, keys [][]byte) []*Field {
 		}
 	}
 	f.assigned[id] = assignment{slices.Clone(keys), fields}
+	f.noteLacking(t, names, fields)
 	return fields
+}
+
+// awaitsKey reports whether an object without a key for a field needs a note.
+func (f *fitter) awaitsKey(field *Field) bool { return field.needsKey() && !f.lacked[field] }
+
+// noteLacking reports the fields that stay zero because the current object has no key for them, each only once. filled has
+// the field for each of the keys, or nil.
+func (f *fitter) noteLacking(t *Type, keys []string, filled []*Field) {
+	fillsNone := len(keys) > 0 && !slices.ContainsFunc(filled, func(field *Field) bool { return field != nil })
+	isInObject := slices.ContainsFunc(f.path, func(s step) bool { return s.key != nil })
+	if fillsNone && !isInObject { // noteKeys reports it
+		return
+	}
+	var names []string
+	for i := range t.Fields {
+		if field := &t.Fields[i]; f.awaitsKey(field) && !slices.Contains(filled, field) {
+			f.lacked[field] = true
+			names = append(names, quote(cmp.Or(field.Tag, field.Name)))
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+	delete(f.known, &t.Fields[0]) // it counts the awaited keys
+	remark := "has no key " + listFirst(names) + f.where() + ", and such a field gets the zero value; use a pointer, which is nil for missing values"
+	if slices.Contains(filled, nil) {
+		remark += "; the keys are " + quote(strings.Join(keys, ", "))
+	}
+	f.noteOnce(f.place(false)+names[0], remark)
+}
+
+// lacksUnit reports whether a text, number or bool is the first duration of the file that is a plain number.
+func (f *fitter) lacksUnit(value []byte, t *Type) bool {
+	if f.hasUnitNote || !t.isDuration() {
+		return false
+	}
+	n, ok := parseNumber(strings.TrimSpace(CellOf(value).Text))
+	return ok && strings.Trim(n.whole+n.fraction, "0") != ""
 }
 
 // similarKey is a key that has only the same words as a field.
@@ -174,11 +214,14 @@ func (f *fitter) takesSimilar(t *Type, name string, keys []string) bool {
 // fitScalar is like fit for a text, number or bool.
 func (f *fitter) fitScalar(value []byte, t *Type) []byte {
 	isMissing := t.Kind != String && len(f.conv.missing) > 0 && f.conv.lacks(CellOf(value), t)
+	if !isMissing && f.lacksUnit(value, t) {
+		f.hasUnitNote = true
+		f.noteAt("has a number without a unit%s, so %s takes it as nanoseconds; for another unit, such as the milliseconds of pandas, use a float64 and convert it", t.Name)
+	}
 	if !isMissing && t.reads(value) {
 		return nil
 	}
 	place, cell := f.place(false), CellOf(value)
-	cell.Nanoseconds = true // as encoding/json writes durations
 	s := f.styles[place]
 	if t.Kind == Time && s.dates == 0 && f.conv.needsOrder(cell.Text) {
 		s = f.lookAhead(place)
@@ -271,18 +314,28 @@ func (f *fitter) place(exact bool) string {
 // noteAt adds a remark about the current part of the record, unless its place has one with this format. The first verb of
 // the format gets the place.
 func (f *fitter) noteAt(format string, about any) {
-	key := format + f.place(false)
+	if key := format + f.place(false); !f.noted[key] {
+		f.noteOnce(key, fmt.Sprintf(format, f.where(), about))
+	}
+}
+
+// noteOnce adds a remark about the current record, unless there is one with this key.
+func (f *fitter) noteOnce(key, remark string) {
 	if f.noted[key] || len(f.noted) > maxFitNotes {
 		return
 	}
 	f.noted[key] = true
 	if len(f.noted) > maxFitNotes {
-		f.r.note("further fields get null or values that cannot be converted, from line %d on", f.record.Line)
+		f.r.note("further fields get null, no value or values that cannot be converted, from line %d on", f.record.Line)
 		return
 	}
-	where := ""
-	if len(f.path) > 0 {
-		where = " at " + quote(f.place(true))
+	f.r.note("the record on line %d %s", f.record.Line, remark)
+}
+
+// where returns the words for the current part of the record, after a space. They are empty for the whole record.
+func (f *fitter) where() string {
+	if len(f.path) == 0 {
+		return ""
 	}
-	f.r.note("the record on line %d %s", f.record.Line, fmt.Sprintf(format, where, about))
+	return " at " + quote(f.place(true))
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"go/types"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,6 +22,10 @@ const (
 	exactDigits = 15
 )
 
+// wideRemark takes the number of columns of a table, maxInferredFields, and the type of its rows.
+const wideRemark = "the table has %d columns, and an inferred struct has at most %d fields, so each row is a %s, " +
+	"which has one type for all columns and does not keep their order; declare a struct with the columns that you need"
+
 // Inference finds a Go type for data that was read without one. Reading the data again with this type loses nothing.
 type Inference struct {
 	// Table is nil for JSON. For records that come from rows or lines, it is the Survey of their reading.
@@ -29,30 +34,41 @@ type Inference struct {
 	Missing []string
 	// Dates is as in ReaderOptions. With an order, texts of JSON such as 2/4/2012 are times too.
 	Dates DateOrder
+	// Earlier is nil, or the type that an earlier Inference has found for the same variable. Its columns keep their fields.
+	Earlier types.Type
 	// Qualify returns the name under which the source can use a package, such as "time".
 	Qualify func(path string) string
 	// Notes has remarks for the user, after a call of Infer.
 	Notes []string
 
 	emptied []string // the quoted names of the columns in which a stored null becomes an empty text
+	kept    []string // describes the fields whose names follow from Earlier, and not from the order of the columns
 }
 
 // Infer returns the source of a type for valid JSON. If that is a list of structs, it returns the struct and
 // reports true, so that the caller can give it a name.
 func (in *Inference) Infer(value json.RawMessage) (source string, isRow bool) {
-	value = trimBlank(value)
-	if value[0] != '[' {
-		return in.typeOf([][]byte{value}, place{}), false
+	source, isRow = in.rootType(trimBlank(value))
+	if len(in.emptied) > 0 {
+		in.Notes = append(in.Notes, inColumns(in.emptied)+"null becomes an empty text; declare a *string to keep it")
 	}
-	at := place{depth: 1}
+	if len(in.kept) > 0 {
+		in.Notes = append(in.Notes, "as in the last load, "+listFirst(in.kept)+"; a new namespace would number the fields in the order of the columns, so declare the type yourself")
+	}
+	return source, isRow
+}
+
+// rootType is Infer without its last remarks.
+func (in *Inference) rootType(value []byte) (source string, isRow bool) {
+	if value[0] != '[' {
+		return in.typeOf([][]byte{value}, place{earlier: in.Earlier}), false
+	}
+	at := place{depth: 1, earlier: in.Earlier}
 	if in.Table != nil {
 		in.Notes = in.Table.decide()
 		at.row, at.cell, at.stated = true, true, in.Table.stated(valueColumn)
 	}
 	element := in.typeOf(elementsOf([][]byte{value}), at)
-	if len(in.emptied) > 0 {
-		in.Notes = append(in.Notes, inColumns(in.emptied)+"null becomes an empty text; declare a *string to keep it")
-	}
 	if strings.HasPrefix(element, "struct") {
 		return element, true
 	}
@@ -61,12 +77,13 @@ func (in *Inference) Infer(value json.RawMessage) (source string, isRow bool) {
 
 // place describes where in the data some values are.
 type place struct {
-	key    string  // the column or key
-	stated *Schema // the type that the file gives to the values; nil: none
-	depth  int
-	absent bool // some objects lack the key
-	row    bool // the values are the rows of a table
-	cell   bool // their texts are those of cells
+	key     string     // the column or key
+	stated  *Schema    // the type that the file gives to the values; nil: none
+	earlier types.Type // the part of Inference.Earlier for the values or their list; nil: none
+	depth   int
+	absent  bool // some objects lack the key
+	row     bool // the values are the rows of a table
+	cell    bool // their texts are those of cells
 }
 
 func elementsOf(values [][]byte) (elements [][]byte) {
@@ -92,7 +109,7 @@ func (in *Inference) typeOf(values [][]byte, at place) string {
 	case len(present) == 0 || at.depth > maxInferredDepth:
 		return "any"
 	case allBegin('['):
-		return "[]" + in.typeOf(elementsOf(present), place{key: at.key, stated: at.stated.member(""), depth: at.depth + 1})
+		return "[]" + in.typeOf(elementsOf(present), place{key: at.key, stated: at.stated.member(""), earlier: at.earlier, depth: at.depth + 1})
 	case allBegin('{'):
 		source = in.objectType(present, at)
 	case slices.ContainsFunc(present, func(v []byte) bool { return v[0] == '[' || v[0] == '{' }):
@@ -191,20 +208,28 @@ func (in *Inference) objectType(objects [][]byte, at place) string {
 	all := elementsOf(objects)
 	alike := at.depth == 0 && !slices.ContainsFunc(all, func(v []byte) bool { return !isJSONNumber(v) })
 	if len(keys) == 0 || len(keys) > maxInferredFields || slices.ContainsFunc(keys, isData) || alike {
-		inner := place{key: at.key, depth: at.depth + 1, cell: at.row}
+		inner := place{key: at.key, earlier: at.earlier, depth: at.depth + 1, cell: at.row}
 		if at.stated.is(Map) {
 			inner.stated = at.stated.Elem
 		}
-		return "map[string]" + in.typeOf(all, inner)
+		source := "map[string]" + in.typeOf(all, inner)
+		if at.row && len(keys) > maxInferredFields {
+			in.Notes = append(in.Notes, fmt.Sprintf(wideRemark, len(keys), maxInferredFields, source))
+		}
+		return source
 	}
 	var source strings.Builder
 	source.WriteString("struct {\n")
-	names := fieldNames(keys)
+	earlier := fieldsByColumn(at.earlier)
+	names := in.nameFields(keys, earlier)
 	for i, key := range keys {
 		values := byKey[key]
 		inner := place{key: key, stated: at.stated.member(key), depth: at.depth + 1, absent: len(values) < len(objects), cell: at.row}
 		if at.row {
 			inner.stated = in.Table.stated(key)
+		}
+		if earlier[key] != nil {
+			inner.earlier = earlier[key].Type()
 		}
 		field := in.typeOf(values, inner)
 		if at.row && field == "string" && in.Table.storesNull(key) {
@@ -215,15 +240,34 @@ func (in *Inference) objectType(objects [][]byte, at place) string {
 	return source.String() + "}"
 }
 
+// nameFields returns the fieldNames, and notes those that the earlier fields have decided.
+func (in *Inference) nameFields(keys []string, earlier map[string]*types.Var) []string {
+	names := fieldNames(keys, earlier)
+	for i, byOrder := range fieldNames(keys, nil) {
+		if names[i] != byOrder {
+			in.kept = append(in.kept, fmt.Sprintf("%s is the column %s", names[i], quote(keys[i])))
+		}
+	}
+	return names
+}
+
 // fieldNames returns a different exported name for each key. A key that is such a name keeps it, and no other
-// field gets it.
-func fieldNames(keys []string) []string {
+// field gets it. Other keys keep the names of their earlier fields.
+func fieldNames(keys []string, earlier map[string]*types.Var) []string {
 	taken := map[string]bool{}
 	for _, key := range keys {
 		taken[key] = true
 	}
 	names := make([]string, len(keys))
 	for i, key := range keys {
+		if field := earlier[key]; field != nil && !taken[field.Name()] {
+			names[i], taken[field.Name()] = field.Name(), true
+		}
+	}
+	for i, key := range keys {
+		if names[i] != "" {
+			continue
+		}
 		base := exportedName(key)
 		names[i] = base
 		for n := 2; names[i] != key && taken[names[i]]; n++ {

@@ -13,6 +13,7 @@ import (
 	"math/rand/v2"
 	"path"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -115,6 +116,11 @@ func TestInferredTypeKeepsATable(t *testing.T) {
 
 func compileInferred(t *testing.T, source string) *Type {
 	t.Helper()
+	return TypeOf(checkInferred(t, source))
+}
+
+func checkInferred(t *testing.T, source string) types.Type {
+	t.Helper()
 	fset := token.NewFileSet()
 	file, err := parser.ParseFile(fset, "", "package main\nimport \"time\"\nvar _ time.Time\ntype row "+source, 0)
 	if err != nil {
@@ -124,7 +130,7 @@ func compileInferred(t *testing.T, source string) *Type {
 	if err != nil {
 		t.Fatal(source, err)
 	}
-	return TypeOf(pkg.Scope().Lookup("row").Type())
+	return pkg.Scope().Lookup("row").Type()
 }
 
 func readInferred(t *testing.T, file string, o ReaderOptions) (list []json.RawMessage) {
@@ -162,7 +168,7 @@ func load(t *testing.T, file string, o ReaderOptions) (source string, list []jso
 	untyped, _ := json.Marshal(readInferred(t, file, o))
 	in := Inference{Table: o.Survey, Qualify: path.Base}
 	source, _ = in.Infer(untyped)
-	o.Type = compileInferred(t, source)
+	o.Type = compileInferred(t, strings.TrimPrefix(source, "[]"))
 	return source, readInferred(t, file, o), strings.Join(in.Notes, "\n")
 }
 
@@ -190,6 +196,13 @@ func TestWholeColumnsDecide(t *testing.T) {
 		{"A,B\n" + far("2/4/2012,x\n") + "13/4/2012,x\n", 0, `{"A":"2/4/2012","B":"x"}`, "--dates day-first reads"},
 		{"A,B\n14/4/2012,x\n4/4/2012,x\n", 0, `{"A":"2012-04-14T00:00:00Z","B":"x"}`, ""},
 		{"A,B\n2/4/2012,2/4/2012\n4/13/2012,3/4/2012\n", 0, `{"A":"2/4/2012","B":"2/4/2012"}`, `column "B", the rows do not show`},
+		{"A,B\n1.1,1.5\n1.2,2.25\n1.10,3.50\n", 0, `{"A":1.1,"B":1.5}`, `column "A", "1.10" also occurs with fewer zeros`},
+		{"A;B\n250;x\n2,05;x\n250,0;x\n", 0, `{"A":250,"B":"x"}`, `column "A", "250,0" also occurs`},
+		{"A,B\n1.50,0\n2.25,0.00\n1.50,10\n15,100\n", 0, `{"A":1.50,"B":0}`, ""},
+		{"A,B\n\"1,000\",x\n1.0,x\n", 0, `{"A":1000,"B":"x"}`, ""},
+		{"A,B\n1234,1e3\n7E2,1.5E3\n1,1E+05\n", 0, `{"A":1234,"B":1e3}`, `column "A", farm reads "7E2" as a number with an exponent`},
+		{"A,B\n101 102,101 102\n7,1 234\n", 0, `{"A":101102,"B":101102}`, `column "A", farm reads "101 102" as one number`},
+		{"A;B\n101 234,5;100 000\n", 0, `{"A":101234.5,"B":100000}`, ""},
 		{"A,B\n2/4/2012,x\n4/13/2012,x\n13/4/2012,x\n", 0, `{"A":"2/4/2012","B":"x"}`, "the rows do not show"},
 	} {
 		_, list, notes := load(t, c.file, ReaderOptions{Decimal: c.decimal})
@@ -224,6 +237,77 @@ func TestInferredTypeCanBeRead(t *testing.T) {
 		o.Dates = []DateOrder{0, 0, dayFirst, monthFirst}[rnd.IntN(4)]
 		if _, list, _ := load(t, file.String(), o); len(list) != len(rows)-1 {
 			t.Fatalf("seed %d: %q has %d records", seed, file.String(), len(list))
+		}
+	}
+}
+
+// A column gets a remark exactly if two of its texts become one number.
+func TestMergedSpellingsAreNamed(t *testing.T) {
+	for seed := range seeds.Range(100, 1000) {
+		rnd := rand.New(rand.NewPCG(seed, 0))
+		file, texts := "name,code\n", map[string]bool{}
+		for range 2 + rnd.IntN(5) {
+			text := fmt.Sprint([]int{1, 10, 2024}[rnd.IntN(3)], []string{"", ".0", ".00", ".1", ".10", ".01", ".11", ".2"}[rnd.IntN(8)])
+			file += "x," + text + "\n"
+			texts[text] = true
+		}
+		_, list, notes := load(t, file, ReaderOptions{})
+		values := map[any]bool{}
+		for _, record := range list {
+			var row struct{ Code any }
+			if err := json.Unmarshal(record, &row); err != nil {
+				t.Fatal(err)
+			}
+			values[row.Code] = true
+		}
+		if merges := len(values) < len(texts); merges != strings.Contains(notes, `column "code"`) {
+			t.Fatalf("seed %d: %q has the values %v and the notes %q", seed, file, values, notes)
+		}
+	}
+}
+
+func TestWideTableGetsARemark(t *testing.T) {
+	for columns, want := range map[int]string{maxInferredFields: "", maxInferredFields + 1: "each row is a map[string]string"} {
+		header := "name"
+		for i := range columns - 1 {
+			header += fmt.Sprint(",g", i)
+		}
+		_, _, notes := load(t, header+"\nx"+strings.Repeat(",1", columns-1)+"\n", ReaderOptions{})
+		if !strings.Contains(notes, want) || (notes == "") != (want == "") {
+			t.Errorf("%d columns have the notes %q, want %q", columns, notes, want)
+		}
+	}
+}
+
+// In a series of files, a field keeps its column, or a remark names the field.
+func TestFieldsKeepTheirColumns(t *testing.T) {
+	keys := []string{"Change ($)", "Change (%)", "Change (€)", "change, total", "change total", "Change", "Change2", "-", "%"}
+	for seed := range seeds.Range(50, 500) {
+		rnd := rand.New(rand.NewPCG(seed, 0))
+		var earlier types.Type
+		columns := map[string]string{} // by field
+		for range 4 {
+			var chosen, parts []string
+			for _, i := range rnd.Perm(len(keys))[:1+rnd.IntN(4)] {
+				chosen, parts = append(chosen, keys[i]), append(parts, fmt.Sprintf("%q:1", keys[i]))
+			}
+			in := Inference{Earlier: earlier}
+			source, _ := in.Infer([]byte("[{" + strings.Join(parts, ",") + "}]"))
+			row, remarks := checkInferred(t, source), ""
+			if earlier != nil {
+				remarks = strings.Join(Changes("rows", earlier, row), "\n")
+			}
+			now := map[string]string{}
+			for i, key := range chosen {
+				field := row.Underlying().(*types.Struct).Field(i).Name()
+				now[field] = key
+				hasMoved := columns[field] != "" && columns[field] != key
+				mustMove := field == key || !slices.Contains(chosen, columns[field])
+				if hasMoved != strings.Contains(remarks, "the field "+field+" ") || (hasMoved && !mustMove) {
+					t.Fatalf("seed %d: %s follows %v, with the remarks %q", seed, source, columns, remarks)
+				}
+			}
+			earlier, columns = row, now
 		}
 	}
 }

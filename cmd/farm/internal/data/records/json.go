@@ -69,12 +69,15 @@ func (j *jsonReader) finish() {
 
 // isSequence reports whether the elements of the array that begins the file are its records.
 func (j *jsonReader) isSequence() bool {
-	switch {
-	case j.t.unread()[0] != '[', j.o.Arrays == ArraysWhole, j.o.Format == Lines:
+	if j.t.unread()[0] != '[' || j.o.Arrays == ArraysWhole || j.o.Format == Lines {
+		return false
+	}
+	switch brackets, first := j.brackets(); {
+	case j.o.Arrays == ArraysWholeIfFitting && j.o.Type.mayTakeArray(brackets, first):
 		return false
 	case j.o.Format == JSON:
 		return true
-	case j.o.Arrays == ArraysByType && j.brackets() <= j.o.Type.listDepth(): // the array itself is the argument
+	case j.o.Arrays == ArraysByType && brackets <= j.o.Type.listDepth(): // the array itself is the argument
 		return false
 	}
 	line, n, err := j.t.peekLine()
@@ -92,19 +95,30 @@ func (j *jsonReader) isSequence() bool {
 	return true
 }
 
-// brackets returns the number of arrays that begin before the first other value.
-func (j *jsonReader) brackets() int {
-	n := 0
+// brackets returns the number of arrays that begin before the first other value, and the byte that follows them.
+func (j *jsonReader) brackets() (n int, first byte) {
 	for i := 0; i < len(j.t.unread()) || j.t.readMore(); i++ {
-		switch j.t.unread()[i] {
+		switch c := j.t.unread()[i]; c {
 		case '[':
 			n++
 		case ' ', '\t', '\r', '\n':
 		default:
-			return n
+			return n, c
 		}
 	}
-	return n
+	return n, 0
+}
+
+// mayTakeArray reports whether the type may take an array that begins as jsonReader.brackets describes.
+func (t *Type) mayTakeArray(brackets int, first byte) bool {
+	switch t.Kind {
+	case Any, Other, Bytes, List:
+		return true
+	case Map: // it takes a list of [key, value]
+		return brackets > 1 || first != '{'
+	default:
+		return t.takesJSON()
+	}
 }
 
 // followed reports whether text comes after the next n bytes.

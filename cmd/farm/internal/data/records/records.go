@@ -97,6 +97,8 @@ const (
 	ArraysSplit
 	// ArraysWhole treats each array as one record.
 	ArraysWhole
+	// ArraysWholeIfFitting is ArraysSplit if ReaderOptions.Type cannot take the array, and otherwise ArraysWhole.
+	ArraysWholeIfFitting
 )
 
 // NoHeader is the value of ReaderOptions.Header for a table without column names.

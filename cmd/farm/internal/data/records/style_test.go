@@ -75,7 +75,7 @@ func TestJSONHasTheConversionOfTables(t *testing.T) {
 		{"a.jsonl", `{"_type":"doc","n":1}`, "struct{Type string; N int}", `{"_type":"doc","n":1}`, "give Type the tag"},
 		{"a.jsonl", `{"userId":1,"user_id":2} {"user_id":3,"n":1}`, "struct{UserID, N *int}", `{"userId":1,"user_id":2}` + "\n" + `{"user_id":3,"n":1}`, ""},
 		{"a.jsonl", `{"user_id":3} {"userId":1,"user_id":2}`, "struct{UserID int}", `{"UserID":3}`, `has both "userId" and "user_id"`},
-		{"a.jsonl", `{"id":1,"temp":2}`, "struct{ID int; Temperature float64}", `{"id":1,"temp":2}`, "no key is called Temperature"},
+		{"a.jsonl", `{"id":1,"temp":2}`, "struct{ID int; Temperature float64}", `{"id":1,"temp":2}`, `the keys are "id, temp"`},
 		{"a.jsonl", `{"a, b":1,"a, c":2}`, "struct{B int `column:\"a, b\"`; C int `column:\"a, c\"`}", `{"B":1,"C":2}`, ""},
 	} {
 		c.check(t, ReaderOptions{})

@@ -49,6 +49,7 @@ type columnSurvey struct {
 	decimals    int  // the number of decimals of the first number, plus 1
 	unaligned   bool // other numbers have more or fewer
 	endsInZeros bool // a fraction has a zero at its end
+	codes       codeSurvey
 
 	style      style
 	twoOrders  string // the first date that has two meanings
@@ -205,6 +206,7 @@ func (c *columnSurvey) classOf(text string, conv *converter) scalarClass {
 }
 
 func (c *columnSurvey) addNumber(text string, n *number, numbers *notation) {
+	c.codes.add(text, n)
 	c.signs |= signsOf(n.provedSign())
 	c.decimals = cmp.Or(c.decimals, len(n.fraction)+1)
 	c.unaligned = c.unaligned || c.decimals != len(n.fraction)+1
@@ -323,6 +325,7 @@ func (f *fileSurvey) decide() {
 	for _, c := range f.columns {
 		if c.isNumeric() {
 			f.decideSign(c, shown)
+			c.remark = cmp.Or(c.remark, c.codes.remark(c.style.decimal))
 		}
 		isConverted := c.isNumeric() || c.classes == boolClass || c.classes == timeClass
 		if isConverted && f.storesAsText(c) && c.remark.format == "" {

@@ -14,7 +14,8 @@ import pandas as pd
 
 ROWS = 12
 NAMES = ["Amount (€)", "Population, total", "Population, female", "unit price", "größe", 'say "x"', "2024", "a/b", "%", "Name",
-         "The share of the households that have answered every question of the survey (percent)", "x,y", "id", "when", "n", "Pay (£)", "z"]
+         "The share of the households that have answered every question of the survey (percent)", "x,y", "id", "when", "n", "Pay (£)", "z",
+         "Pay ($)", "unit_price", "Unit Price"]
 SPELLINGS = ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%d %b %Y", "%B %d, %Y", "%Y-%m-%d %H:%M:%S", "%d-%m-%Y"]
 
 
@@ -42,6 +43,9 @@ def columns(rnd):
     moments = some(lambda: datetime.datetime(rnd.randint(1850, 2030), rnd.randint(3, 12), rnd.randint(1, 28), rnd.randint(0, 23), 30), datetime.datetime(1885, 3, 1, 6))
     return [
         Column(some(lambda: rnd.choice(["250.0", "250.00", "3.10", "12"]), "007"), "object", "string"),
+        Column(["1.1"] + some(lambda: f"{rnd.randint(1, 3)}.{rnd.randint(1, 12)}", "1.10")[1:], "object", "string"),
+        Column(some(lambda: str(rnd.randint(1000, 9999)), f"{rnd.randint(1, 99)}E{rnd.randint(1, 9)}"), "object", "string"),
+        Column(some(lambda: " ".join(str(rnd.randint(101, 499)) for _ in range(rnd.randint(1, 3))), "101 102"), "object", "string"),
         Column(some(choices, "2,3"), "object", "string"),
         Column(some(lambda: rnd.randint(1, 9) + rnd.choice([0.125, 0.375, 0.625])), "float64", "float64"),
         Column(some(lambda: float(rnd.randint(1, 99))), "float64", "float64"),
@@ -90,7 +94,8 @@ def problems(seed, extension, way):
     said = result.with_suffix(".txt").read_text()
 
     def is_named(name):  # a message that promises unchanged values excuses nothing
-        doubts = [line for line in said.splitlines() if "stay text" not in line and "have the types of the format" not in line]
+        promises = ["stay text", "have the types of the format", "the last load"]
+        doubts = [line for line in said.splitlines() if not any(words in line for words in promises)]
         return any(json.dumps(name, ensure_ascii=False)[:50] in line for line in doubts)
 
     if not result.exists():
@@ -115,8 +120,8 @@ def problems(seed, extension, way):
         if way == "dates" and has_fields and c.values[-1] in ("13/04/2012", "04/13/2012") and not str(back.type).startswith("timestamp"):
             yield f"column {name!r} has the type {back.type} in spite of --dates"
         stored = {"float64": "double", "Int64": "int64", "object": "string", "bool": "bool"}.get(c.dtype)
-        is_named_date = c.moments and is_named(name)
-        if way == "load" and extension == "parquet" and stored and str(back.type) != stored and not is_named_date:
+        is_converted = c.dtype == "object" and is_named(name)
+        if way == "load" and extension == "parquet" and stored and str(back.type) != stored and not is_converted:
             yield f"column {name!r} has the type {back.type}, not {stored}"
 
 

@@ -1,0 +1,88 @@
+package records
+
+import (
+	"cmp"
+	"strings"
+)
+
+// maxSpellings is the number of different values of a column whose spelling a Survey remembers.
+const maxSpellings = 10_000
+
+// The remarks about numbers that may be codes. They have the form of the other remarks about columns.
+const (
+	twinRemark   = "%s also occurs with fewer zeros at its end, and farm reads both as the same number; if the cells are codes, declare a string"
+	powerRemark  = "farm reads %s as a number with an exponent; if the cells are codes, declare a string"
+	spacedRemark = "farm reads %s as one number with thousands; if the cells are lists or codes, declare a string"
+)
+
+// codeSurvey collects the evidence that the numbers in the texts of a column are codes or lists. Such a column
+// remains a column of numbers, because measurements can look the same, and gets a remark.
+type codeSurvey struct {
+	spellings map[string]string // the first text of each value, by this text without the zeros that end its fraction
+	twins     map[byte]string   // by decimal sign: the longer one of the first two texts that differ only in such zeros
+
+	power     string // the first text such as 12E3
+	spaced    string // the first text such as 101 102
+	isGrouped bool   // another text shows that spaces separate thousands
+}
+
+// add notes a text and its number.
+func (c *codeSurvey) add(text string, n *number) {
+	if n.hasPower {
+		c.addPower(text, n)
+		return
+	}
+	c.addSpelling(text, n)
+	if !strings.Contains(text, " ") {
+		return
+	}
+	const groupDigits = 3
+	c.spaced = cmp.Or(c.spaced, text)
+	for part := range strings.SplitSeq(text, " ") {
+		isElement := len(part) == groupDigits && digits(part) && part[0] != '0'
+		c.isGrouped = c.isGrouped || !isElement
+	}
+}
+
+// addPower notes a number with an exponent. Programs write 1.2e4 or 1E+04, and people write 1e4.
+func (c *codeSurvey) addPower(text string, n *number) {
+	hasOnlyDigits := digits(text[:len(n.whole)]) && digits(text[len(n.whole)+1:])
+	isUnusual := len(n.whole) > 1 || strings.Contains(text, "E")
+	if n.decimal == 0 && hasOnlyDigits && isUnusual {
+		c.power = cmp.Or(c.power, text)
+	}
+}
+
+// addSpelling looks for another text with the value of a number. Zero does not count, because 0 often stands among prices such as 0.00.
+func (c *codeSurvey) addSpelling(text string, n *number) {
+	value := text
+	if n.decimal != 0 {
+		value = strings.TrimSuffix(strings.TrimRight(text, "0"), string(n.decimal))
+	}
+	first, isKnown := c.spellings[value]
+	switch {
+	case value == "0", first == text:
+	case isKnown:
+		shorter, longer := min(first, text), max(first, text)
+		if sign := longer[strings.LastIndexAny(longer, ".,")]; c.twins[sign] == "" && strings.HasPrefix(longer, shorter) {
+			c.twins[sign] = longer
+		}
+	case c.spellings == nil:
+		c.spellings, c.twins = map[string]string{value: text}, map[byte]string{}
+	case len(c.spellings) < maxSpellings:
+		c.spellings[value] = text
+	}
+}
+
+// remark returns the doubt about a column of numbers with a decimal sign, if there is one.
+func (c *codeSurvey) remark(decimal byte) remark {
+	switch {
+	case c.twins[decimal] != "":
+		return remark{twinRemark, c.twins[decimal]}
+	case c.power != "":
+		return remark{powerRemark, c.power}
+	case c.spaced != "" && !c.isGrouped:
+		return remark{spacedRemark, c.spaced}
+	}
+	return remark{}
+}

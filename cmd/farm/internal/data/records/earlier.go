@@ -1,0 +1,105 @@
+package records
+
+import (
+	"cmp"
+	"fmt"
+	"go/types"
+	"reflect"
+	"strings"
+)
+
+// The functions in this file compare an inferred type with the one that an earlier file gave to the same variable.
+
+// maxNamedColumns is the number of columns that one remark names.
+const maxNamedColumns = 20
+
+// innerStruct returns the struct inside the lists, maps and pointers of an inferred type, or nil. It also returns the source
+// of the type, with only the word "struct" for that struct.
+func innerStruct(t types.Type) (inner *types.Struct, source string) {
+	if t == nil {
+		return nil, ""
+	}
+	if named, ok := t.(*types.Named); !ok || named.Obj().Pkg().Path() != "time" {
+		switch u := t.Underlying().(type) {
+		case *types.Struct:
+			return u, "struct"
+		case *types.Pointer:
+			inner, source = innerStruct(u.Elem())
+			return inner, "*" + source
+		case *types.Slice:
+			inner, source = innerStruct(u.Elem())
+			return inner, "[]" + source
+		case *types.Map:
+			inner, source = innerStruct(u.Elem())
+			return inner, "map[string]" + source
+		}
+	}
+	return nil, types.TypeString(t, (*types.Package).Name)
+}
+
+// columnOf returns the column or key for which inferredTag has made the tag of field i.
+func columnOf(s *types.Struct, i int) string {
+	tag := reflect.StructTag(s.Tag(i))
+	return cmp.Or(tag.Get(columnTag), strings.TrimSuffix(tag.Get("json"), ","), s.Field(i).Name())
+}
+
+// fieldsByColumn returns the fields of the struct inside an inferred type, which may be nil.
+func fieldsByColumn(t types.Type) map[string]*types.Var {
+	fields := map[string]*types.Var{}
+	s, _ := innerStruct(t)
+	for i := 0; s != nil && i < s.NumFields(); i++ {
+		fields[columnOf(s, i)] = s.Field(i)
+	}
+	return fields
+}
+
+// Changes returns remarks about the differences between two inferred types of a variable that can change the results
+// of code which compiles with both: a column has another type, or a field has another column.
+func Changes(variable string, before, after types.Type) (remarks []string) {
+	var c changes
+	c.compare(variable, "", before, after)
+	if len(c.retyped) > 0 {
+		remarks = append(remarks, "since the last load, "+listFirst(c.retyped)+"; declare the type yourself to keep it")
+	}
+	if len(c.moved) > 0 {
+		remarks = append(remarks, "since the last load, "+listFirst(c.moved)+", also in the rows that other variables have kept")
+	}
+	return remarks
+}
+
+// changes has the parts of the remarks of Changes.
+type changes struct{ retyped, moved []string }
+
+// compare adds the changes of the values that subject describes. path precedes the keys inside these values.
+func (c *changes) compare(subject, path string, before, after types.Type) {
+	old, oldSource := innerStruct(before)
+	now, source := innerStruct(after)
+	if oldSource != source {
+		c.retyped = append(c.retyped, fmt.Sprintf("%s has changed from %s to %s", subject, oldSource, source))
+	}
+	if old == nil || now == nil {
+		return
+	}
+	oldFields, oldColumns := fieldsByColumn(before), map[string]string{}
+	for column, field := range oldFields {
+		oldColumns[field.Name()] = column
+	}
+	for i := range now.NumFields() {
+		field, column := now.Field(i), columnOf(now, i)
+		oldColumn, existed := oldColumns[field.Name()]
+		if existed && oldColumn != column {
+			c.moved = append(c.moved, fmt.Sprintf("the field %s has changed from the column %s to %s", field.Name(), quote(path+oldColumn), quote(path+column)))
+		}
+		if oldField := cmp.Or(oldFields[column], oldFields[oldColumn]); oldField != nil {
+			c.compare("the column "+quote(path+column), path+column+".", oldField.Type(), field.Type())
+		}
+	}
+}
+
+// listFirst joins the first parts of a remark.
+func listFirst(parts []string) string {
+	if more := len(parts) - maxNamedColumns; more > 0 {
+		return fmt.Sprintf("%s, and %d more", strings.Join(parts[:maxNamedColumns], ", "), more)
+	}
+	return strings.Join(parts, ", ")
+}

@@ -1,0 +1,134 @@
+package jupyter
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/scanner"
+	"go/token"
+	"maps"
+	"slices"
+)
+
+// A type that the user declares can equal the one that %load has inferred, so the namespace does not show whose it is.
+// The notes do: %load adds its variable to notes.Inferred, and a cell that declares the type removes the variable.
+
+// noteDeclared notes that the types which a successful cell declares are the user's.
+func (r *run) noteDeclared(code string) error {
+	names := typedNames(code)
+	if len(names) == 0 {
+		return nil
+	}
+	isDeclared := func(variable string, note inferredNote) bool {
+		return slices.Contains(names, variable) || slices.Contains(names, note.Row)
+	}
+	n, err := r.notes(r.wait)
+	if err == nil {
+		count := len(n.Inferred)
+		maps.DeleteFunc(n.Inferred, isDeclared)
+		if len(n.Inferred) < count {
+			err = r.changeInferred(func(inferred map[string]inferredNote) { maps.DeleteFunc(inferred, isDeclared) })
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("the cell has run, but %%load may replace the types that it declares: %w", err)
+	}
+	return nil
+}
+
+// changeInferred changes notes.Inferred for the present version of the namespace.
+func (r *run) changeInferred(change func(map[string]inferredNote)) error {
+	info, err := r.show(r.wait)
+	if err != nil {
+		return err
+	}
+	return r.changeNotes(r.wait, func(n *notes) {
+		n.keepVersionsOf(info)
+		inferred := maps.Clone(n.Inferred)
+		change(inferred)
+		n.setInferred(info.Version, inferred)
+	})
+}
+
+// typedNames returns the types that a cell declares, and the variables whose type it spells out. These are x in
+// "var x T", "x := T{}" and "x := make(T)", but not in "x := x[1:]".
+func typedNames(code string) (names []string) {
+	for _, source := range topStatements(code) {
+		file, err := parser.ParseFile(token.NewFileSet(), "", "package p; func _() {"+source+"\n}", parser.SkipObjectResolution)
+		if err != nil { // an import, a function, or a part of a statement such as "for"
+			continue
+		}
+		for _, statement := range file.Decls[0].(*ast.FuncDecl).Body.List {
+			names = append(names, typedIn(statement)...)
+		}
+	}
+	return names
+}
+
+// typedIn is typedNames for one statement.
+func typedIn(statement ast.Stmt) (names []string) {
+	switch s := statement.(type) {
+	case *ast.AssignStmt:
+		for i, left := range s.Lhs {
+			if name, ok := left.(*ast.Ident); ok && s.Tok == token.DEFINE && spellsType(s.Rhs, i) {
+				names = append(names, name.Name)
+			}
+		}
+	case *ast.DeclStmt:
+		for _, spec := range s.Decl.(*ast.GenDecl).Specs {
+			switch spec := spec.(type) {
+			case *ast.TypeSpec:
+				names = append(names, spec.Name.Name)
+			case *ast.ValueSpec:
+				for i, name := range spec.Names {
+					if spec.Type != nil || spellsType(spec.Values, i) {
+						names = append(names, name.Name)
+					}
+				}
+			}
+		}
+	}
+	return names
+}
+
+// spellsType reports whether value i exists, and is a composite literal, a call of make, or a conversion to a slice or map.
+func spellsType(values []ast.Expr, i int) bool {
+	if i >= len(values) {
+		return false
+	}
+	switch value := ast.Unparen(values[i]).(type) {
+	case *ast.CompositeLit:
+		return true
+	case *ast.CallExpr:
+		switch called := ast.Unparen(value.Fun).(type) {
+		case *ast.ArrayType, *ast.MapType:
+			return true
+		case *ast.Ident:
+			return called.Name == "make"
+		}
+	}
+	return false
+}
+
+// topStatements splits a cell at the semicolons and line ends that end a statement outside all brackets.
+func topStatements(code string) (statements []string) {
+	var s scanner.Scanner
+	file := token.NewFileSet().AddFile("", -1, len(code))
+	s.Init(file, []byte(code), nil, 0)
+	for start, depth := 0, 0; ; {
+		switch at, kind, _ := s.Scan(); kind {
+		case token.EOF:
+			return statements
+		case token.LPAREN, token.LBRACE, token.LBRACK:
+			depth++
+		case token.RPAREN, token.RBRACE, token.RBRACK:
+			depth--
+		case token.SEMICOLON:
+			if depth == 0 {
+				statements = append(statements, code[start:file.Offset(at)])
+				start = file.Offset(at)
+			}
+		default:
+		}
+	}
+}
