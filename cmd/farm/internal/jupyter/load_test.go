@@ -135,8 +135,8 @@ func TestLoadAssignsAsACellDoes(t *testing.T) {
 			c.run(declaration + "%load rows jan.csv\n%load counts jan.json")
 			c.run("top, first, whole, old := rows[:1], &rows[0], &rows, counts\n" + id + " int { return rows[0].Id }")
 			c.run("%load rows feb.csv\n%load counts feb.json")
-			const state = "[]int{top[0].Id, first.Id, (*whole)[0].Id, id(), rows[1].Id, old[`a`], len(counts), counts[`b`], rowsNext}"
-			c.shows(`import "fmt"`+"\nfmt.Sprint("+state+")", `"[1 1 3 3 4 1 1 2 7]"`)
+			const state = "[]int{top[0].Id, first.Id, pointed[0].Id, id(), rows[1].Id, old[`a`], len(counts), counts[`b`], rowsNext}"
+			c.shows(`import "fmt"`+"\npointed := *whole\nfmt.Sprint("+state+")", `"[1 1 3 3 4 1 1 2 7]"`)
 		}
 		c.fails("%load rows bad.json")
 		c.shows("rows[0].Id", "3")
@@ -150,9 +150,10 @@ func TestLoadAssignsAsACellDoes(t *testing.T) {
 func TestFailedLoadLeavesTheOldTypeAndValue(t *testing.T) {
 	c := open(t)
 	c.write("good.json", `[{"n": 1}]`)
-	c.write("bad.json", `[{"n": [1e999, "x"]}]`) // any takes no such number
+	const depth = 9999 // the deepest record that a file can have, which leaves no level for the list around it
+	c.write("deep.jsonl", `{"n":`+strings.Repeat("[", depth)+strings.Repeat("]", depth)+"}")
 	c.run("%load rows good.json\nfunc twice() int { return 2 * rows[0].N }")
-	if said := c.fails("%load rows bad.json").text(); strings.Contains(said, "Removed") {
+	if said := c.fails("%load rows deep.jsonl", "does not fit").text(); strings.Contains(said, "Removed") {
 		t.Errorf("nothing is removed, but the cell says %s", said)
 	}
 	c.shows("twice()", "2")

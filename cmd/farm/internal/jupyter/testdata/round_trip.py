@@ -15,7 +15,7 @@ import pandas as pd
 ROWS = 12
 NAMES = ["Amount (€)", "Population, total", "Population, female", "unit price", "größe", 'say "x"', "2024", "a/b", "%", "Name",
          "The share of the households that have answered every question of the survey (percent)", "x,y", "id", "when", "n", "Pay (£)", "z",
-         "Pay ($)", "unit_price", "Unit Price"]
+         "Pay ($)", "unit_price", "Unit-Price"]
 SPELLINGS = ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%d %b %Y", "%B %d, %Y", "%Y-%m-%d %H:%M:%S", "%d-%m-%Y"]
 
 
