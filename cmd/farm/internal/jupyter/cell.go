@@ -36,7 +36,8 @@ func (r *run) runCode(s step) error {
 	if data := valueBundle(info); data != nil {
 		r.out.result(data)
 	}
-	return r.noteDeclared(s.code)
+	r.noteDeclared(s.code)
+	return nil
 }
 
 // runTask checks and runs a cell, and passes the events of its task to observe. It returns the finished

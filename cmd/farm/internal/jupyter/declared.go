@@ -1,28 +1,34 @@
 package jupyter
 
 import (
-	"fmt"
+	"errors"
 	"go/ast"
 	"go/parser"
 	"go/scanner"
 	"go/token"
 	"maps"
 	"slices"
+
+	"farm/tasks"
 )
 
 // A type that the user declares can equal the one that %load has inferred, so the namespace does not show whose it is.
 // The notes do: %load adds its variable to notes.Inferred, and a cell that declares the type removes the variable.
 
-// noteDeclared notes that the types which a successful cell declares are the user's.
-func (r *run) noteDeclared(code string) error {
+// noteDeclared notes that the types which a successful cell declares are the user's. The cell has taken effect, so a
+// failure is only a message.
+func (r *run) noteDeclared(code string) {
 	names := typedNames(code)
 	if len(names) == 0 {
-		return nil
+		return
 	}
 	isDeclared := func(variable string, note inferredNote) bool {
 		return slices.Contains(names, variable) || slices.Contains(names, note.Row)
 	}
 	n, err := r.notes(r.wait)
+	if errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrInvalid) { // %load cannot have notes either
+		return
+	}
 	if err == nil {
 		count := len(n.Inferred)
 		maps.DeleteFunc(n.Inferred, isDeclared)
@@ -31,9 +37,8 @@ func (r *run) noteDeclared(code string) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("the cell has run, but %%load may replace the types that it declares: %w", err)
+		r.io.Message("%%load may replace a type that this cell declares, unless you run the cell again: %v", err)
 	}
-	return nil
 }
 
 // changeInferred changes notes.Inferred for the present version of the namespace.
