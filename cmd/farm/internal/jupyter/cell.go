@@ -36,6 +36,7 @@ func (r *run) runCode(s step) error {
 	if data := valueBundle(info); data != nil {
 		r.out.result(data)
 	}
+	r.noteDeclared(s.code)
 	return nil
 }
 

@@ -14,7 +14,8 @@ import pandas as pd
 
 ROWS = 12
 NAMES = ["Amount (€)", "Population, total", "Population, female", "unit price", "größe", 'say "x"', "2024", "a/b", "%", "Name",
-         "The share of the households that have answered every question of the survey (percent)", "x,y", "id", "when", "n", "Pay (£)", "z"]
+         "The share of the households that have answered every question of the survey (percent)", "x,y", "id", "when", "n", "Pay (£)", "z",
+         "Pay ($)", "unit_price", "Unit-Price"]
 SPELLINGS = ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%d %b %Y", "%B %d, %Y", "%Y-%m-%d %H:%M:%S", "%d-%m-%Y"]
 
 
@@ -42,6 +43,9 @@ def columns(rnd):
     moments = some(lambda: datetime.datetime(rnd.randint(1850, 2030), rnd.randint(3, 12), rnd.randint(1, 28), rnd.randint(0, 23), 30), datetime.datetime(1885, 3, 1, 6))
     return [
         Column(some(lambda: rnd.choice(["250.0", "250.00", "3.10", "12"]), "007"), "object", "string"),
+        Column(["1.1"] + some(lambda: f"{rnd.randint(1, 3)}.{rnd.randint(1, 12)}", "1.10")[1:], "object", "string"),
+        Column(some(lambda: str(rnd.randint(1000, 9999)), f"{rnd.randint(1, 99)}E{rnd.randint(1, 9)}"), "object", "string"),
+        Column(some(lambda: " ".join(str(rnd.randint(101, 499)) for _ in range(rnd.randint(1, 3))), "101 102"), "object", "string"),
         Column(some(choices, "2,3"), "object", "string"),
         Column(some(lambda: rnd.randint(1, 9) + rnd.choice([0.125, 0.375, 0.625])), "float64", "float64"),
         Column(some(lambda: float(rnd.randint(1, 99))), "float64", "float64"),
@@ -73,6 +77,7 @@ def write(seed):
     fields = "".join(f"F{i} {c.go_type} `{'column' if ',' in name else 'json'}:{json.dumps(name)}`\n" for i, (name, c) in enumerate(t.items()))
     source = 'import "time"\ntype Row struct {\n' + fields + "}\nfunc Same(r Row) Row { return r }\n"
     pathlib.Path(f"{seed}.go").write_text(source)
+    pathlib.Path(f"{seed}.order").write_text("day-first" if any(c.values[-1] == "13/04/2012" for c in t.values()) else "month-first")
 
 
 def equal(column, i, got):
@@ -89,7 +94,8 @@ def problems(seed, extension, way):
     said = result.with_suffix(".txt").read_text()
 
     def is_named(name):  # a message that promises unchanged values excuses nothing
-        doubts = [line for line in said.splitlines() if "stay text" not in line and "have the types of the format" not in line]
+        promises = ["stay text", "have the types of the format", "the last load"]
+        doubts = [line for line in said.splitlines() if not any(words in line for words in promises)]
         return any(json.dumps(name, ensure_ascii=False)[:50] in line for line in doubts)
 
     if not result.exists():
@@ -101,7 +107,7 @@ def problems(seed, extension, way):
     if got.num_rows != ROWS or got.num_columns != len(t):
         yield f"{got.num_rows} rows and {got.num_columns} columns"
         return
-    if way == "load":
+    if way != "map":
         if set(got.column_names) != set(t):
             yield f"the columns are {got.column_names}, not {list(t)}"
         else:
@@ -110,16 +116,19 @@ def problems(seed, extension, way):
         wrong = [(c.values[i], value) for i, value in enumerate(back.to_pylist()) if not equal(c, i, value)]
         if wrong and not is_named(name):
             yield f"column {name!r}: {wrong[0][0]!r} came back as {wrong[0][1]!r}"
+        has_fields = "json" not in extension or "2024" not in t  # a key with a digit first makes maps of the objects
+        if way == "dates" and has_fields and c.values[-1] in ("13/04/2012", "04/13/2012") and not str(back.type).startswith("timestamp"):
+            yield f"column {name!r} has the type {back.type} in spite of --dates"
         stored = {"float64": "double", "Int64": "int64", "object": "string", "bool": "bool"}.get(c.dtype)
-        is_named_date = c.moments and is_named(name)
-        if way == "load" and extension == "parquet" and stored and str(back.type) != stored and not is_named_date:
+        is_converted = c.dtype == "object" and is_named(name)
+        if way == "load" and extension == "parquet" and stored and str(back.type) != stored and not is_converted:
             yield f"column {name!r} has the type {back.type}, not {stored}"
 
 
 def compare(seeds):
     duckdb.sql("set TimeZone = 'UTC'")
     found = [f"{seed}.{extension}, {way}: {problem}" for seed in seeds for extension in ["csv", "json", "jsonl", "xlsx", "parquet"]
-             for way in ["map", "load"] for problem in problems(seed, extension, way)]
+             for way in ["map", "load", "dates"] for problem in problems(seed, extension, way)]
     sys.exit("\n".join(found) or None)
 
 
