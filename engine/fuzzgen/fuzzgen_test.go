@@ -176,7 +176,7 @@ func TestInputDeterminesPrograms(t *testing.T) {
 }
 
 func TestShrinkKeepsTheCause(t *testing.T) {
-	const p = "type T int\nfunc p0() {\n\tsay(1)\n\tif turn() {\n\t\tsay(2, id(3+cause))\n\t}\n}\n"
+	const p = "type T int\nfunc p0() {\n\tsay(1)\n\tif fuel > 0 {\n\t\tsay(2, id(3+cause))\n\t}\n}\n"
 	got := fuzzgen.Shrink(p, func(p fuzzgen.Program) bool { return strings.Contains(string(p), "cause") })
 	if want := "func p0() { cause }"; strings.Join(strings.Fields(string(got)), " ") != want {
 		t.Errorf("got %q, want %q", got, want)

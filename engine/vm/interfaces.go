@@ -81,7 +81,8 @@ func (f *funcCompiler) compileChangeInterface(dst, v regs, from, to *vmType) {
 				ty = rtype.ItabType(ty)
 			}
 			var implements bool
-			if w[0], implements = to.itabFor(ty); !implements {
+			w[0], implements = to.itabFor(ty)
+			if !implements {
 				// Package ssa also converts an operand of == to the type of the other. A comparison reads only the type of an itab.
 				w[0] = rtype.PointerTo(&[2]rtype.Pointer{1: ty})
 			}

@@ -32,6 +32,8 @@ func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 		l.lowerIncDec(cur, n)
 	case *ast.UnaryExpr:
 		l.lowerAddressOf(cur, n)
+	case *ast.StarExpr:
+		l.checkIndirection(cur, n)
 	case *ast.CompositeLit:
 		l.writeAddressOf(cur, n)
 		l.checkMapValues(n)

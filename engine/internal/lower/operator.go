@@ -139,15 +139,24 @@ func (l *lowerer) compareCallResults(n *ast.BinaryExpr, t types.Type) {
 
 // lowerAddressOf replaces &*p by a call that checks p, because yaegi rejects many operands there.
 func (l *lowerer) lowerAddressOf(cur *astutil.Cursor, n *ast.UnaryExpr) {
-	star, ok := ast.Unparen(n.X).(*ast.StarExpr)
-	if n.Op != token.AND || !ok {
-		return
+	if star, ok := ast.Unparen(n.X).(*ast.StarExpr); ok && n.Op == token.AND {
+		cur.Replace(l.checkedPointer(star.X, l.typeOf(n)))
 	}
-	t := l.typeOf(n)
+}
+
+// checkIndirection checks a pointer to an interface of the cell. Yaegi would read a nil interface through a nil pointer.
+func (l *lowerer) checkIndirection(cur *astutil.Cursor, n *ast.StarExpr) {
+	if tv := l.info.Types[n]; tv.IsValue() && l.isCellInterface(tv.Type) && cur.Name() != "Lhs" {
+		n.X = l.checkedPointer(n.X, types.NewPointer(tv.Type))
+	}
+}
+
+// checkedPointer returns an expression for the pointer p of type t that panics if p is nil.
+func (l *lowerer) checkedPointer(p ast.Expr, t types.Type) ast.Expr {
 	code := fmt.Sprintf("(p %[1]s) %[1]s { if p == nil { %[2]s.PanicNil() }; return p }", l.typeSource(t), hostName)
-	call := callFunc(l.generate("checked", code, t), star.X, n.Pos())
+	call := callFunc(l.generate("checked", code, t), p, p.Pos())
 	l.setType(call, t)
-	cur.Replace(call)
+	return call
 }
 
 // writeIndirection replaces p[i] by (*p)[i], because yaegi cannot take the address of the short form.
