@@ -8,8 +8,9 @@ import (
 	"farm/tasks"
 )
 
-// nextSuffix follows the name of a variable in the name of the temporary variable that receives its next value.
-const nextSuffix = "Next"
+// nextSuffix follows the name of a variable in the name of the temporary variable that receives its next value. An ID
+// ends that name, because another kernel can assign to the same variable at the same time.
+const nextSuffix = "Next_"
 
 // assign gives a value to a variable of the namespace that before describes, as a cell would. declaration is empty if
 // the variable keeps its type. set stores the value in a variable of that type, which shares no memory with others.
@@ -57,7 +58,7 @@ func (r *run) declareAndSet(ns, name, declaration string, set func(variable stri
 // new declaration would leave pointers and closures with the old variable.
 func (r *run) assignByCell(before *scope, name string, set func(variable string) error) error {
 	ns, typ := before.namespace, before.source(before.typeOf(name))
-	next := firstName(name+nextSuffix, before.isFree)
+	next := name + nextSuffix + tasks.NewID()
 	if err := r.runDeclaration(ns, fmt.Sprintf("var %s %s", next, typ)); err != nil {
 		return err
 	}

@@ -81,6 +81,8 @@ func (r *run) infer(s step, name string, paths []string, survey *records.Survey)
 		found.noted.Row = before.nameForRow(name, n.Inferred[name])
 		text += fmt.Sprintf("type %s %s\n", found.noted.Row, source)
 		source = "[]" + found.noted.Row
+	} else if earlier != nil { // after a file without rows, the next one gets this name again
+		found.noted.Row = n.Inferred[name].Row
 	}
 	formatted, err := format.Source(fmt.Appendf(nil, "%svar %s %s", text, name, source))
 	if err != nil {

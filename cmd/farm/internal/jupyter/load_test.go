@@ -140,10 +140,33 @@ func TestLoadAssignsAsACellDoes(t *testing.T) {
 		}
 		c.fails("%load rows bad.json")
 		c.shows("rows[0].Id", "3")
-		c.fails("rowsNext2", "undefined")
+		if who := c.run("%who").text(); strings.Contains(who, nextSuffix) {
+			t.Errorf("a temporary variable remains:\n%s", who)
+		}
 		c.run("%load rows jan.csv")
 		c.run("%undo", "Took back the change of ")
 		c.shows("rows[0].Id", "3")
+	}
+}
+
+func TestTwoKernelsLoadOneVariable(t *testing.T) {
+	kernels, ns := []*client{open(t), open(t)}, "two-"+tasks.NewID()
+	for _, c := range kernels {
+		c.write("rows.csv", "n\n1\n2\n")
+		c.run("%ns " + ns)
+	}
+	kernels[0].run("var rows []struct{ N int }\nwhole := &rows")
+	const rounds = 10
+	var cells [rounds][]string
+	for i := range cells {
+		for _, c := range kernels {
+			cells[i] = append(cells[i], c.submit("%load rows rows.csv\nlen(*whole) == 2"))
+		}
+	}
+	for _, round := range cells {
+		for i, c := range kernels {
+			c.ends(round[i], "ok", "true")
+		}
 	}
 }
 
@@ -193,6 +216,14 @@ func TestLoadKeepsATypeThatTheUserHasDeclared(t *testing.T) {
 	c.write("feb.txt", "5\n1\n")
 	c.run("%load xs jan.txt\n%load xs feb.txt", "xs has changed from []float64 to []int")
 	c.run("%load xs jan.txt\nvar xs []float64\n%load xs feb.txt\nxs[0] / 2", "2.5")
+}
+
+func TestLoadKeepsTheNameOfRowsAfterAnEmptyFile(t *testing.T) {
+	c := open(t)
+	c.write("full.csv", "n\n1\n")
+	c.write("empty.csv", "n\n")
+	c.run("%load s full.csv\n%load s empty.csv")
+	c.run("%load s full.csv", "var s []sRow\n")
 }
 
 func TestTypedNames(t *testing.T) {
