@@ -59,6 +59,18 @@ days := []Day{{2024, 2}}`).check(t, 0, "", "")
 	run("", "exec", "s", "type P struct { Name string `json:\"name\"`; N int }\np := P{}").check(t, 0, "", "")
 	run("", "set", "s", "p", `{"NAME":"x","n":3,"more":[1]}`).check(t, 0, "", "")
 	run("", "get", "s", "p").check(t, 0, "{\"name\":\"x\",\"N\":3}\n", "")
+	for _, value := range []string{`{"name":"y"}`, `{"name":"y","N":null}`} {
+		if r := run("", "set", "s", "p", value); r.code != 0 || !strings.Contains(r.err, `"N"`) {
+			t.Errorf("%s leaves a zero without a message: %+v", value, r)
+		}
+	}
+	// The argument is JSON, also for a variable that would take the lines of a text.
+	run("", "exec", "s", `words := []string{"a"}`).check(t, 0, "", "")
+	if r := run("", "set", "s", "words", `{"a":null}`); r.code == 0 {
+		t.Errorf("an object became a list: %+v", r)
+	}
+	run("", "set", "s", "words", "null").check(t, 0, "", "")
+	run("", "get", "s", "words").check(t, 0, "null\n", "")
 	if r := run("", "set", "--strict", "s", "p", `{"nam":"y"}`); r.code == 0 || !strings.Contains(r.err, `no field "nam"`) {
 		t.Errorf("a misspelt name: %+v", r)
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
 
@@ -79,12 +80,14 @@ func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value,
 			}
 			return nil, err
 		}
-		mayLoseNull := strings.Contains(args[2], "null") && !v.Preview
-		if !unusualKey.MatchString(args[2]) && !mayLoseNull {
+		mayLackValue := strings.Contains(args[2], "null") || strings.Contains(args[2], "{")
+		needsReader := unusualKey.MatchString(args[2]) || (mayLackValue && !v.Preview)
+		if needsReader && utf8.ValidString(args[2]) {
+			v.UseArgument(args[2]) // the reader of files knows the field of such a key, and reports a null or missing key that becomes 0
+		} else {
 			v.JSON = json.RawMessage(args[2])
-			return v, nil
 		}
-		a.io.In = strings.NewReader(args[2]) // the reader of files knows the field of such a key, and reports a null that becomes 0
+		return v, nil
 	}
 	if len(args) == 3 {
 		v.Paths = []string{records.Stdin}

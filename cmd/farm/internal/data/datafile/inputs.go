@@ -45,6 +45,8 @@ type Reader struct {
 	// and the record without this conversion. The call precedes the record, and comes from another goroutine.
 	Converted func(position int64, original json.RawMessage)
 
+	isArgument bool // the input is one JSON value from the command line
+
 	streaming bool  // the data can be read only once
 	position  int64 // of its next record
 
@@ -226,7 +228,9 @@ func (o *Reader) fileRecords(path string, tell bool, yield func(json.RawMessage,
 		o.SawTable = true
 	}
 	name := path
-	if path == records.Stdin {
+	if o.isArgument {
+		name = "the argument"
+	} else if path == records.Stdin {
 		name = "standard input"
 	}
 	if o.Preview {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"io"
 	"slices"
+	"strings"
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/console"
@@ -34,8 +35,18 @@ func NewValue(streams *console.Streams, paths []string) *Value {
 	return v
 }
 
+// UseArgument makes a JSON value from the command line the input. The flags for formats and encodings do not apply to it.
+func (v *Value) UseArgument(text string) {
+	v.Streams.In = strings.NewReader(text)
+	v.Paths, v.Format, v.Encoding, v.isArgument = []string{records.Stdin}, records.Lines, "", true
+}
+
 // ReadAs prepares the reading of the files for a variable of a type, which may be nil.
 func (v *Value) ReadAs(variable *records.Type) {
+	if v.isArgument {
+		v.JSONType, v.Type = variable, ElementType(variable)
+		return
+	}
 	v.isList, v.Type = v.HoldsList(), ElementType(variable)
 	if variable != nil && variable.Kind == records.Map {
 		v.mapType = variable
