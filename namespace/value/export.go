@@ -180,6 +180,7 @@ func (e *exporter) lose(k LossKind, field string) {
 
 // atKey sets the step to an entry of a map. isRepeated means that the entry before it has the same key.
 func (e *exporter) atKey(key string, isRepeated bool) {
+	isRepeated = isRepeated && key != leftToMethod
 	e.at(exportStep{kind: kMap, name: strings.ToValidUTF8(key, "\ufffd")})
 	isValid := utf8.ValidString(key)
 	if isValid && !isRepeated {
@@ -373,9 +374,12 @@ func (w *jsonWriter) needMethod(typeName, method string) {
 	}
 }
 
-// leaveToMethod calls needMethod, and writes {} in place of the value at the current offset.
+// leftToMethod stands for a value or key whose JSON only a method of a cell can give.
+const leftToMethod = "{}"
+
+// leaveToMethod calls needMethod, and writes leftToMethod in place of the value at the current offset.
 func (w *jsonWriter) leaveToMethod(t int, method string) {
 	w.needMethod(w.typeName(t), method)
 	w.skip(t, 0)
-	w.put("{}")
+	w.put(leftToMethod)
 }

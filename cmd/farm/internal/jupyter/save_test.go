@@ -33,7 +33,7 @@ at := time.Date(2024, 1, 31, 18, 0, 0, 0, time.FixedZone("", 3600))`)
 		c.run("none = nil\n%load none " + file)
 		c.shows(`len(none) == 2 && none[0].Name == "=a" && none[0].Tags[0] == "x" && none[1].Price == 2.5`, "true")
 	}
-	c.run("%save at at.parquet", "converted 1 time to UTC")
+	c.run("%save at at.parquet", `converted 1 time in "value" to UTC`)
 	c.fails("%save absent a.csv", "absent")
 	c.fails("%save rows[0] a.csv", "only a name")
 	c.fails("%save rows a.xls", "does not write .xls")
@@ -121,6 +121,8 @@ func double(n int) int { return 2 * n }`)
 		{value: `[]struct{ Err error; F func(int) int }{{Fault{"x"}, double}}`, want: "Err,F\n{},\"{\"\"$func\"\":\"\"double\"\"}\"\n", note: "has {} for values of Err"},
 		{value: `[]any{Half{2, 4711}}`, want: "B\n2\n", note: "lacks secret,"},
 		{value: `[]struct{ G Grade; In any }{{2, []Half{{}}}}`, want: "G,In\n**,\"[{\"\"B\"\":0}]\"\n", note: "lacks In.secret,"},
+		{value: `map[Grade]int{1: 5, 2: 6}`, flags: "--row-per-key", want: "key,value\n*,5\n**,6\n"},
+		{value: `[]struct{ By map[Grade]int }{{map[Grade]int{1: 5, 2: 6}}}`, want: "By\n\"{\"\"*\"\":5,\"\"**\"\":6}\"\n"},
 		{value: `[]any{left[0]}`, want: "id,Amount (€)\n1,2\n"},
 		{value: `[]struct{ A string }{{"Müller"[:2]}}`, want: "A\nM\ufffd\n", note: "texts in A are not valid UTF-8"},
 		{value: `map[string]int{"\xff": 1}`, flags: "--row-per-key", want: "key,value\n\ufffd,1\n", note: "texts in key are not valid UTF-8"},

@@ -92,10 +92,10 @@ func (o *Output) WriteTable(t *records.Table, rawCSV bool) (notes []string, err 
 
 // changeNotes describes the changes in a file that stores times in a unit.
 func changeNotes(c tablefile.Changes, unit string) (notes []string) {
-	notes = countNote(notes, c.LongNumbers, "number", "farm wrote %s as text, because a spreadsheet would lose digits")
-	notes = countNote(notes, c.TextTimes, "time", "farm wrote %s as text, because a spreadsheet has only the dates from March 1900 to 9999")
-	notes = countNote(notes, c.ZonedTimes, "time", "farm converted %s to UTC, because the format stores no zone; .jsonl and .csv keep the offset")
-	notes = countNote(notes, c.CutTimes, "time", "farm cut %s to whole "+unit+"; .jsonl and .csv keep all digits")
+	notes = columnNote(notes, c.LongNumbers, "number", "farm wrote %s as text, because a spreadsheet would lose digits")
+	notes = columnNote(notes, c.TextTimes, "time", "farm wrote %s as text, because a spreadsheet has only the dates from March 1900 to 9999")
+	notes = columnNote(notes, c.ZonedTimes, "time", "farm converted %s to UTC, because the format stores no zone; .jsonl and .csv keep the offset")
+	notes = columnNote(notes, c.CutTimes, "time", "farm cut %s to whole "+unit+"; .jsonl and .csv keep all digits")
 	for _, column := range c.Misfits {
 		notes = append(notes, fmt.Sprintf("the column %q holds JSON, because one of its values does not fit its declared type", column))
 	}
@@ -162,4 +162,20 @@ func countNote(notes []string, n int, thing, format string) []string {
 		return notes
 	}
 	return append(notes, fmt.Sprintf(format, fmt.Sprintf("%d %s", n, console.Plural(n, thing))))
+}
+
+// columnNote is like countNote, and also names the columns.
+func columnNote(notes []string, c tablefile.Count, thing, format string) []string {
+	if c.Values == 0 {
+		return notes
+	}
+	var names []string
+	for _, column := range c.Columns {
+		names = append(names, strconv.Quote(column))
+	}
+	if c.More {
+		names = append(names, "…")
+	}
+	things := fmt.Sprintf("%d %s in %s", c.Values, console.Plural(c.Values, thing), strings.Join(names, ", "))
+	return append(notes, fmt.Sprintf(format, things))
 }

@@ -42,12 +42,20 @@ func (c *converter) appendDuration(b []byte, s string, t *Type) ([]byte, error) 
 
 // noteUnit reports a number that becomes a duration although the file gives it no unit.
 func (c *converter) noteUnit(cell Cell, t *Type) {
-	if !t.isDuration() || cell.Nanoseconds || cell.Text == "0" || c.lacks(cell, t) {
-		return
-	}
-	if _, ok := parseNumber(strings.TrimSpace(cell.Text)); ok {
+	if t.isDuration() && !cell.Nanoseconds && !c.lacks(cell, t) && hasDoubtfulUnit(cell.Text) {
 		c.note("%s has no unit, so time.Duration takes such numbers as nanoseconds; for another unit, use a float64 and convert it", quote(cell.Text))
 	}
+}
+
+// hasDoubtfulUnit reports whether a text is a number that may count something else than nanoseconds. Zero and the
+// nanoseconds of whole seconds, as Go writes a timeout, leave no such doubt.
+func hasDoubtfulUnit(text string) bool {
+	const zerosOfSecond = "000000000"
+	n, ok := parseNumber(strings.TrimSpace(text))
+	if !ok || strings.Trim(n.whole+n.fraction, "0") == "" {
+		return false
+	}
+	return n.hasPower || n.decimal != 0 || !strings.HasSuffix(n.whole, zerosOfSecond)
 }
 
 // parseDuration reads a duration that names its units. A day has 24 hours.

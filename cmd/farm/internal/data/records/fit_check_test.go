@@ -117,7 +117,7 @@ func TestMissingKeysInsideRecords(t *testing.T) {
 
 func TestDurationsOfJSONNeedAUnit(t *testing.T) {
 	typ := &Type{Kind: Integer, Name: "time.Duration", Bits: 64}
-	for text, want := range map[string]int{"0\n90000\n5\n": 1, "0\n\"90\"\n": 1, "0\n\"1m30s\"\n": 0} {
+	for text, want := range map[string]int{"0\n90000\n5\n": 1, "0\n\"90\"\n": 1, "0\n\"1m30s\"\n": 0, "5000000000\n-90000000000\n": 0, "5000000000\n2592000000\n": 1} {
 		notes := readAll(strings.NewReader(text), "a.jsonl", ReaderOptions{Type: typ}).notes
 		if len(notes) != want || (want > 0 && !strings.Contains(notes[0], "line 2 has a number without a unit")) {
 			t.Errorf("%q has the notes %q", text, notes)

@@ -155,13 +155,9 @@ func (f *fitter) noteLacking(t *Type, keys []string, filled []*Field) {
 	f.noteOnce(f.place(false)+names[0], remark)
 }
 
-// lacksUnit reports whether a text, number or bool is the first duration of the file that is a plain number.
+// lacksUnit reports whether a text, number or bool is the first duration of the file with a doubtful unit.
 func (f *fitter) lacksUnit(value []byte, t *Type) bool {
-	if f.hasUnitNote || !t.isDuration() {
-		return false
-	}
-	n, ok := parseNumber(strings.TrimSpace(CellOf(value).Text))
-	return ok && strings.Trim(n.whole+n.fraction, "0") != ""
+	return !f.hasUnitNote && t.isDuration() && hasDoubtfulUnit(CellOf(value).Text)
 }
 
 // similarKey is a key that has only the same words as a field.

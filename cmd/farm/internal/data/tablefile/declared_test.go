@@ -263,11 +263,23 @@ func TestValuesOutsideTheirType(t *testing.T) {
 func TestChangedTimesAreCounted(t *testing.T) {
 	sig := declaredFunction(t, "func() Moment")
 	times := []string{`"2024-01-31T18:00:00+01:00"`, `"2024-01-31T18:00:00.000001Z"`, `"2024-01-31T18:00:00.000000001Z"`, `"0001-01-01T00:00:00Z"`}
-	for f, want := range map[records.Format]Changes{records.Parquet: {ZonedTimes: 1, CutTimes: 1}, records.XLSX: {ZonedTimes: 1, CutTimes: 2, TextTimes: 1}} {
+	one, two := Count{Values: 1, Columns: []string{"value"}}, Count{Values: 2, Columns: []string{"value"}}
+	for f, want := range map[records.Format]Changes{records.Parquet: {ZonedTimes: one, CutTimes: one}, records.XLSX: {ZonedTimes: one, CutTimes: two, TextTimes: one}} {
 		file, changes := writeResults(t, f, sig, times...)
 		got, _, err := read(f, file, records.ReaderOptions{})
 		if !reflect.DeepEqual(changes, want) || err != nil || !strings.HasPrefix(got, `"2024-01-31T17:00:00`) || !strings.HasSuffix(got, times[3]+"\n") {
 			t.Errorf("%s: %+v, %s%v", f, changes, got, err)
+		}
+	}
+}
+
+func TestChangesNameTheirColumns(t *testing.T) {
+	sig := declaredFunction(t, "func() struct{ Same, Zoned, Cut Moment }")
+	const result = `{"Same":"2024-01-31T18:00:00Z","Zoned":"2024-01-31T18:00:00+01:00","Cut":"2024-01-31T18:00:00.000000001Z"}`
+	want := Changes{ZonedTimes: Count{Values: 2, Columns: []string{"Zoned"}}, CutTimes: Count{Values: 2, Columns: []string{"Cut"}}}
+	for _, f := range []records.Format{records.Parquet, records.XLSX} {
+		if _, changes := writeResults(t, f, sig, result, result); !reflect.DeepEqual(changes, want) {
+			t.Errorf("%s: %+v", f, changes)
 		}
 	}
 }

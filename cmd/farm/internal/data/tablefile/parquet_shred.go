@@ -80,7 +80,7 @@ func fitsSchema(s *records.Schema, raw json.RawMessage) bool {
 		}
 		return ok
 	}
-	_, ok := leafValue(s, raw, &Changes{})
+	_, ok := leafValue(s, raw, "", &Changes{})
 	return ok
 }
 
@@ -97,8 +97,8 @@ func keyValue(s *records.Schema, key string) (v parquet.Value, ok bool) {
 	return parquet.ByteArrayValue([]byte(key)), true
 }
 
-// leafValue converts a JSON value that is not null. ok is false if it does not fit the schema.
-func leafValue(s *records.Schema, raw json.RawMessage, changes *Changes) (v parquet.Value, ok bool) {
+// leafValue converts a JSON value of a column that is not null. ok is false if it does not fit the schema.
+func leafValue(s *records.Schema, raw json.RawMessage, column string, changes *Changes) (v parquet.Value, ok bool) {
 	c := records.CellOf(raw)
 	isText := c.Kind == records.TextCell
 	switch s.Kind {
@@ -117,7 +117,7 @@ func leafValue(s *records.Schema, raw json.RawMessage, changes *Changes) (v parq
 		return parquet.DoubleValue(f), ok
 	case records.Time:
 		t, err := time.Parse(time.RFC3339, c.Text)
-		changes.noteTime(t, time.Microsecond)
+		changes.noteTime(column, t, time.Microsecond)
 		return parquet.Int64Value(t.UnixMicro()), err == nil
 	case records.Bytes:
 		b, err := base64.StdEncoding.DecodeString(c.Text)
@@ -153,6 +153,7 @@ type shredder struct {
 
 // shredPart is a column, or a part of its type.
 type shredPart struct {
+	column     string
 	schema     *records.Schema
 	first, end int          // its leaves. In a map, the first one has the keys
 	parts      []*shredPart // the fields of a struct, or the element of a list or map
@@ -162,22 +163,22 @@ type shredPart struct {
 func newShredder(columns []records.SchemaField, changes *Changes) *shredder {
 	s := &shredder{changes: changes}
 	for _, c := range columns {
-		s.columns = append(s.columns, s.newPart(c.Schema, 0))
+		s.columns = append(s.columns, s.newPart(c.Name, c.Schema, 0))
 	}
 	return s
 }
 
-func (s *shredder) newPart(schema *records.Schema, depth int) *shredPart {
-	p := &shredPart{schema: schema, first: len(s.leaves), depth: depth}
+func (s *shredder) newPart(column string, schema *records.Schema, depth int) *shredPart {
+	p := &shredPart{column: column, schema: schema, first: len(s.leaves), depth: depth}
 	if schema.Kind != records.List && !isGroup(schema) {
 		s.leaves = append(s.leaves, nil)
 	}
 	if schema.Elem != nil {
 		p.depth++
-		p.parts = append(p.parts, s.newPart(schema.Elem, p.depth))
+		p.parts = append(p.parts, s.newPart(column, schema.Elem, p.depth))
 	}
 	for _, f := range schema.Fields {
-		p.parts = append(p.parts, s.newPart(f.Schema, depth))
+		p.parts = append(p.parts, s.newPart(column, f.Schema, depth))
 	}
 	p.end = len(s.leaves)
 	return p
@@ -209,7 +210,7 @@ func (s *shredder) add(p *shredPart, raw json.RawMessage, repetition, definition
 			s.add(field, values[i], repetition, definition+1)
 		}
 	default:
-		v, _ := leafValue(p.schema, raw, s.changes)
+		v, _ := leafValue(p.schema, raw, p.column, s.changes)
 		s.put(p.first, v, repetition, definition+1)
 	}
 }

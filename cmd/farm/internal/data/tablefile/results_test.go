@@ -48,7 +48,7 @@ func TestOutputsInAWorkbook(t *testing.T) {
 		want += strconv.Quote(out) + "\n"
 	}
 	got, _, err := read(records.XLSX, file, records.ReaderOptions{Type: &records.Type{Kind: records.String}})
-	if got != want || err != nil || changes.LastZeros != 1 || changes.LongNumbers != 1 {
+	if got != want || err != nil || changes.LastZeros != 1 || changes.LongNumbers.Values != 1 {
 		t.Errorf("%s%v, %+v", got, err, changes)
 	}
 }

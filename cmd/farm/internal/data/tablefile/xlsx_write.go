@@ -143,7 +143,8 @@ func stylesContent() string {
 // sheetWriter writes a table as the XML of a sheet.
 type sheetWriter struct {
 	table   *records.Table
-	letters []string     // names of the columns: A, B, …
+	names   []string     // of the columns
+	letters []string     // their names in the sheet: A, B, …
 	number  int          // of the current row
 	row     bytes.Buffer // its XML
 	size    int64        // of all rows
@@ -155,6 +156,7 @@ func (w *sheetWriter) sheet(out *bufio.Writer) error {
 	if len(names) > records.MaxColumns {
 		return fmt.Errorf("%w: a sheet holds %d columns, not %d", records.ErrLimit, records.MaxColumns, len(names))
 	}
+	w.names = names
 	for i := range names {
 		w.letters = append(w.letters, columnLetters(i+1))
 	}
@@ -199,29 +201,29 @@ func (w *sheetWriter) widths() string {
 func (w *sheetWriter) cellOf(r records.TableRow, column int) (records.Cell, int) {
 	c := records.CellOf(r.Values[column])
 	if s := w.table.Schema(column); s != nil && s.Printed && isPrintedNumber(c) {
-		return w.printedCell(c, mark{shape: r.Shape})
+		return w.printedCell(column, c, mark{shape: r.Shape})
 	}
 	if c.Kind == records.TextCell && w.declares(column, records.Time) {
-		if days, ok := w.daysOf(c.Text); ok {
+		if days, ok := w.daysOf(column, c.Text); ok {
 			return numberCell(days), mark{shape: r.Shape}.styleIn(timeFormat)
 		}
-		w.changes.TextTimes++
+		w.changes.TextTimes.add(w.names[column])
 	}
 	if c.Kind == records.NumberCell && !fitsSheet(c.Text, w.declares(column, records.Float)) {
 		c.Kind = records.JSONCell
-		w.changes.LongNumbers++
+		w.changes.LongNumbers.add(w.names[column])
 	}
 	return c, mark{shape: r.Shape, json: c.Kind == records.JSONCell || r.Values[column] == nil}.style()
 }
 
 // printedCell is cellOf for a number that a command has printed.
-func (w *sheetWriter) printedCell(c records.Cell, m mark) (records.Cell, int) {
+func (w *sheetWriter) printedCell(column int, c records.Cell, m mark) (records.Cell, int) {
 	isWholeFloat := strings.HasSuffix(c.Text, wholeFloatEnd)
 	switch {
 	case needsLastZero(c.Text):
 		w.changes.LastZeros++
 	case !fitsSheet(c.Text, false):
-		w.changes.LongNumbers++
+		w.changes.LongNumbers.add(w.names[column])
 	case isWholeFloat:
 		return numberCell(c.Text), m.styleIn(wholeFloatFormat)
 	default:
@@ -232,7 +234,7 @@ func (w *sheetWriter) printedCell(c records.Cell, m mark) (records.Cell, int) {
 
 // daysOf returns a time as the number that a sheet stores. ok is false if the text is no time that all
 // spreadsheets can show. They disagree about the days before March 1900.
-func (w *sheetWriter) daysOf(text string) (days string, ok bool) {
+func (w *sheetWriter) daysOf(column int, text string) (days string, ok bool) {
 	const (
 		firstDay = 61
 		day      = 24 * time.Hour
@@ -242,7 +244,7 @@ func (w *sheetWriter) daysOf(text string) (days string, ok bool) {
 	if err != nil || n < firstDay || n >= lastDay+1 {
 		return "", false
 	}
-	w.changes.noteTime(t, time.Millisecond)
+	w.changes.noteTime(w.names[column], t, time.Millisecond)
 	return strconv.FormatFloat(n, 'f', -1, 64), true
 }
 
@@ -271,7 +273,7 @@ func (w *sheetWriter) writeRow(out io.Writer, cell func(column int) (c records.C
 			w.row.WriteString(` t="b"><v>0</v></c>`)
 		case len(c.Text) > MaxCellChars && len(utf16.Encode([]rune(c.Text))) > MaxCellChars:
 			return fmt.Errorf("%w: the text in row %d, column %.40q, has more than the %d characters that a cell holds; .parquet and .csv have no such limit",
-				records.ErrLimit, w.number, w.table.Columns()[i], MaxCellChars)
+				records.ErrLimit, w.number, w.names[i], MaxCellChars)
 		default:
 			w.row.WriteString(` t="inlineStr"><is><t xml:space="preserve">`)
 			escapeText(&w.row, c.Text)
