@@ -154,14 +154,22 @@ func compareEngines(ctx context.Context, vm, yaegi *cellRunner, p fuzzgen.Progra
 
 // TestSearchYaegi compares yaegi with the vm, which needs no compiler, and shrinks the programs that differ:
 //
-//	go test ./engine/fuzzgen -run TestSearchYaegi -search 20m -timeout 0 -v
+//	go test ./engine/fuzzgen -run TestSearchYaegi -search 5m -v
 func TestSearchYaegi(t *testing.T) {
 	if *search == 0 {
-		t.Skip("it looks for new programs that differ: -search 20m")
+		t.Skip("it looks for new programs that differ: -search 5m")
 	}
-	vm, yaegi := newCellRunner(t, ns.EngineVM), newCellRunner(t, ns.EngineYaegi)
 	end, counts := time.Now().Add(*search), map[string]int{}
-	for i := *seed; time.Now().Before(end); i++ {
+	for first := *seed; time.Now().Before(end); first += programsPerFile {
+		t.Run(fmt.Sprint(first), func(t *testing.T) { searchYaegi(t, first, counts) })
+	}
+	t.Log(counts)
+}
+
+// searchYaegi runs some programs and counts their outcomes. It has its own runners, whose caches grow with each program.
+func searchYaegi(t *testing.T, first int, counts map[string]int) {
+	vm, yaegi := newCellRunner(t, ns.EngineVM), newCellRunner(t, ns.EngineYaegi)
+	for i := first; i < first+programsPerFile; i++ {
 		p := fuzzgen.Programs(fmt.Appendf(nil, "program %d", i), 1)[0]
 		o, fault, ok := compareEngines(t.Context(), vm, yaegi, p, runTimeout)
 		switch {
@@ -187,5 +195,4 @@ func TestSearchYaegi(t *testing.T) {
 			counts["right"]++
 		}
 	}
-	t.Log(counts)
 }

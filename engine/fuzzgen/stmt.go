@@ -214,7 +214,7 @@ func (g *generator) commaOK() {
 		source = g.expr(mapOf(tInt, t), 1) + "[" + g.expr(tInt, 0) + "&1]"
 	}
 	a, b := g.newName("v"), g.newName("v")
-	if p, ok := g.findPlace(func(p place) bool { return p.addressable && p.direct && p.typ.text == t.text }); ok && g.oneIn(2) {
+	if p, ok := g.findPlace(func(p place) bool { return p.addressable && p.direct && p.typ.text == t.text }); ok && t.kind != kAny && g.oneIn(2) {
 		g.line("var %s bool", b)
 		g.line("%s, %s = %s", p.text, b, source)
 		g.addVar(b, tBool)

@@ -135,6 +135,18 @@ func typeArgName(t types.Type) string {
 		return fmt.Sprintf("[%d]%s", t.Len(), typeArgName(t.Elem()))
 	case *types.Map:
 		return "map[" + typeArgName(t.Key()) + "]" + typeArgName(t.Elem())
+	case *types.Struct:
+		var fields []string
+		for i := range t.NumFields() {
+			if f := t.Field(i); !f.Exported() || f.Embedded() || t.Tag(i) != "" {
+				return t.String()
+			}
+			fields = append(fields, " "+t.Field(i).Name()+" "+typeArgName(t.Field(i).Type()))
+		}
+		if fields == nil {
+			return "struct {}"
+		}
+		return "struct {" + strings.Join(fields, ";") + " }"
 	case *types.Named:
 		name, _, isInstance := strings.Cut(t.String(), "[")
 		if !isInstance {

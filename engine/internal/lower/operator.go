@@ -144,9 +144,13 @@ func (l *lowerer) lowerAddressOf(cur *astutil.Cursor, n *ast.UnaryExpr) {
 	}
 }
 
-// checkIndirection checks a pointer to an interface of the cell. Yaegi would read a nil interface through a nil pointer.
+// checkIndirection checks a pointer to a string or to an interface of the cell, which yaegi would read even if it is nil.
 func (l *lowerer) checkIndirection(cur *astutil.Cursor, n *ast.StarExpr) {
-	if tv := l.info.Types[n]; tv.IsValue() && l.isCellInterface(tv.Type) && cur.Name() != "Lhs" {
+	tv := l.info.Types[n]
+	if !tv.IsValue() || cur.Name() == "Lhs" {
+		return
+	}
+	if l.isCellInterface(tv.Type) || tv.Type.Underlying() == types.Typ[types.String] {
 		n.X = l.checkedPointer(n.X, types.NewPointer(tv.Type))
 	}
 }

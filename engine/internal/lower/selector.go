@@ -213,7 +213,10 @@ func (l *lowerer) boundReceiver(n *ast.SelectorExpr, sel *types.Selection) (ast.
 	_, path, _ := types.LookupFieldOrMethod(t, true, f.Pkg(), f.Name())
 	_, isPtr := t.Underlying().(*types.Pointer)
 	_, wantPtr := f.Signature().Recv().Type().(*types.Pointer)
+	star, isIndirection := ast.Unparen(n.X).(*ast.StarExpr)
 	switch {
+	case wantPtr && !isPtr && isIndirection && containsCall(star.X): // yaegi rejects &*f()
+		return star.X, types.NewPointer(t)
 	case wantPtr && !isPtr:
 		return &ast.UnaryExpr{OpPos: n.Pos(), Op: token.AND, X: n.X}, types.NewPointer(t)
 	case !wantPtr && isPtr && len(path) == 1:
