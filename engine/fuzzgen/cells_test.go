@@ -152,12 +152,13 @@ func compareEngines(ctx context.Context, vm, yaegi *cellRunner, p fuzzgen.Progra
 	return o, o.fault(want.output), ctx.Err() == nil
 }
 
-// TestSearchYaegi compares yaegi with the vm, which needs no compiler, and shrinks the programs that differ:
+// TestSearchYaegi compares yaegi with the vm, which needs no compiler, and shrinks the programs that differ. Its memory grows
+// with each program, so use several short runs with different values of -seed:
 //
-//	go test ./engine/fuzzgen -run TestSearchYaegi -search 5m -v
+//	go test ./engine/fuzzgen -run TestSearchYaegi -search 2m -v
 func TestSearchYaegi(t *testing.T) {
 	if *search == 0 {
-		t.Skip("it looks for new programs that differ: -search 5m")
+		t.Skip("it looks for new programs that differ: -search 2m")
 	}
 	end, counts := time.Now().Add(*search), map[string]int{}
 	for first := *seed; time.Now().Before(end); first += programsPerFile {
