@@ -390,7 +390,9 @@ func runError(err error, at tracer) error {
 				pos = at[0]
 			}
 		}
-		return &ns.NotAllowedError{What: "this code", Why: "the engine yaegi cannot run it: " + msg, Pos: strings.TrimPrefix(pos, "cell:"), Internal: true}
+		refusal := faultRefusal(msg)
+		refusal.Pos = strings.TrimPrefix(pos, "cell:")
+		return refusal
 	}
 	return err
 }

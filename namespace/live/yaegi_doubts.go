@@ -30,7 +30,11 @@ func (h *interpreterHost) doubtFunctions() map[string]any {
 		"DoubtUnseenKey": func(at string) { h.withTags(func(t *tagTable) { t.unseenKeys = append(t.unseenKeys, at) }) },
 		"DoubtDecoded":   h.doubtTarget,
 		"SameParts":      h.sameParts,
-		"DoubtEncoded":   func(v any, at string) { h.doubtParts(v, at, "the JSON", encodeUse) },
+		"DoubtEncoded":   h.doubtEncoded,
+
+		"DoubtMethods":        h.doubtMethods,
+		"DoubtPrintedWrapper": h.doubtPrintedWrapper,
+		"WarnOfHidden":        h.warnOfHidden,
 	}
 }
 
@@ -243,6 +247,10 @@ func (h *interpreterHost) doubtList(list []any, at, format string) []any {
 func (h *interpreterHost) doubtOperand(v any, at, format string, i int) {
 	const result = "the formatted text"
 	for _, verb := range flaggedVerbsFor(format, i) {
+		if verb.char != "T" && verb.char != "p" {
+			h.doubtPrintedWrapper(v, at, "%"+verb.flags+verb.char)
+			h.doubtVerb(v, at, verb.char)
+		}
 		switch {
 		case verb.char == "T":
 			h.warn(at, "%T", h.suspect(v, anyUse))
@@ -256,6 +264,15 @@ func (h *interpreterHost) doubtOperand(v any, at, format string, i int) {
 		default: // package fmt calls neither String nor Error
 			h.doubtBare(v, at, result, printUse)
 		}
+	}
+}
+
+// doubtEncoded examines a value for package json, which sees the fields of a wrapper instead of its value.
+func (h *interpreterHost) doubtEncoded(v any, at string) {
+	const result = "the JSON"
+	h.doubtParts(v, at, result, encodeUse)
+	if l, ok := labelOf(v); ok && !callsSameMethod(v, h.typeNamed(l.name), "MarshalJSON", "MarshalText") {
+		h.warnOfHidden(at, result, l.name)
 	}
 }
 
@@ -318,7 +335,8 @@ func (u use) depends(t types.Type) bool {
 	case keyUse:
 		return true
 	case printUse:
-		return !keepsName(t) && someType(t, func(s *types.Struct, i int) bool { return !s.Field(i).Exported() }, hasFormatMethod)
+		hidesMethods := someType(t, func(s *types.Struct, i int) bool { return !s.Field(i).Exported() }, hasFormatMethod)
+		return !keepsName(t) && (hidesMethods || hasUnexportedText(t))
 	case fieldNamesUse:
 		hidesNames := func(t types.Type) bool { return someField(t, isUnexported) }
 		return printUse.depends(t) || (!keepsName(t) && someType(t, func(*types.Struct, int) bool { return false }, hidesNames))
@@ -328,7 +346,7 @@ func (u use) depends(t types.Type) bool {
 	case decodeUse:
 		return isMisread(t, false, "UnmarshalJSON", "UnmarshalText")
 	case encodeUse:
-		return !keepsName(t) && isMisread(t, true, "MarshalJSON", "MarshalText")
+		return !keepsName(t) && (isMisread(t, true, "MarshalJSON", "MarshalText") || missesIsZero(t))
 	}
 	return !slices.ContainsFunc(strings.Fields(string(u)), func(name string) bool {
 		return !slices.ContainsFunc(slices.Collect(types.NewMethodSet(t).Methods()), func(m *types.Selection) bool { return m.Obj().Name() == name })

@@ -55,7 +55,9 @@ func (h *interpreterHost) doubtBoxes(v any, at, result string, u use) {
 		_, isBasic := t.Underlying().(*types.Basic)
 		isConverted := isBasic && !isJSON // see withoutBorrowedText
 		borrows := !isConverted && u.borrows(t, reflect.TypeOf(b.value), 0)
-		if borrows || (isLocal && u.depends(t)) {
+		missesMethod := u == encodeUse && missesIsZero(t)
+		callsMethod := !isJSON && printsUnexported(t, reflect.ValueOf(b.value), false, 0)
+		if borrows || missesMethod || callsMethod || (isLocal && u.depends(t)) {
 			h.warnOfHidden(at, result, h.nameOf(b))
 		}
 	})

@@ -107,6 +107,7 @@ func (h *interpreterHost) allPackages() map[string]map[string]any {
 		"OperandFor":     h.operandFor,
 		"Unspaced":       unspaced,
 		"SameBoxes":      h.sameBoxes,
+		"NilPanic":       func() error { return new(runtime.PanicNilError) },
 		"PanicNil":       func() { panic(errNilPointer) },
 	}
 	maps.Copy(all[cell.HostPath], h.tagFunctions())
@@ -362,6 +363,7 @@ func (h *interpreterHost) goFunc(f func()) {
 // goroutineEnded must be deferred in each goroutine.
 func (h *interpreterHost) goroutineEnded() {
 	r := recover()
+	h.notePanic(r)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if r != nil {

@@ -23,10 +23,14 @@ const (
 
 // noteRefusal records the first refusal of a run.
 func (h *interpreterHost) noteRefusal(what, why string) {
+	h.noteFirst(&ns.NotAllowedError{What: what, Why: why, Pos: "1:1"})
+}
+
+func (h *interpreterHost) noteFirst(refusal *ns.NotAllowedError) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.refused == nil {
-		h.refused = &ns.NotAllowedError{What: what, Why: why, Pos: "1:1"}
+		h.refused = refusal
 	}
 }
 
@@ -119,9 +123,12 @@ func (h *interpreterHost) recovered(v any) any {
 	return goPanicValue(v)
 }
 
-// notePanic records a refusal if a panic comes from a switch, a map or a struct that has compared wrappers of yaegi.
-// Only the text of the run-time error names the type.
+// notePanic records a refusal if a panic is a fault of yaegi, or comes from a switch, a map or a struct that has compared
+// its wrappers. Only the text of the run-time error names the type.
 func (h *interpreterHost) notePanic(v any) {
+	if text, ok := faultText(v); ok {
+		h.noteFirst(faultRefusal(text))
+	}
 	e, ok := goPanicValue(v).(runtime.Error)
 	if !ok {
 		return

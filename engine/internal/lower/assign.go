@@ -12,7 +12,7 @@ import (
 // needsOwnCopy reports whether each iteration needs a new copy of the variable that id defines.
 func (s *stmtLowerer) needsOwnCopy(id *ast.Ident) bool {
 	o := s.l.info.Defs[id]
-	return s.loopDepth > 0 && o != nil && id.Name != "_" && s.captured[o]
+	return s.mayRepeat() && o != nil && id.Name != "_" && s.captured[o]
 }
 
 func (s *stmtLowerer) assignStmt(x *ast.AssignStmt) []ast.Stmt {
@@ -198,6 +198,8 @@ func (s *stmtLowerer) assignThroughTemps(x *ast.AssignStmt) (list []ast.Stmt) {
 		case isCall:
 		case len(x.Lhs) == 2:
 			x.Lhs[0], x.Tok = s.l.newTemp(x.Pos()), token.DEFINE
+		case isOperation(x.Rhs[0]): // yaegi would compute it in the blank
+			x.Rhs[0] = s.evaluateNow(&list, x.Rhs[0])
 		case gosrc.MayHaveEffects(x.Rhs[0]): // Go evaluates a value even if it is assigned to _, so a nil pointer must still panic
 			x.Rhs[0] = s.evaluateNow(&list, x.Rhs[0])
 		}
@@ -248,6 +250,9 @@ func (s *stmtLowerer) needsTemps(x *ast.AssignStmt) bool {
 		if tv.IsType() || tv.IsBuiltin() {
 			return false
 		}
+		if s.hasDeferred || s.l.mayNameResult(r) {
+			return true
+		}
 	case *ast.UnaryExpr:
 		return r.Op == token.ARROW
 	case *ast.CompositeLit, *ast.FuncLit:
@@ -263,6 +268,17 @@ func (s *stmtLowerer) needsTemps(x *ast.AssignStmt) bool {
 	}
 	v, ok := s.l.info.Uses[id].(*types.Var)
 	return !ok || s.captured[v] || v.Parent() == s.l.pkg.Scope()
+}
+
+// mayNameResult reports whether the called function can have a named result. That would be the target itself, even after the call.
+func (l *lowerer) mayNameResult(call *ast.CallExpr) bool {
+	f := l.namedFunc(call.Fun)
+	if f == nil {
+		return l.info.Types[call.Fun].IsValue() // generated functions keep no pointers
+	}
+	receiver := f.Signature().Recv()
+	isDynamic := receiver != nil && types.IsInterface(receiver.Type())
+	return f.Pkg() == l.pkg && (isDynamic || f.Signature().Results().At(0).Name() != "")
 }
 
 // isLitOrDereference reports whether an expression creates a composite value or reads one through a

@@ -4,6 +4,8 @@ import (
 	"go/ast"
 	"go/types"
 	"slices"
+
+	"farm/engine/internal/gosrc"
 )
 
 // For "type D time.Duration", yaegi uses the run-time type time.Duration. The packages fmt and json then find methods
@@ -18,6 +20,24 @@ func findDefinitions(file *ast.File, info *types.Info) map[types.Type]types.Type
 		}
 	}
 	return from
+}
+
+// writeStruct replaces the name in "type B A" by the fields of A if that is a struct of the cell. Yaegi finds no fields
+// in B if A is local or is declared later. A struct that contains a recursive one stays, because it would get another form.
+func (l *lowerer) writeStruct(n *ast.TypeSpec) {
+	o := l.info.Defs[n.Name]
+	if o == nil || n.Assign.IsValid() {
+		return
+	}
+	from, isNamed := l.definedFrom[o.Type()].(*types.Named)
+	origin := types.Type(from)
+	for isNamed && l.definedFrom[origin] != nil {
+		origin = l.definedFrom[origin]
+	}
+	if _, isStruct := origin.(*types.Struct); isStruct && l.hasSource(origin) && !containsRecursion(origin, nil) {
+		l.usesHelpers = true // a later cell can change the fields
+		n.Type = gosrc.MustParseExpr(l.typeSource(origin), n.Type.Pos())
+	}
 }
 
 // borrowsMethods reports whether t, or a type inside it, is defined from a type of another package.

@@ -6,6 +6,7 @@ import (
 	"go/types"
 	"slices"
 	"strconv"
+	"strings"
 
 	"farm/engine/internal/gosrc"
 )
@@ -23,6 +24,14 @@ var openers = map[string]string{
 
 // openBoxes passes an operand that can hold boxes through a function of the host. texts are for doubtText.
 func (l *lowerer) openBoxes(x ast.Expr, use string, texts ...string) ast.Expr {
+	if use == "Encoded" && l.isStandardInterface(l.typeOf(x)) {
+		l.doubtWrapper(&x, "DoubtEncoded")
+	}
+	if l.needsTag(l.typeOf(x)) && l.hasDoubtfulField(l.typeOf(x), use, map[types.Type]bool{}) {
+		l.tagOperand(&x)
+		l.showToHost(&x, "Doubt"+use, texts...)
+		return callFunc(l.operandFunc(use), x, x.Pos())
+	}
 	if l.borrowsMethods(l.typeOf(x), map[types.Type]bool{}) {
 		l.tagOperand(&x)
 	}
@@ -31,6 +40,54 @@ func (l *lowerer) openBoxes(x ast.Expr, use string, texts ...string) ast.Expr {
 	}
 	l.doubtText(&x, use, texts...)
 	return callFunc(l.operandFunc(use), x, x.Pos())
+}
+
+// hasDoubtfulField reports whether t contains a field that the host must examine for a use. Package fmt would call the methods
+// of an unexported field, and package json would miss the method IsZero.
+func (l *lowerer) hasDoubtfulField(t types.Type, use string, seen map[types.Type]bool) bool {
+	isDoubtful := func(s *types.Struct, i int) bool {
+		field := s.Field(i)
+		if use == "Encoded" {
+			return strings.Contains(s.Tag(i), "omitzero") && hasMethod(types.NewPointer(withoutPointer(field.Type())), "IsZero")
+		}
+		return use == "Printed" && !field.Exported() && l.mayHaveCompiledText(field.Type(), map[types.Type]bool{})
+	}
+	if s, ok := t.Underlying().(*types.Struct); ok {
+		for i := range s.NumFields() {
+			if isDoubtful(s, i) {
+				return true
+			}
+		}
+	}
+	seen[t] = true
+	return slices.ContainsFunc(partTypes(t), func(part types.Type) bool {
+		return !seen[part] && l.needsTag(part) && l.hasDoubtfulField(part, use, seen)
+	})
+}
+
+// mayHaveCompiledText reports whether a value of type t can contain a value that compiled code prints with a method.
+func (l *lowerer) mayHaveCompiledText(t types.Type, seen map[types.Type]bool) bool {
+	hasText := !l.needsTag(t) && slices.ContainsFunc([]string{"String", "Error", "Format"}, func(name string) bool { return hasMethod(t, name) })
+	if hasText || types.IsInterface(t) {
+		return true
+	}
+	seen[t] = true
+	return slices.ContainsFunc(partTypes(t), func(part types.Type) bool { return !seen[part] && l.mayHaveCompiledText(part, seen) })
+}
+
+// partTypes returns the types of the keys, elements or fields of a type.
+func partTypes(t types.Type) (list []types.Type) {
+	switch u := t.Underlying().(type) {
+	case *types.Map:
+		return []types.Type{u.Key(), u.Elem()}
+	case interface{ Elem() types.Type }:
+		return []types.Type{u.Elem()}
+	case *types.Struct:
+		for f := range u.Fields() {
+			list = append(list, f.Type())
+		}
+	}
+	return list
 }
 
 // operandFunc returns the name of a generated function that passes its argument through a function of the host.

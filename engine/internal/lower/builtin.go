@@ -34,8 +34,11 @@ func (l *lowerer) lowerBuiltin(cur *astutil.Cursor, n *ast.CallExpr, name string
 		l.lowerLen(cur, n)
 	case "delete":
 		l.lowerDelete(n)
-	case "copy", "complex":
+	case "copy":
 		l.refuseTupleArgs(n, name)
+	case "complex", "real", "imag":
+		l.refuseTupleArgs(n, name)
+		l.keepPrecision(cur, n)
 	case "new":
 		l.lowerNew(cur, n)
 	case "make":
@@ -44,6 +47,9 @@ func (l *lowerer) lowerBuiltin(cur *astutil.Cursor, n *ast.CallExpr, name string
 		l.lowerPrint(cur, n, name)
 	case "panic":
 		l.copyPanicValue(&n.Args[0])
+		if cur.Name() != "Call" { // a defer or go statement panics later
+			l.checkPanicValue(&n.Args[0])
+		}
 	case "clear":
 		cur.Replace(hostCall("Clear", n.Args[0]))
 	case "recover":
@@ -55,8 +61,32 @@ func (l *lowerer) lowerBuiltin(cur *astutil.Cursor, n *ast.CallExpr, name string
 
 // copyPanicValue copies the operand of panic if it is a variable or a part of one, which a deferred call can change.
 func (l *lowerer) copyPanicValue(x *ast.Expr) {
-	if l.info.Types[*x].Addressable() {
-		*x = l.copied(*x, l.typeOf(*x))
+	switch t := l.typeOf(*x); {
+	case !l.info.Types[*x].Addressable() || hasNoState(t):
+	case l.hasSource(t):
+		*x = l.copied(*x, t)
+	default:
+		*x = hostCall("Load", &ast.UnaryExpr{OpPos: (*x).Pos(), Op: token.AND, X: *x})
+	}
+}
+
+// checkPanicValue replaces a nil operand of panic by the run-time error that Go has for it.
+func (l *lowerer) checkPanicValue(x *ast.Expr) {
+	switch t := l.typeOf(*x); {
+	case l.info.Types[*x].IsNil():
+		*x = hostCall("NilPanic")
+	case t != nil && types.IsInterface(t) && l.hasSource(t):
+		code := fmt.Sprintf("(v %[1]s) %[1]s { if v == nil { panic(%[2]s.NilPanic()) }; return v }", l.typeSource(t), hostName)
+		*x = callFunc(l.generate("panicValue", code, t), *x, (*x).Pos())
+		l.setType(*x, t)
+	}
+}
+
+// keepPrecision converts a result of complex, real or imag with single precision, which yaegi would give double precision.
+func (l *lowerer) keepPrecision(cur *astutil.Cursor, n *ast.CallExpr) {
+	t, ok := l.typeOf(n).(*types.Basic)
+	if ok && (t.Kind() == types.Float32 || t.Kind() == types.Complex64) {
+		cur.Replace(l.convert(n, t))
 	}
 }
 

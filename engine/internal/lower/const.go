@@ -63,11 +63,11 @@ func isTypedConstant(o types.Object) bool {
 	return named
 }
 
-// isConvertedThroughInt reports whether yaegi would give a literal its default type first: as a result, or as a sent value.
+// isConvertedThroughInt reports whether yaegi would give a literal its default type first: as a result, a sent value or a case.
 // It reports true for each integer that does not fit into that type.
 func isConvertedThroughInt(cur *astutil.Cursor) bool {
 	switch cur.Parent().(type) {
-	case *ast.ReturnStmt, *ast.SendStmt:
+	case *ast.ReturnStmt, *ast.SendStmt, *ast.CaseClause:
 		return true
 	}
 	lit, ok := cur.Node().(*ast.BasicLit)

@@ -29,9 +29,19 @@ func stringLiteral(text string, pos token.Pos) *ast.BasicLit {
 // doubt passes an operand through a generated function that shows it to a function of the host, with its place and
 // further texts.
 func (l *lowerer) doubt(x *ast.Expr, check string, texts ...string) {
-	if len(l.declaredTypes()) == 0 {
-		return
+	if len(l.declaredTypes()) > 0 {
+		l.showToHost(x, check, texts...)
 	}
+}
+
+// warnAtStart makes each cell that reaches a node warn that compiled code sees the named type wrongly there.
+func (l *lowerer) warnAtStart(n ast.Node, result, name string) {
+	l.usesHelpers = true // each cell that reaches this code must see it again
+	l.warnings = append(l.warnings, fmt.Sprintf("%s, %q, %q", l.place(n.Pos()).Value, result, name))
+}
+
+// showToHost is doubt for an operand that matters even if the namespace declares no types.
+func (l *lowerer) showToHost(x *ast.Expr, check string, texts ...string) {
 	l.usesTags = true
 	call := hostName + "." + check + "(x, at"
 	for _, text := range texts {

@@ -4,8 +4,11 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
+	"strings"
 
 	"golang.org/x/tools/go/ast/astutil"
+
+	"farm/engine/internal/gosrc"
 )
 
 // lowerExpr rewrites an expression after its children.
@@ -41,6 +44,9 @@ func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 		l.typeNilKey(n)
 		l.writeIndirection(n)
 	case *ast.SelectorExpr:
+		if cur.Name() != "Fun" {
+			l.doubtOptional(n, nil)
+		}
 		l.writeEmbeddedFields(cur, n)
 		l.lowerMethodExpr(cur, n)
 		l.lowerMethodValue(cur, n)
@@ -62,6 +68,7 @@ func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 		l.refuseLostCases(n)
 	case *ast.TypeSpec:
 		l.refuseTypeSpec(n)
+		l.writeStruct(n)
 	case *ast.StructType:
 		l.refuseStructType(n)
 	case *ast.MapType:
@@ -102,10 +109,17 @@ func (l *lowerer) lowerCall(cur *astutil.Cursor, n *ast.CallExpr) {
 			l.lowerBuiltin(cur, n, b.Name())
 			return
 		}
+		if strings.HasPrefix(id.Name, gosrc.Reserved+libraryMin+"_") {
+			l.lowerBuiltin(cur, n, "min")
+			return
+		}
 		if f, ok := l.info.Uses[id].(*types.Func); ok {
 			_, deferred := cur.Parent().(*ast.DeferStmt)
 			l.keepNegativeZero(n, id, f.Signature(), deferred)
 		}
+	}
+	if sel, ok := ast.Unparen(n.Fun).(*ast.SelectorExpr); ok {
+		l.doubtOptional(sel, n)
 	}
 	l.lowerVariadic(cur, n)
 	l.lowerInterfaceConversion(cur, n)

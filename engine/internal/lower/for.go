@@ -84,6 +84,9 @@ func (s *stmtLowerer) copyPerIteration(x *ast.ForStmt, id *ast.Ident) {
 		ast.Inspect(part, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.FuncLit:
+				if s.l.immediate[n] {
+					return true
+				}
 				if gosrc.Mentions(n)[inner.Name] {
 					s.l.refuse(n.Pos(), "a function literal in a for clause that captures the loop variable", "the engine yaegi does not support it")
 				}

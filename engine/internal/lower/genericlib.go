@@ -16,6 +16,9 @@ import (
 //go:embed lib/slices.go.txt lib/maps.go.txt lib/cmp.go.txt
 var libFiles embed.FS
 
+// libraryMin is a function in lib/ whose instances stand for the built-in function min, which a namespace can hide.
+const libraryMin = gosrc.Reserved + "min"
+
 type libPackage struct {
 	pkg   *types.Package
 	info  *types.Info

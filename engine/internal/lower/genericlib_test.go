@@ -14,6 +14,9 @@ func TestLibraryHasStandardSignatures(t *testing.T) {
 			t.Fatal(err)
 		}
 		for name := range p.funcs {
+			if name == libraryMin {
+				continue
+			}
 			want, ok := std.Scope().Lookup(name).(*types.Func)
 			if !ok {
 				t.Errorf("%s.%s is not in the standard library", path, name)

@@ -26,12 +26,11 @@ func (s *stmtLowerer) goStmt(x *ast.GoStmt) []ast.Stmt {
 	params := &ast.FieldList{Opening: pos, Closing: pos}
 	var args []ast.Expr
 	pass := func(e ast.Expr, t types.Type) ast.Expr {
-		if _, isTuple := t.(*types.Tuple); isTuple {
-			s.l.refuseDelayedResults(e.Pos())
-			return e
-		}
 		if t == nil {
 			s.l.refuse(e.Pos(), "a go statement with an operand of this type", "the engine yaegi does not support it: use a function literal")
+			return e
+		}
+		if hasNoState(t) && !s.l.hasSource(t) && !containsCall(e) {
 			return e
 		}
 		text := s.l.typeSource(types.Default(t))
@@ -224,9 +223,6 @@ func (s *stmtLowerer) evaluateCallParts(c *ast.CallExpr) []ast.Stmt {
 		switch {
 		case tv.IsNil() || tv.IsType() || tv.Value != nil || lit:
 		default:
-			if t, ok := s.l.typeOf(a).(*types.Tuple); ok && t.Len() != 1 {
-				s.l.refuseDelayedResults(a.Pos())
-			}
 			c.Args[i] = now(a)
 		}
 	}

@@ -31,9 +31,10 @@ type lowerer struct {
 	untagged    map[string]bool           // see omitTags
 	skipping    map[*ast.SwitchStmt]bool  // results of skipsOperand
 	recoverers  map[*types.Var]bool       // see noteRecoverers
-	delayed     map[*ast.CallExpr]bool    // calls of defer and go statements
+	immediate   map[*ast.FuncLit]bool     // generated literals that are called at once, and so capture nothing
 	unboxed     map[ast.Expr]bool         // see noteUnboxed
 	tagged      map[string][]types.Type   // see Unit.Tagged
+	warnings    []string                  // arguments for the host; see warnAtStart
 	unseenKeys  []string                  // places of the map keys that the host cannot examine
 	keptFormats map[ast.Expr]string       // see keepFormat: format → variable
 	definedFrom map[types.Type]types.Type // result of findDefinitions
@@ -48,7 +49,8 @@ func (l *lowerer) lowerDecl(n ast.Decl) error {
 	}
 	l.skipping = map[*ast.SwitchStmt]bool{}
 	l.recoverers = map[*types.Var]bool{}
-	l.delayed = map[*ast.CallExpr]bool{}
+	l.immediate = map[*ast.FuncLit]bool{}
+	l.separateDelayedArguments(n)
 	l.simplify(n)
 	captured := l.capturedVars(n)
 	l.copyIntoInterfaces(n)
@@ -108,7 +110,7 @@ func (l *lowerer) capturedVars(n ast.Node) map[types.Object]bool {
 			out[v] = true
 		}
 		lit, ok := n.(*ast.FuncLit)
-		if !ok {
+		if !ok || l.immediate[lit] {
 			continue
 		}
 		ast.Inspect(lit.Body, func(m ast.Node) bool {

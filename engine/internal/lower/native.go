@@ -27,6 +27,9 @@ var printers = map[string][2]int{
 	"Logf": {0, 1},
 }
 
+// scanners lists the scanning functions of fmt that have an input.
+var scanners = []string{"Sscan", "Sscanf", "Sscanln", "Fscan", "Fscanf", "Fscanln"}
+
 // reflectors maps functions that inspect a value by reflection to the argument index of that value.
 var reflectors = map[string]int{
 	"encoding/json.Marshal": 0, "encoding/json.MarshalIndent": 0, "encoding/json.Unmarshal": 1,
@@ -51,6 +54,9 @@ func (l *lowerer) lowerPackageCall(n *ast.CallExpr, sel *ast.SelectorExpr) {
 	if f.Pkg().Path() == "farm" {
 		l.checkFarmCall(n, full)
 	}
+	if f.Pkg().Path() == "fmt" && slices.Contains(scanners, f.Name()) {
+		l.lowerScanners(n, f)
+	}
 	l.untagOperands(n, f)
 	if at, ok := l.printerOf(n); ok {
 		l.lowerFormatCall(n, at[0], at[1])
@@ -60,8 +66,6 @@ func (l *lowerer) lowerPackageCall(n *ast.CallExpr, sel *ast.SelectorExpr) {
 		l.refuseDeepEqual(n)
 	case "text/template.Template.Funcs": // the template passes fields to these functions
 		l.omitTagsNamed(everyType)
-	case "fmt.Sscan", "fmt.Sscanf", "fmt.Sscanln", "fmt.Fscan", "fmt.Fscanf", "fmt.Fscanln":
-		l.refuseScanners(n)
 	case "errors.As":
 		l.errorsAs(n)
 	case "errors.Is":
@@ -278,6 +282,12 @@ func (l *lowerer) lowerFormatCall(n *ast.CallExpr, formatIndex, first int) {
 			l.refuse(a.Pos(), "a non-constant format for this type", "the engine yaegi does not support the type's methods for all verbs: use a constant format")
 			return
 		}
+		if formatIndex >= 0 && known {
+			l.doubtVerb(a, verbs, i)
+		}
+		if l.isStandardInterface(t) && v.char != 'T' && v.char != 'p' {
+			l.doubtWrapper(&a, "DoubtPrintedWrapper", v.String())
+		}
 		x, edit := l.lowerOperand(a, t, v)
 		if formatIndex < 0 {
 			x = l.stringOperand(x, t)
@@ -310,6 +320,44 @@ func (l *lowerer) lowerFormatCall(n *ast.CallExpr, formatIndex, first int) {
 	if changed {
 		n.Args[formatIndex] = &ast.BasicLit{Kind: token.STRING, ValuePos: n.Args[formatIndex].Pos(), Value: strconv.Quote(text)}
 	}
+}
+
+// basicVerbs has the verbs that package fmt accepts for each kind of basic type.
+var basicVerbs = map[types.BasicInfo]string{
+	types.IsBoolean: "t", types.IsInteger: "bcdoOqxXU", types.IsFloat: "beEfFgGxX", types.IsComplex: "beEfFgGxX", types.IsString: "sqxX",
+}
+
+// doubtVerb warns if operand i has a wrong verb or none, because the note of package fmt about that names its type.
+func (l *lowerer) doubtVerb(x ast.Expr, verbs []verb, i int) {
+	t := l.typeOf(x)
+	if l.needsTag(t) && (i >= len(verbs) || l.rejectsVerb(t, verbs[i].char, map[types.Type]bool{})) {
+		l.warnAtStart(x, "the note about a wrong verb", l.typeName(t))
+	}
+}
+
+// rejectsVerb reports whether t is or contains a basic type of the cell for which a verb is wrong.
+func (l *lowerer) rejectsVerb(t types.Type, char byte, seen map[types.Type]bool) bool {
+	accepted := "vTp"
+	if l.hasFormatMethod(t) {
+		accepted += "sqxXw"
+	}
+	if seen[t] || strings.IndexByte(accepted, char) >= 0 || !l.needsTag(t) || isFormatter(t) {
+		return false
+	}
+	seen[t] = true
+	in := func(part types.Type) bool { return l.rejectsVerb(part, char, seen) }
+	switch u := t.Underlying().(type) {
+	case *types.Basic:
+		return strings.IndexByte(basicVerbs[u.Info()&^types.IsUnsigned], char) < 0
+	case *types.Map:
+		return in(u.Key()) || in(u.Elem())
+	case interface{ Elem() types.Type }:
+		isText := char == 's' && types.Identical(u.Elem().Underlying(), types.Typ[types.Byte])
+		return !isText && in(u.Elem())
+	case *types.Struct:
+		return slices.ContainsFunc(slices.Collect(u.Fields()), func(f *types.Var) bool { return in(f.Type()) })
+	}
+	return false
 }
 
 // openOperand returns an operand in which package fmt sees the methods, and no boxes.
@@ -455,15 +503,6 @@ func hasMethodFor(t types.Type, method, param string) bool {
 	}
 	params := m.Type().(*types.Signature).Params()
 	return params.Len() > 0 && params.At(0).Type().String() == param
-}
-
-// refuseScanners refuses the operands of a function of package fmt that would have to call their method Scan.
-func (l *lowerer) refuseScanners(n *ast.CallExpr) {
-	for _, a := range n.Args {
-		if t := l.typeOf(a); t != nil && l.hasCellMethods(t) && hasMethodFor(t, "Scan", "fmt.ScanState") {
-			l.refuse(a.Pos(), "scanning into this type", "the engine yaegi hides its method Scan: use --engine vm")
-		}
-	}
 }
 
 // returnsText reports whether a method has the signature of String.

@@ -139,7 +139,8 @@ func (l *lowerer) compareCallResults(n *ast.BinaryExpr, t types.Type) {
 
 // lowerAddressOf replaces &*p by a call that checks p, because yaegi rejects many operands there.
 func (l *lowerer) lowerAddressOf(cur *astutil.Cursor, n *ast.UnaryExpr) {
-	if star, ok := ast.Unparen(n.X).(*ast.StarExpr); ok && n.Op == token.AND {
+	// Without the name of the type, the operation stays. Yaegi runs it correctly or fails.
+	if star, ok := ast.Unparen(n.X).(*ast.StarExpr); ok && n.Op == token.AND && l.hasSource(l.typeOf(n)) {
 		cur.Replace(l.checkedPointer(star.X, l.typeOf(n)))
 	}
 }

@@ -74,3 +74,10 @@ func mentionedStructs(t types.Type) (list []types.Type) {
 	w.WriteType(t)
 	return list
 }
+
+// containsRecursion reports whether t mentions a struct that refers to itself, or one of the structs around it.
+func containsRecursion(t types.Type, around []types.Type) bool {
+	return slices.ContainsFunc(mentionedStructs(t), func(s types.Type) bool {
+		return slices.Contains(around, s) || containsRecursion(s.Underlying(), append(around, s))
+	})
+}

@@ -20,9 +20,6 @@ func (l *lowerer) rename(id *ast.Ident) {
 	if _, isType := o.(*types.TypeName); isType && isBooleanName(o.Name()) {
 		l.refuse(id.Pos(), "a type with the name "+id.Name, "the engine yaegi needs that name: choose another one")
 	}
-	if embedded, ok := l.info.Uses[id].(*types.TypeName); ok && embedded != o && l.nameOf(embedded) != embedded.Name() {
-		l.refuse(id.Pos(), "the embedded type "+id.Name+", which hides another name", cannotRun+": choose another name")
-	}
 	if id.Name == o.Name() {
 		id.Name = l.nameOf(o)
 	}
@@ -42,6 +39,11 @@ func (l *lowerer) renameGuard(s *ast.TypeSwitchStmt) {
 // nameOf returns the name of an object in lowered code.
 func (l *lowerer) nameOf(o types.Object) string {
 	name := o.Name()
+	if field, ok := o.(*types.Var); ok && field.Embedded() {
+		if t, ok := withoutPointer(field.Type()).(*types.Named); ok && t.Obj().Name() == name {
+			return l.nameOf(t.Obj())
+		}
+	}
 	switch o.(type) {
 	case *types.Label:
 		return gosrc.Reserved + "label_" + name
@@ -51,11 +53,24 @@ func (l *lowerer) nameOf(o types.Object) string {
 			return gosrc.Reserved + "local_" + name
 		}
 	case *types.TypeName:
-		if n := l.hiddenBy(o); n > 0 {
+		if n := l.hiddenBy(o); n > 0 && !l.namesExportedField(o) {
 			return gosrc.Reserved + "local" + strconv.Itoa(n) + "_" + name
 		}
 	}
 	return name
+}
+
+// namesExportedField reports whether a type is embedded under an exported name, which compiled code can show.
+func (l *lowerer) namesExportedField(o types.Object) bool {
+	if !o.Exported() {
+		return false
+	}
+	for id, def := range l.info.Defs {
+		if field, ok := def.(*types.Var); ok && field.Embedded() && l.info.Uses[id] == o {
+			return true
+		}
+	}
+	return false
 }
 
 // hiddenBy returns the number of types, packages and predeclared objects that a local object hides.

@@ -6,6 +6,8 @@ import (
 	"go/types"
 	"slices"
 
+	"golang.org/x/tools/go/ast/astutil"
+
 	"farm/engine/internal/gosrc"
 )
 
@@ -41,32 +43,53 @@ func (l *lowerer) separateArguments(n *ast.CallExpr) {
 	if f := l.namedFunc(n.Fun); (f != nil && f.Pkg() != l.pkg) || (!missesNil && !l.passesWrongly(results, sig)) {
 		return
 	}
-	if l.delayed[n] {
-		l.refuseDelayedResults(n.Pos())
-		return
-	}
 	pos, call := n.Pos(), *n
 	l.info.Types[&call] = l.info.Types[n]
-	var list []ast.Stmt
-	call.Fun = l.replaceCalls(call.Fun, func(x ast.Expr) ast.Expr {
-		name, use := l.checkedTemp(pos, l.typeOf(x))
-		list = append(list, define(name, x))
-		return use
-	})
-	all := &ast.AssignStmt{TokPos: pos, Tok: token.DEFINE, Rhs: n.Args}
-	call.Args = nil
-	for v := range results.Variables() {
-		name, use := l.checkedTemp(pos, v.Type())
-		all.Lhs, call.Args = append(all.Lhs, name), append(call.Args, use)
-	}
+	list := l.evaluateResults(&call)
 	var last ast.Stmt = &ast.ExprStmt{X: &call}
 	if sig.Results().Len() > 0 {
 		last = &ast.ReturnStmt{Return: pos, Results: []ast.Expr{&call}}
 	}
 	lit := gosrc.MustParseExpr("func() "+l.resultList(sig)+" {}", pos).(*ast.FuncLit)
-	lit.Body.List = append(list, all, last)
+	lit.Body.List = append(list, last)
 	l.setType(lit, types.NewSignatureType(nil, nil, nil, nil, sig.Results(), false))
+	l.immediate[lit] = true
 	n.Fun, n.Args = lit, nil
+}
+
+// evaluateResults turns f(g()) into f(a, b). It returns the statements that make the calls in f, and define a and b.
+func (l *lowerer) evaluateResults(call *ast.CallExpr) (list []ast.Stmt) {
+	pos, results := call.Pos(), l.typeOf(call.Args[0]).(*types.Tuple)
+	call.Fun = l.replaceCalls(call.Fun, func(x ast.Expr) ast.Expr {
+		name, use := l.checkedTemp(pos, l.typeOf(x))
+		list = append(list, define(name, x))
+		return use
+	})
+	all := &ast.AssignStmt{TokPos: pos, Tok: token.DEFINE, Rhs: call.Args}
+	call.Args = nil
+	for v := range results.Variables() {
+		name, use := l.checkedTemp(pos, v.Type())
+		all.Lhs, call.Args = append(all.Lhs, name), append(call.Args, use)
+	}
+	return append(list, all)
+}
+
+// separateDelayedArguments replaces defer f(g()) by { a, b := g(); defer f(a, b) }, and does the same for go statements.
+func (l *lowerer) separateDelayedArguments(root ast.Node) {
+	astutil.Apply(root, nil, func(cur *astutil.Cursor) bool {
+		var call *ast.CallExpr
+		switch n := cur.Node().(type) {
+		case *ast.DeferStmt:
+			call = n.Call
+		case *ast.GoStmt:
+			call = n.Call
+		}
+		if call != nil && len(call.Args) == 1 && l.hasSeveralResults(call.Args[0]) {
+			stmt := cur.Node().(ast.Stmt)
+			cur.Replace(&ast.BlockStmt{Lbrace: stmt.Pos(), List: append(l.evaluateResults(call), stmt), Rbrace: stmt.End()})
+		}
+		return true
+	})
 }
 
 // checkedTemp returns the definition and a use of a new variable, as the type checker would have recorded them.
@@ -76,10 +99,6 @@ func (l *lowerer) checkedTemp(pos token.Pos, t types.Type) (name, use *ast.Ident
 	l.info.Defs[name] = types.NewVar(pos, l.pkg, name.Name, t)
 	l.info.Uses[use] = l.info.Defs[name]
 	return name, use
-}
-
-func (l *lowerer) refuseDelayedResults(pos token.Pos) {
-	l.refuse(pos, "defer or go with a call whose arguments are the results of another call", cannotRun+": put them in variables")
 }
 
 // encloseResults puts parentheses around the arguments that are calls with a result in an interface of the cell. Otherwise

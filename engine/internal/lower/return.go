@@ -29,6 +29,34 @@ func (l *lowerer) zeroResults(ft *ast.FuncType) (list []ast.Stmt) {
 	return list
 }
 
+// nameResults names the results of a function with a defer statement, so that they are zero after a recovered panic.
+func (l *lowerer) nameResults(ft *ast.FuncType, body *ast.BlockStmt) {
+	if ft.Results == nil || body == nil || !hasDefer(body) {
+		return
+	}
+	for _, f := range ft.Results.List {
+		if len(f.Names) == 0 {
+			f.Names = []*ast.Ident{ident("_", f.Type.Pos())}
+		}
+		for i, id := range f.Names {
+			if id.Name == "_" {
+				f.Names[i], _ = l.checkedTemp(id.Pos(), l.typeOf(f.Type))
+			}
+		}
+	}
+}
+
+// hasDefer reports whether the body of a function has a defer statement.
+func hasDefer(body *ast.BlockStmt) (found bool) {
+	ast.Inspect(body, func(n ast.Node) bool {
+		_, isDefer := n.(*ast.DeferStmt)
+		_, isOther := n.(*ast.FuncLit)
+		found = found || isDefer
+		return !isOther
+	})
+	return found
+}
+
 // zeroLiteral returns the zero value of a type if a short literal exists, otherwise nil.
 func zeroLiteral(t types.Type, pos token.Pos) ast.Expr {
 	switch u := t.Underlying().(type) {
@@ -58,7 +86,9 @@ func (s *stmtLowerer) returnStmt(x *ast.ReturnStmt) []ast.Stmt {
 		return append(pre, x)
 	}
 	targets := resultTypes(s.sig)
-	if s.convertsResults(x, targets) {
+	// The called function would write to the results, where a deferred call sees them after a panic.
+	sharesResults := s.hasDeferred && len(x.Results) == 1 && s.isFuncCall(x.Results[0])
+	if sharesResults || s.convertsResults(x, targets) {
 		return s.separateResults(x)
 	}
 	apart := len(x.Results) > 1 && len(targets) == len(x.Results)
@@ -147,9 +177,11 @@ func (s *stmtLowerer) needsEarlyEvaluation(x ast.Expr) bool {
 // isOperationToInterface reports whether the result of an operator is converted to an interface. Yaegi computes it in
 // the type of its destination, and ends the function silently if that type lacks the operator.
 func isOperationToInterface(x ast.Expr, t types.Type) bool {
-	if t == nil || !types.IsInterface(t) {
-		return false
-	}
+	return t != nil && types.IsInterface(t) && isOperation(x)
+}
+
+// isOperation reports whether an operator computes the value of an expression.
+func isOperation(x ast.Expr) bool {
 	switch x := ast.Unparen(x).(type) {
 	case *ast.BinaryExpr:
 		return true

@@ -76,6 +76,9 @@ func (s *stmtLowerer) communication(pre *[]ast.Stmt, comm ast.Stmt) (ch, value, 
 	ch = s.evaluateNow(pre, from)
 	v := s.l.newTemp(comm.Pos())
 	if isSend {
+		if receivesFromChan([]ast.Expr{send.Value}) {
+			send.Value = s.evaluateNow(pre, send.Value)
+		}
 		*pre = append(*pre, declareVar(v, text, send.Value))
 		return ch, addressOf(v), ident("true", comm.Pos()), nil
 	}

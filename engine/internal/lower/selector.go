@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
+	"slices"
 	"strings"
 
 	"golang.org/x/tools/go/ast/astutil"
@@ -40,7 +41,7 @@ func (l *lowerer) writeEmbeddedFields(cur *astutil.Cursor, n *ast.SelectorExpr) 
 		if !f.Exported() && f.Pkg() != l.pkg {
 			break
 		}
-		x = &ast.SelectorExpr{X: x, Sel: ident(f.Name(), n.Sel.Pos())}
+		x = &ast.SelectorExpr{X: x, Sel: ident(l.nameOf(f), n.Sel.Pos())}
 		t = f.Type()
 		l.setType(x, t)
 	}
@@ -185,7 +186,7 @@ func (l *lowerer) bindCompiled(cur *astutil.Cursor, n *ast.SelectorExpr, x ast.E
 		return
 	}
 	if _, isPointer := t.Underlying().(*types.Pointer); !isPointer {
-		if s, ok := t.Underlying().(*types.Struct); !ok || s.NumFields() > 0 { // binary.BigEndian needs no copy, and its type has no name
+		if !hasNoState(t) { // binary.BigEndian needs no copy, and its type has no name
 			n.X = &ast.ParenExpr{Lparen: n.Pos(), X: l.copied(x, t), Rparen: n.Pos()}
 		}
 		return
@@ -197,6 +198,12 @@ func (l *lowerer) bindCompiled(cur *astutil.Cursor, n *ast.SelectorExpr, x ast.E
 	out := callFunc(l.generate("bind", code), x, n.Pos())
 	l.setType(out, sig)
 	cur.Replace(out)
+}
+
+// hasNoState reports whether t is a struct whose values are all equal, such as the type of binary.BigEndian.
+func hasNoState(t types.Type) bool {
+	s, ok := t.Underlying().(*types.Struct)
+	return ok && !slices.ContainsFunc(slices.Collect(s.Fields()), func(f *types.Var) bool { return !hasNoState(f.Type()) })
 }
 
 // boundReceiver returns the receiver to bind for a method value, and its type: a copy for value

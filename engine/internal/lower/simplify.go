@@ -17,6 +17,7 @@ import (
 //   - When a method is called through an interface, yaegi passes the receiver in an unnamed
 //     parameter, and it has no memory for an unnamed variadic one. simplify names such parameters "_".
 //   - Yaegi misplaces a default clause that is not the last one: see defaultcase.go.
+//   - Yaegi misunderstands parentheses around the target of an assignment, and around a declared function.
 //   - Some names would hide those that generated code needs: see rename.go.
 func (l *lowerer) simplify(n ast.Node) {
 	ast.Inspect(n, func(n ast.Node) bool {
@@ -28,16 +29,18 @@ func (l *lowerer) simplify(n ast.Node) {
 			l.renameGuard(n)
 			fillSwitch(n.Body)
 			moveDefault(n.Body)
-		case *ast.DeferStmt:
-			l.delayed[n.Call] = true
-		case *ast.GoStmt:
-			l.delayed[n.Call] = true
 		case *ast.CallExpr:
+			if l.declaredFunc(n.Fun) != nil {
+				n.Fun = ast.Unparen(n.Fun)
+			}
 			l.separateArguments(n)
 		case *ast.CompositeLit:
 			l.simplifyIndexes(n)
 			l.writeKeys(n)
 		case *ast.AssignStmt:
+			for i, target := range n.Lhs {
+				n.Lhs[i] = ast.Unparen(target)
+			}
 			unparenTuple(len(n.Lhs), n.Rhs)
 			for i, value := range n.Rhs {
 				l.noteRecoverers(n.Lhs[i], value)
@@ -62,8 +65,14 @@ func (l *lowerer) simplify(n ast.Node) {
 			l.rename(n)
 		case *ast.FuncDecl:
 			nameParams(n.Type.Params)
+			l.nameResults(n.Type, n.Body)
 		case *ast.FuncLit:
 			nameParams(n.Type.Params)
+			l.nameResults(n.Type, n.Body)
+		case *ast.IncDecStmt:
+			n.X = ast.Unparen(n.X)
+		case *ast.RangeStmt:
+			n.Key, n.Value = ast.Unparen(n.Key), ast.Unparen(n.Value)
 		}
 		return true
 	})

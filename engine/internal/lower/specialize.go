@@ -52,6 +52,7 @@ type sourceScope struct {
 	pkg     *types.Package
 	params  map[*types.TypeParam]string
 	library bool
+	inlined bool // whether the copy stands where the cell uses it, and so can mention local types: see inline.go
 }
 
 // specialize replaces the generic code that the cell uses, if there is any.
@@ -245,6 +246,9 @@ func (m *specializer) replaceIdent(id *ast.Ident, sc *sourceScope) ast.Node {
 	if _, ok := sc.info.Instances[id]; ok {
 		return m.replaceGeneric(id, sc)
 	}
+	if name := m.inlinedName(id, sc); name != "" {
+		return ident(name, id.Pos())
+	}
 	switch o := sc.info.Uses[id].(type) {
 	case *types.TypeName:
 		if p, ok := o.Type().(*types.TypeParam); ok {
@@ -282,6 +286,9 @@ func (m *specializer) replaceGeneric(x ast.Expr, sc *sourceScope) ast.Node {
 	}
 	if t, ok := o.(*types.TypeName); ok {
 		return m.parseType(m.typeSource(types.NewPointer(inst.Type), sc)[1:], t.Pos())
+	}
+	if fn := m.inline(id, sc); fn != nil {
+		return fn
 	}
 	var args []string
 	for t := range inst.TypeArgs.Types() {
@@ -482,7 +489,7 @@ func (m *specializer) typeSource(t types.Type, sc *sourceScope) string {
 
 func (m *specializer) writeNamed(b *gosrc.TypeWriter, t *types.Named, sc *sourceScope) {
 	o := t.Obj()
-	if o.Pkg() != nil && o.Parent() != o.Pkg().Scope() {
+	if isLocal(o) && !sc.inlined {
 		m.fail(o.Pos(), "generic code for the local type "+o.Name(), cannotRun+": declare the type at top level")
 	}
 	if t.TypeArgs().Len() == 0 {
@@ -496,9 +503,11 @@ func (m *specializer) writeNamed(b *gosrc.TypeWriter, t *types.Named, sc *source
 		b.WriteType(t.Underlying())
 		return
 	}
+	declared := *sc // the instance is a declaration of the package
+	declared.inlined = false
 	var args []string
 	for a := range t.TypeArgs().Types() {
-		args = append(args, m.typeSource(a, sc))
+		args = append(args, m.typeSource(a, &declared))
 	}
 	b.WriteString(m.instanceName(m.declaringPackage(o, sc), o.Name(), args))
 }

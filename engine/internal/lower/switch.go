@@ -76,10 +76,10 @@ func (s *stmtLowerer) switchStmt(x *ast.SwitchStmt) []ast.Stmt {
 }
 
 // needsComparisons reports whether a switch on a value of type t must become a series of
-// comparisons. Yaegi matches only constants of basic types that fit in 63 bits.
+// comparisons. Yaegi matches only strings, and integers that fit in 63 bits.
 func (s *stmtLowerer) needsComparisons(t types.Type) bool {
 	b, ok := t.Underlying().(*types.Basic)
-	return !ok || b.Info()&types.IsBoolean != 0 || b.Kind() == types.Uint64 || b.Kind() == types.Uint || b.Kind() == types.Uintptr
+	return !ok || b.Info()&(types.IsInteger|types.IsString) == 0 || b.Kind() == types.Uint64 || b.Kind() == types.Uint || b.Kind() == types.Uintptr
 }
 
 // skipsOperand reports whether yaegi would use an operand of a switch without computing it: the value after an init

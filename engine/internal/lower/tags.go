@@ -332,6 +332,9 @@ func (l *lowerer) prologue(hasMethods bool) string {
 	for _, name := range slices.Sorted(maps.Keys(l.untagged)) {
 		fmt.Fprintf(&b, "%s.OmitTags(%q); ", hostName, name)
 	}
+	for _, args := range l.warnings {
+		fmt.Fprintf(&b, "%s.WarnOfHidden(%s); ", hostName, args)
+	}
 	for _, at := range l.unseenKeys {
 		fmt.Fprintf(&b, "%s.DoubtUnseenKey(%s); ", hostName, at)
 	}

@@ -25,6 +25,12 @@ func (l *lowerer) typeSource(t types.Type) string {
 	return text
 }
 
+// hasSource reports whether typeSource can write a type.
+func (l *lowerer) hasSource(t types.Type) bool {
+	_, hidden, _ := l.writeType(t)
+	return hidden == nil
+}
+
 // isGlobal reports whether a declaration of the package can mention all of the given types.
 func (l *lowerer) isGlobal(list ...types.Type) bool {
 	return !slices.ContainsFunc(list, func(t types.Type) bool {
@@ -43,7 +49,7 @@ func (l *lowerer) writeType(t types.Type) (text string, hidden types.Type, local
 		o := t.Obj()
 		switch {
 		case o.Pkg() == nil || o.Pkg().Path() == "main":
-			local = local || (o.Pkg() != nil && o.Parent() != o.Pkg().Scope())
+			local = local || isLocal(o)
 			w.WriteString(l.nameOf(o))
 		case o.Exported() && t.TypeArgs().Len() == 0 && l.canImport(o):
 			w.WriteString(l.packageName(o.Pkg().Path()) + "." + o.Name())

@@ -1,0 +1,162 @@
+package live
+
+import (
+	"fmt"
+	"go/types"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// This file warns where compiled code misses an optional method of a value, or calls a method that Go would not call.
+
+// doubtMethods examines an operand in which a compiled function looks for the given methods.
+func (h *interpreterHost) doubtMethods(v any, at string, methods ...string) {
+	l, ok := labelOf(v)
+	if !ok {
+		return
+	}
+	t := h.typeNamed(l.name)
+	for _, name := range methods {
+		mayHave := t == nil || hasMethod(t, name) // a local type can embed the method
+		if mayHave && !reflect.ValueOf(v).MethodByName(name).IsValid() {
+			h.warnOnce(at, "the result of the call", "hides the optional method "+name+" of the type "+l.name+" from compiled code")
+		}
+	}
+}
+
+// doubtPrintedWrapper examines an operand of package fmt, which sees only the methods of the wrapper.
+func (h *interpreterHost) doubtPrintedWrapper(v any, at, verb string) {
+	l, ok := labelOf(v)
+	if !ok {
+		return
+	}
+	methods := []string{"Format", "Error", "String"}
+	switch char := verb[len(verb)-1:]; {
+	case char == "v" && strings.Contains(verb, "#"):
+		methods = []string{"Format", "GoString"}
+	case !strings.Contains("vsqxXw", char):
+		methods = []string{"Format"}
+	}
+	if !callsSameMethod(v, h.typeNamed(l.name), methods...) {
+		h.warnOfHidden(at, "the formatted text", l.name)
+	}
+}
+
+// callsSameMethod reports whether a wrapper has one of the methods, and its type t has no earlier one.
+func callsSameMethod(wrapper any, t types.Type, methods ...string) bool {
+	for _, name := range methods {
+		if reflect.ValueOf(wrapper).MethodByName(name).IsValid() {
+			return true
+		}
+		if hasMethod(t, name) {
+			return false
+		}
+	}
+	return false
+}
+
+// doubtVerb examines a number, a string or a bool in an interface. The note about a wrong verb would lack the name of its type.
+func (h *interpreterHost) doubtVerb(v any, at, char string) {
+	b, boxed := openBox(v)
+	if !boxed || char == "v" {
+		return
+	}
+	t := h.anyTypeOf(b)
+	if t == nil || hasMethod(t, "Format") || (hasFormatMethod(t) && strings.Contains("sqxXw", char)) {
+		return
+	}
+	if _, isBasic := t.Underlying().(*types.Basic); !isBasic {
+		return
+	}
+	if zero := reflect.Zero(reflect.TypeOf(b.value)); strings.HasPrefix(fmt.Sprintf("%"+char, zero), "%!") {
+		h.warnOfHidden(at, "the note about a wrong verb", h.nameOf(b))
+	}
+}
+
+// missesIsZero reports whether t contains a field with the option omitzero whose method IsZero belongs to the namespace.
+func missesIsZero(t types.Type) bool {
+	return someType(t, skipsNoField, func(t types.Type) bool {
+		s, ok := t.Underlying().(*types.Struct)
+		for i := 0; ok && i < s.NumFields(); i++ {
+			field := s.Field(i).Type()
+			hasIsZero := hasMethod(field, "IsZero") || hasMethod(types.NewPointer(field), "IsZero")
+			if hasIsZero && strings.Contains(goName(field), "main.") && strings.Contains(reflect.StructTag(s.Tag(i)).Get("json"), ",omitzero") {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+func skipsNoField(*types.Struct, int) bool { return false }
+
+// hasUnexportedText reports whether t contains an unexported field of a standard type that has a method for package fmt.
+func hasUnexportedText(t types.Type) bool {
+	return someType(t, skipsNoField, func(t types.Type) bool {
+		return someField(t, func(f *types.Var) bool {
+			isStandard := !types.IsInterface(f.Type()) && !strings.Contains(goName(f.Type()), "main.")
+			return !f.Exported() && isStandard && hasFormatMethod(f.Type())
+		})
+	})
+}
+
+// maxPrintedDepth limits the levels of a value that printsUnexported examines.
+const maxPrintedDepth = 100
+
+// printsUnexported reports whether package fmt would call a method of an unexported part of v, which it cannot do in Go.
+// t is the type of v, or nil if it is not known.
+func printsUnexported(t types.Type, v reflect.Value, isUnexported bool, depth int) bool {
+	if !v.IsValid() || !v.CanInterface() || depth == maxPrintedDepth {
+		return false
+	}
+	if v.Kind() == reflect.Interface || isBox(v.Type()) {
+		b, _ := openBox(v.Interface())
+		hasText := b.tag != nil && b.tag.hasText
+		return isUnexported && (hasText || printsUnexported(nil, reflect.ValueOf(b.value), true, depth+1))
+	}
+	if isUnexported && slices.ContainsFunc(printedMethods, v.Type().Implements) {
+		return v.Kind() != reflect.Pointer || !v.IsNil()
+	}
+	if !isUnexported && (t == nil || hasFormatMethod(t)) {
+		return false
+	}
+	var key, elem types.Type
+	var fields *types.Struct
+	if t != nil {
+		fields, _ = t.Underlying().(*types.Struct)
+		if m, ok := t.Underlying().(*types.Map); ok {
+			key = m.Key()
+		}
+		if u, ok := t.Underlying().(interface{ Elem() types.Type }); ok {
+			elem = u.Elem()
+		}
+	}
+	switch v.Kind() {
+	case reflect.Pointer:
+		return depth == 0 && printsUnexported(elem, v.Elem(), isUnexported, depth+1)
+	case reflect.Slice, reflect.Array:
+		for i := range v.Len() {
+			if printsUnexported(elem, v.Index(i), isUnexported, depth+1) {
+				return true
+			}
+		}
+	case reflect.Map:
+		for k, e := range v.Seq2() {
+			if printsUnexported(key, k, isUnexported, depth+1) || printsUnexported(elem, e, isUnexported, depth+1) {
+				return true
+			}
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			part, hidden := types.Type(nil), isUnexported
+			if fields != nil && i < fields.NumFields() {
+				part, hidden = fields.Field(i).Type(), hidden || !fields.Field(i).Exported()
+			}
+			if printsUnexported(part, v.Field(i), hidden, depth+1) {
+				return true
+			}
+		}
+	}
+	return false
+}
