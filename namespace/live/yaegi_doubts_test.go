@@ -135,6 +135,73 @@ func fill(text string, data any) { _ = template.Must(template.New("").Parse(text
 	}
 }
 
+func TestMissedMethodsAreReported(t *testing.T) {
+	const setup = `import ("bytes"; "encoding/json"; "fmt"; "io"; "math/rand"; "time")
+type W struct{}
+func (W) Write([]byte) (int, error) { return 1, nil }
+func (W) WriteString(string) (int, error) { return 2, nil }
+type Plain struct{ N int }
+func (*Plain) Write([]byte) (int, error) { return 1, nil }
+type Buffer struct{ bytes.Buffer }
+func (*Buffer) Write([]byte) (int, error) { return 7, nil }
+type Source struct{}
+func (Source) Int63() int64 { return 1 }
+func (Source) Seed(int64) {}
+func (Source) Uint64() uint64 { return 5 }
+type Zero struct{ N int }
+func (Zero) IsZero() bool { return true }
+type Omits struct{ Z Zero "json:\",omitzero\"" }
+type Row struct{ d time.Duration }
+type Loose struct{ v any; e error; D time.Duration }
+type Fault struct{ N int }
+func (*Fault) Error() string { return "e" }
+func (*Fault) String() string { return "s" }
+type Level int
+func (*Level) Scan(fmt.ScanState, rune) error { return nil }
+var stored, row = io.Writer(&Buffer{}), any(Row{1})`
+	first := newOn(t, "yaegi", LoadOptions{})
+	defer first.Close()
+	mustRun(t, first, setup)
+	var stderr bytes.Buffer
+	l := New(LoadOptions{Stderr: &stderr})
+	defer l.Close()
+	if err := l.Restore(first.Items()); err != nil {
+		t.Fatal(err)
+	}
+	for source, typ := range map[string]string{
+		`io.WriteString(W{}, "a")`:                      "W",
+		`io.WriteString(stored, "a")`:                   "*Buffer",
+		`f := io.WriteString; f(W{}, "a")`:              "Buffer",
+		`rand.New(Source{}).Uint64()`:                   "Source",
+		`json.Marshal(Omits{Zero{1}})`:                  "Omits",
+		`json.Marshal([]any{Omits{}})`:                  "Omits",
+		`fmt.Sprint(Row{1})`:                            "Row",
+		`fmt.Sprint(row)`:                               "Row",
+		`fmt.Sprint([]struct{ d time.Month }{{1}})`:     "[]struct { d time.Month }",
+		`fmt.Sprint(&Loose{v: time.Second})`:            "*Loose",
+		`fmt.Sprint(fmt.Stringer(&Fault{}))`:            "*Fault",
+		`fmt.Sprint(io.Writer(&Plain{}))`:               "*Plain",
+		`fmt.Sprintf("%#v", error(&Fault{}))`:           "*Fault",
+		`json.Marshal(error(&Fault{}))`:                 "*Fault",
+		`fmt.Sprintf("%s", Level(1))`:                   "Level",
+		`fmt.Sprintf("%s", any(Level(1)))`:              "Level",
+		`fmt.Sprintf("", Level(1))`:                     "Level",
+		`fmt.Sscan("1", any(new(Level)))`:               "Level",
+		`io.WriteString(&Plain{}, "a")`:                 "",
+		`fmt.Fprint(W{}, error(&Fault{}), Loose{v: 1})`: "",
+		`fmt.Sprintf("%d %x", Row{1}, []Level{1})`:      "",
+		`fmt.Sscan("1", new(Level))`:                    "",
+	} {
+		stderr.Reset()
+		mustRun(t, l, "func() { "+source+" }()")
+		got := stderr.String()
+		warns := strings.HasPrefix(got, "cell:1: warning: ") && strings.Contains(got, "the type "+typ+" ")
+		if (typ == "" && got != "") || (typ != "" && !warns) {
+			t.Errorf("%s: got %q, want the type %q", source, got, typ)
+		}
+	}
+}
+
 func TestKeysBeyondTheLimitAreReported(t *testing.T) {
 	h := newInterpreterHost(LoadOptions{})
 	h.table.beginRun()

@@ -19,6 +19,8 @@ func TestCallsPrintWhatCompiledGoPrints(t *testing.T) { checkPrinted(t, "testdat
 
 func TestTypesPrintWhatCompiledGoPrints(t *testing.T) { checkPrinted(t, "testdata/types.txt") }
 
+func TestLibraryPrintsWhatCompiledGoPrints(t *testing.T) { checkPrinted(t, "testdata/library.txt") }
+
 // checkPrinted runs the paragraphs of a file on each engine. The file describes its format.
 func checkPrinted(t *testing.T, path string) {
 	data, err := os.ReadFile(path)

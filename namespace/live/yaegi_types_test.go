@@ -2,6 +2,7 @@ package live
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	ns "farm/namespace"
@@ -10,12 +11,14 @@ import (
 func TestYaegiRefusesTypesByName(t *testing.T) {
 	for what, source := range map[string]string{
 		"this use of the type encoding/binary.bigEndian": `import "encoding/binary"
-			func f() bool { order := binary.BigEndian; p := &order; return &*p == p }`,
-		"generic code for the local type L": `import "slices"
-			func f() bool { type L int; return slices.Contains([]L{1}, 1) }`,
-		"scanning into this type": `import "fmt"; type N int; func (*N) Scan(fmt.ScanState, rune) error { return nil }
-			func f() N { var n N; fmt.Sscan("1", &n); return n }`,
-		"the embedded type int8, which hides another name": `func f() int { type int8 int; type S struct{ int8 }; return int(S{1}.int8) }`,
+			func f() bool { return new(binary.BigEndian) == nil }`,
+		"generic code for the local type L": `func id[T any](v T) T { return v }
+			func f() int { type L int; return int(id(L(1))) }`,
+		"the name int together with generic code for a local type": `import "slices"
+			func f() bool { type L struct{}; int := 0; return slices.Index([]L{{}}, L{}) == int }`,
+		"a struct with two fields such as n and Xn": `type S struct{ a, Xa int }; func f() int { return S{1, 2}.a }`,
+		"this use of a struct that refers to itself": `type N struct{ Edges map[*N]int }
+			func f() int { defer func() { recover() }(); n := &N{}; n.Edges = map[*N]int{n: 1}; return n.Edges[n] }`,
 	} {
 		l := newOn(t, ns.EngineYaegi, LoadOptions{})
 		_, err := run(t, l, source+"\nf()")
@@ -24,6 +27,40 @@ func TestYaegiRefusesTypesByName(t *testing.T) {
 		}
 		l.Close()
 	}
+}
+
+func TestFaultOfYaegiIsRefusedWithAdvice(t *testing.T) {
+	const setup = `import "io"; type W struct{}; func (W) Write([]byte) (int, error) { return 1, nil }
+		type I interface{ Write([]byte) (int, error) }; func write() { var i I = W{}; _, _ = io.WriteString(i, "a") }`
+	for _, source := range []string{
+		"_ = 1\nwrite()",
+		"_ = 1\nfunc() { defer func() { recover() }(); write() }()",
+		"_ = 1\nfunc() { type D = int; _ = []D{1} }()",
+	} {
+		l := newOn(t, ns.EngineYaegi, LoadOptions{})
+		mustRun(t, l, setup)
+		_, err := run(t, l, source)
+		if e, ok := errors.AsType[*ns.NotAllowedError](err); !ok || !e.Internal || !strings.HasSuffix(e.Why, "--engine vm") {
+			t.Errorf("%s: got %v, want a refusal with advice", source, err)
+		}
+		l.Close()
+	}
+}
+
+// TestFaultOfYaegiHarmsNoOtherNamespace matters because yaegi changes run-time types, which the process shares.
+func TestFaultOfYaegiHarmsNoOtherNamespace(t *testing.T) {
+	const list, use = "type A struct{ Next *A }\n", "A{&A{}}.Next.Next == nil"
+	first, second, third := newOn(t, "yaegi", LoadOptions{}), newOn(t, "yaegi", LoadOptions{}), newOn(t, "yaegi", LoadOptions{})
+	defer first.Close()
+	defer second.Close()
+	defer third.Close()
+	wantJSON(t, first, list+use, "true")
+	result, err := run(t, second, list+"type B struct{ F func(*B, A) }\nfunc f() bool { a := A{&A{}}; _ = B{}; return a.Next != nil && "+use+" }\nf()")
+	if _, refused := errors.AsType[*ns.NotAllowedError](err); !refused && (err != nil || string(result.JSON) != "true") {
+		t.Errorf("got %v, want true or a refusal", err)
+	}
+	wantJSON(t, first, use, "true")
+	wantJSON(t, third, list+use, "true")
 }
 
 // TestLastCellRunsAfterARestore runs all cells but the last, and then the last one in a new engine.

@@ -34,7 +34,7 @@ func (l *lowerer) writeStruct(n *ast.TypeSpec) {
 	for isNamed && l.definedFrom[origin] != nil {
 		origin = l.definedFrom[origin]
 	}
-	if _, isStruct := origin.(*types.Struct); isStruct && l.hasSource(origin) && !containsRecursion(origin, nil) {
+	if _, isStruct := origin.(*types.Struct); isStruct && l.hasSource(origin) && !containsRecursion(origin) {
 		l.usesHelpers = true // a later cell can change the fields
 		n.Type = gosrc.MustParseExpr(l.typeSource(origin), n.Type.Pos())
 	}

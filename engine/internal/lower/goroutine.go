@@ -121,7 +121,7 @@ func (s *stmtLowerer) deferEvaluated(x *ast.DeferStmt, recoversInVain bool) (pre
 	case othersWait: // a literal around the call would keep it from recovering, so the host counts skipped calls
 		pre = append(pre, &ast.ExprStmt{X: hostCall("ExpectDeferred")}, &ast.DeferStmt{Defer: x.Pos(), Call: hostCall("RanDeferred")})
 	}
-	if !ok || s.loopDepth == 0 {
+	if !ok || !s.mayRepeat() {
 		return append(pre, x)
 	}
 	// Yaegi also creates a deferred function literal only when it calls it, so the literal would

@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
+	"slices"
 
 	"farm/engine/internal/gosrc"
 )
@@ -86,8 +87,7 @@ func (s *stmtLowerer) returnStmt(x *ast.ReturnStmt) []ast.Stmt {
 		return append(pre, x)
 	}
 	targets := resultTypes(s.sig)
-	// The called function would write to the results, where a deferred call sees them after a panic.
-	sharesResults := s.hasDeferred && len(x.Results) == 1 && s.isFuncCall(x.Results[0])
+	sharesResults := s.showsResults() && len(x.Results) == 1 && s.isFuncCall(x.Results[0])
 	if sharesResults || s.convertsResults(x, targets) {
 		return s.separateResults(x)
 	}
@@ -125,13 +125,20 @@ func (s *stmtLowerer) returnStmt(x *ast.ReturnStmt) []ast.Stmt {
 	return append(pre, x)
 }
 
+// showsResults reports whether other code can see the results before the function has returned: through a closure or a
+// pointer, or after a recovered panic. In yaegi, the call in a return statement uses them for its own results.
+func (s *stmtLowerer) showsResults() bool {
+	isCaptured := func(v *types.Var) bool { return s.captured[v] }
+	return s.hasDeferred || (s.sig != nil && slices.ContainsFunc(slices.Collect(s.sig.Results().Variables()), isCaptured))
+}
+
 // isStoredWrongly reports whether one of several results must not be computed in its place, as yaegi does with calls and
 // operations. A deferred call could see it there after a panic in a later result, and an operation takes its place for an
 // interface if the first result is one.
 func (s *stmtLowerer) isStoredWrongly(x ast.Expr) bool {
 	switch ast.Unparen(x).(type) {
 	case *ast.BinaryExpr, *ast.UnaryExpr, *ast.CallExpr:
-		return s.hasDeferred || s.l.isCellInterface(s.sig.Results().At(0).Type())
+		return s.showsResults() || s.l.isCellInterface(s.sig.Results().At(0).Type())
 	}
 	return false
 }
