@@ -67,7 +67,7 @@ var places = []place{
 	{pkg: "replica/internal/service", uses: append(nodePart("store", "peers", "security", "folder", "copies", "values", "watch", "dispatch", "route"), "namespace")},
 	{pkg: "replica/...", uses: shared("replica/...", "fsm", "scheduler", "worker", "namespace"), tests: []string{"tasks", "internal/agent/...", "internal/leaderstream/..."}},
 	{pkg: "engine/internal/gosrc"},
-	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo"}},
+	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo", "engine/typeinfo/packages"}},
 	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/sys/watchdog"}, tests: []string{"namespace", "namespace/live", "internal/sys/gcpace"}},
 	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/taskopts", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/work/argv", "internal/text/plainjson", "internal/text/directjson", "internal/program/userpackage", "internal/work/checkpoint", "internal/work/subtask", "internal/sys/watchdog"}},
 	{pkg: "worker/internal/comparison", tests: []string{"localfarm"}},
