@@ -135,7 +135,7 @@ func (y *yaegiEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, 
 	returned()
 	unfinished := err != nil && run.Err() != nil
 	if e, ok := errors.AsType[*yaegi.CellPanicError](err); ok {
-		h.notePanic(e.Value)
+		h.noteUncaught(e.Value)
 	}
 	code, exited := h.exitCode()
 	switch panicked := h.goroutinePanic(); {

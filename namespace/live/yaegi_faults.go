@@ -32,7 +32,20 @@ func faultRefusal(text string) *ns.NotAllowedError {
 
 // typeMismatch matches the panics of package reflect about types, which checked code cannot cause.
 var typeMismatch = regexp.MustCompile(`^reflect\b.*(not assignable to|cannot be converted to|Call(Slice)? (using|with too)|cannot use .* as type|` +
-	`created by MakeFunc|StructOf|Field index out of range|unaddressable value|unexported field| != )`)
+	`created by MakeFunc|StructOf|Field index out of range|using unaddressable value|unexported field| != )`)
+
+// noteUncaught is notePanic for a panic that ends the run. It takes each unknown panic of package reflect for a fault. A cell
+// may recover from those, because some of them stand for a nil pointer.
+func (h *interpreterHost) noteUncaught(v any) {
+	h.notePanic(v)
+	if text, ok := goPanicValue(v).(string); ok && isPanicOfReflect(text) {
+		h.noteFirst(faultRefusal(text))
+	}
+}
+
+func isPanicOfReflect(text string) bool {
+	return strings.HasPrefix(text, "reflect: ") || strings.HasPrefix(text, "reflect.")
+}
 
 // faultText returns the text of a panic value if it is a fault of yaegi, and not a panic that Go has too.
 func faultText(v any) (text string, ok bool) {
@@ -42,7 +55,8 @@ func faultText(v any) (text string, ok bool) {
 			return faultText(x.Interface())
 		}
 	case string:
-		return x, typeMismatch.MatchString(x)
+		_, isPanicOfGo := runtimeErrorFor(x).(runtime.Error)
+		return x, !isPanicOfGo && typeMismatch.MatchString(x)
 	case *reflect.ValueError: // a nil pointer gives an invalid value, and sort.Slice reports an operand that is no slice
 		return x.Error(), x.Kind != reflect.Invalid && strings.HasPrefix(x.Method, "reflect.Value.") && x.Method != "reflect.Value.Len"
 	case *runtime.TypeAssertionError:

@@ -165,7 +165,7 @@ func goPanicValue(v any) any {
 // runtimeErrorFor returns the run-time error that matches a panic text of package reflect,
 // or the text itself if none matches.
 func runtimeErrorFor(text string) any {
-	if !strings.HasPrefix(text, "reflect: ") && !strings.HasPrefix(text, "reflect.") {
+	if !isPanicOfReflect(text) {
 		return text
 	}
 	for _, t := range []struct{ has, is string }{
@@ -177,6 +177,9 @@ func runtimeErrorFor(text string) any {
 		{"MakeChan: negative buffer size", "makechan: size out of range"},
 		{"slice overflow", "growslice: len out of range"},
 		{"cannot convert slice with length", strings.TrimPrefix(text, "reflect: ")},
+		{"Call using zero Value argument", string(errNilPointer)},
+		{"returned zero Value", string(errNilPointer)},
+		{"call of nil function", string(errNilPointer)},
 		{"MakeSlice: len > cap", "makeslice: cap out of range"},
 	} {
 		if strings.Contains(text, t.has) {
@@ -363,7 +366,7 @@ func (h *interpreterHost) goFunc(f func()) {
 // goroutineEnded must be deferred in each goroutine.
 func (h *interpreterHost) goroutineEnded() {
 	r := recover()
-	h.notePanic(r)
+	h.noteUncaught(r)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if r != nil {
