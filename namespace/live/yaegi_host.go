@@ -179,6 +179,7 @@ func runtimeErrorFor(text string) any {
 		{"cannot convert slice with length", strings.TrimPrefix(text, "reflect: ")},
 		{"Call using zero Value argument", string(errNilPointer)},
 		{"returned zero Value", string(errNilPointer)},
+		{"Method on nil interface value", string(errNilPointer)},
 		{"call of nil function", string(errNilPointer)},
 		{"MakeSlice: len > cap", "makeslice: cap out of range"},
 	} {
