@@ -32,6 +32,7 @@ var textExceptions = map[string]string{
 	"engine/vm.check":                        "go/types",
 	"engine/vm/rtype.errorsHold":             "it checks that the runtime prints the vm's errors like its own",
 	"internal/program/gobuild.diagnose":      "the linker",
+	"namespace/live.faultText":               "the runtime, for the types of yaegi",
 	"namespace/live.goPanicValue":            "yaegi and reflect",
 	"namespace/live.notePanic":               "the runtime, for the types of yaegi",
 	"namespace/live.runError":                "yaegi",
