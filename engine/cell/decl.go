@@ -117,7 +117,11 @@ func receiverName(fd *ast.FuncDecl) string {
 	if len(fd.Recv.List) == 0 {
 		return "?"
 	}
-	t := fd.Recv.List[0].Type
+	return baseName(fd.Recv.List[0].Type)
+}
+
+// baseName returns the name in a type of the form T, *T or T[P], and "?" for other types.
+func baseName(t ast.Expr) string {
 	for {
 		switch x := t.(type) {
 		case *ast.StarExpr:

@@ -79,11 +79,13 @@ func (c *Compiler) newEnv(imports map[string]string, decls []*Decl, vars map[str
 		for _, n := range d.names {
 			e.byName[n] = d
 		}
+		parts = append(parts, d.Key, d.Source)
+	}
+	for _, d := range decls {
 		if d.Kind == KindMethod {
-			t, _, _ := strings.Cut(d.Key, ".")
+			t := e.receiverType(d)
 			e.methods[t] = append(e.methods[t], d)
 		}
-		parts = append(parts, d.Key, d.Source)
 	}
 	parts = append(parts, "")
 	for _, n := range slices.Sorted(maps.Keys(vars)) {
@@ -91,6 +93,33 @@ func (c *Compiler) newEnv(imports map[string]string, decls []*Decl, vars map[str
 	}
 	e.hash = gosrc.HashOf(parts...)
 	return e
+}
+
+// receiverType returns the name of the type that has a method. The receiver may name it through aliases.
+func (e *Env) receiverType(method *Decl) string {
+	name, _, _ := strings.Cut(method.Key, ".")
+	for range len(e.byName) { // a longer chain is a cycle, which the type checker reports
+		next := e.aliasedName(name)
+		if next == "" {
+			break
+		}
+		name = next
+	}
+	return name
+}
+
+// aliasedName returns T if name is an alias of a declared type T or of *T, and otherwise "".
+func (e *Env) aliasedName(name string) string {
+	d := e.Find(name)
+	if d == nil || d.Kind != KindType {
+		return ""
+	}
+	for _, s := range d.node.(*ast.GenDecl).Specs {
+		if s := s.(*ast.TypeSpec); s.Name.Name == name && s.Assign.IsValid() && e.Find(baseName(s.Type)) != nil {
+			return baseName(s.Type)
+		}
+	}
+	return ""
 }
 
 // Hash returns the hash of the content.

@@ -19,8 +19,7 @@ func (cc *checkedCell) retypedVars() (vars []string, typeChanges map[string]stri
 	typeChanges = map[string]string{}
 	for _, d := range cc.added {
 		if old := cc.before.Find(d.Key); d.Kind == KindMethod && old != nil && old.signature() != d.signature() {
-			t, _, _ := strings.Cut(d.Key, ".")
-			typeChanges[t] = cc.c.positionText(d.node.Pos())
+			typeChanges[cc.after.receiverType(d)] = cc.c.positionText(d.node.Pos())
 		}
 		for _, n := range d.names {
 			if old := cc.before.Find(n); d.Kind == KindType && old != nil && old.Kind == KindType {

@@ -78,6 +78,7 @@ type pendingJump struct {
 // function.
 func compileFunc(c *funcCode) {
 	c.machine.types.recordLocalTypes(c.fn)
+	orderOperands(c.fn)
 	c.paramSize, c.argSize, c.recvShape, c.resultSize = regs{}, regs{}, nil, regs{}
 	frame := regs{}
 	p := newPlan(c.fn)
@@ -129,6 +130,7 @@ func (f *funcCompiler) compileBlocks() {
 	f.assignSignature()
 	f.code.isWrapper = strings.Contains(f.fn.Synthetic, "wrapper") || strings.Contains(f.fn.Synthetic, "thunk")
 	skip := unevaluatedInstrs(f.fn)
+	receivers := dereferencedReceivers(f.fn)
 	for _, b := range f.order.blocks {
 		f.block = b
 		f.blockStarts[b.Index], f.barrier = len(f.code.instrs), len(f.code.instrs)
@@ -138,6 +140,9 @@ func (f *funcCompiler) compileBlocks() {
 			}
 			f.setPosition(b, in)
 			f.tempUsed = regs{}
+			if p := receivers[in]; p != nil {
+				f.emitNilCheck(f.operand(p).ptr)
+			}
 			f.compileInstr(in)
 		}
 	}
@@ -346,7 +351,7 @@ func (f *funcCompiler) operand(v ssa.Value) regs {
 		f.emitConstant(r, v)
 		return r
 	}
-	key := constKeyOf(v)
+	key := f.constKeyOf(v)
 	if r, ok := f.constRegs[key]; ok {
 		return r
 	}
@@ -368,7 +373,9 @@ func (f *funcCompiler) aliasedOperand(v ssa.Value) regs {
 	case *ssa.Extract:
 		return f.tupleElement(x)
 	case *ssa.ChangeType:
-		return f.operand(x.X)
+		if !changesItab(x) {
+			return f.operand(x.X)
+		}
 	case *ssa.Convert:
 		if f.fused[x] {
 			return f.operand(x.X)
@@ -406,17 +413,21 @@ func (f *funcCompiler) fieldInRegisters(x *ssa.Field) (regs, bool) {
 }
 
 // constKey identifies a constant by its type and value.
-type constKey string
+type constKey struct {
+	typ   *vmType
+	value string
+}
 
-func constKeyOf(v ssa.Value) any {
+func (f *funcCompiler) constKeyOf(v ssa.Value) any {
 	c, ok := v.(*ssa.Const)
 	if !ok {
 		return v
 	}
-	if c.Value == nil {
-		return constKey("nil " + c.Type().String())
+	key := constKey{typ: f.machine.typeOf(c.Type())}
+	if c.Value != nil {
+		key.value = c.Value.ExactString()
 	}
-	return constKey(c.Type().String() + " " + c.Value.ExactString())
+	return key
 }
 
 // copyInto copies v to the registers dst, which no other value may use.
@@ -588,6 +599,11 @@ var storeOps = map[scalarKind]op{
 // isNumber reports whether the scalar occupies one number register and nothing else.
 func (k scalarKind) isNumber() bool { return k < scalarPtr }
 
+// emitNilCheck emits an instruction that panics if a pointer register is nil.
+func (f *funcCompiler) emitNilCheck(at int32) {
+	f.emit(instr{op: opFieldAddr, a: f.temporary(regs{1, 0}).ptr * 8, b: at * 8})
+}
+
 // emitLoad emits the load of a value of type t from the address in pointer register base, plus off
 // bytes.
 func (f *funcCompiler) emitLoad(dst regs, base, off int32, t *vmType) {
@@ -596,7 +612,7 @@ func (f *funcCompiler) emitLoad(dst regs, base, off int32, t *vmType) {
 		return
 	}
 	if len(t.scalars) == 0 {
-		f.emit(instr{op: opFieldAddr, a: f.temporary(regs{1, 0}).ptr * 8, b: base * 8})
+		f.emitNilCheck(base)
 	}
 	for _, x := range t.scalars {
 		at := dst.plus(x.regs)
@@ -615,7 +631,7 @@ func (f *funcCompiler) emitStore(base, off int32, src regs, t *vmType) {
 		return
 	}
 	if len(t.scalars) == 0 {
-		f.emit(instr{op: opFieldAddr, a: f.temporary(regs{1, 0}).ptr * 8, b: base * 8})
+		f.emitNilCheck(base)
 	}
 	for _, x := range t.scalars {
 		at := src.plus(x.regs)

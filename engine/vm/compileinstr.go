@@ -32,6 +32,8 @@ func (f *funcCompiler) compileInstr(in ssa.Instruction) {
 		f.emit(instr{op: opRunDefers})
 	case *ssa.ChangeInterface:
 		f.compileChangeInterface(f.resultOf(x), f.operand(x.X), f.machine.typeOf(x.X.Type()), f.machine.typeOf(x.Type()))
+	case *ssa.ChangeType: // see changesItab
+		f.compileChangeInterface(f.resultOf(x), f.operand(x.X), f.machine.typeOf(x.X.Type()), f.machine.typeOf(x.Type()))
 	case *ssa.Convert:
 		f.compileConvert(f.resultOf(x), x.X, x.Type())
 	case *ssa.MultiConvert:

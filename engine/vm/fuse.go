@@ -3,6 +3,7 @@ package vm
 import (
 	"go/token"
 	"go/types"
+	"slices"
 
 	"golang.org/x/tools/go/ssa"
 )
@@ -13,7 +14,7 @@ func (f *funcCompiler) markFused(b *ssa.BasicBlock) {
 	for i, in := range b.Instrs {
 		switch x := in.(type) {
 		case *ssa.FieldAddr:
-			if f.canFoldAddress(x) {
+			if f.canFoldAddress(x) && canDelayNilCheck(x, b.Instrs[i+1:]) {
 				f.fused[x] = true
 			}
 		case *ssa.IndexAddr:
@@ -36,7 +37,9 @@ func (f *funcCompiler) markFused(b *ssa.BasicBlock) {
 					f.fused[p] = true
 				}
 			}
-		case *ssa.Extract, *ssa.ChangeType, *ssa.DebugRef, *ssa.Phi:
+		case *ssa.ChangeType:
+			f.fused[in] = !changesItab(x)
+		case *ssa.Extract, *ssa.DebugRef, *ssa.Phi:
 			f.fused[in] = true
 		case *ssa.Convert:
 			if keepsRegister(x.X.Type(), x.Type()) {
@@ -95,6 +98,23 @@ func (f *funcCompiler) canFoldAddress(x *ssa.FieldAddr) bool {
 		}
 	}
 	return true
+}
+
+// canDelayNilCheck reports whether the first use of a field's address can check the pointer instead of x, because nothing happens
+// in between. rest has the instructions after x.
+func canDelayNilCheck(x *ssa.FieldAddr, rest []ssa.Instruction) bool {
+	switch x.X.(type) {
+	case *ssa.Alloc, *ssa.Global, *ssa.FieldAddr, *ssa.IndexAddr:
+		return true // the pointer is never nil
+	}
+	for _, in := range rest {
+		switch in.(type) {
+		case *ssa.MakeInterface, *ssa.ChangeInterface, *ssa.ChangeType:
+		default:
+			return slices.Contains(*x.Referrers(), in)
+		}
+	}
+	return false
 }
 
 // addressOf returns an address as a pointer register and an offset.

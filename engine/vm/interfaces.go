@@ -61,6 +61,13 @@ func (f *funcCompiler) boxedConst(c *ssa.Const, t *vmType) rtype.Pointer {
 	return box
 }
 
+// changesItab reports whether x converts between two interface types with the same methods. Each type has itabs of its own, and
+// the runtime compares them by their addresses in map keys, arrays and structs.
+func changesItab(x *ssa.ChangeType) bool {
+	i, ok := x.Type().Underlying().(*types.Interface)
+	return ok && i.NumMethods() > 0
+}
+
 // compileChangeInterface emits a conversion between interface types that cannot fail.
 func (f *funcCompiler) compileChangeInterface(dst, v regs, from, to *vmType) {
 	if from.hasMethods() && !to.hasMethods() {

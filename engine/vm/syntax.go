@@ -68,6 +68,72 @@ func rangeOperand(syntax ast.Node, pos token.Pos) (x ast.Expr) {
 	return x
 }
 
+// dereferencedReceivers returns the calls and method values of the form (*p).M whose receiver is p, each with that pointer. Go
+// panics if it is nil, but package ssa treats the expression as p.M.
+func dereferencedReceivers(fn *ssa.Function) map[ssa.Instruction]ssa.Value {
+	if fn.Syntax() == nil {
+		return nil
+	}
+	selectors := map[token.Pos]*ast.SelectorExpr{} // by the position of the call or method value
+	add := func(pos token.Pos, x ast.Expr) {
+		if s, ok := ast.Unparen(x).(*ast.SelectorExpr); ok {
+			if _, ok := ast.Unparen(s.X).(*ast.StarExpr); ok {
+				selectors[pos] = s
+			}
+		}
+	}
+	ast.Inspect(fn.Syntax(), func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.CallExpr:
+			add(n.Lparen, n.Fun)
+		case *ast.SelectorExpr:
+			add(n.Sel.Pos(), n)
+		}
+		return true
+	})
+	out := map[ssa.Instruction]ssa.Value{}
+	for _, b := range fn.Blocks {
+		for _, in := range b.Instrs {
+			pos, recv := receiverOf(in)
+			if s := selectors[pos]; s != nil && recv != nil && isOperandOfStar(recv, s) {
+				out[in] = recv
+			}
+		}
+	}
+	return out
+}
+
+// receiverOf returns the position and the receiver of a call of a declared method, or of a method value. For other instructions
+// the receiver is nil or the position is invalid.
+func receiverOf(in ssa.Instruction) (token.Pos, ssa.Value) {
+	switch x := in.(type) {
+	case ssa.CallInstruction:
+		if fn, ok := x.Common().Value.(*ssa.Function); ok && fn.Signature.Recv() != nil {
+			return x.Common().Pos(), x.Common().Args[0]
+		}
+	case *ssa.MakeClosure:
+		if len(x.Bindings) == 1 {
+			return x.Pos(), x.Bindings[0]
+		}
+	}
+	return token.NoPos, nil
+}
+
+// isOperandOfStar reports whether the receiver of s, which has the form (*p).M, is p. It can also be a value that is loaded from
+// *p, or from an embedded field.
+func isOperandOfStar(recv ssa.Value, s *ast.SelectorExpr) bool {
+	if _, ok := recv.Type().Underlying().(*types.Pointer); !ok {
+		return false
+	}
+	switch x := recv.(type) {
+	case *ssa.UnOp:
+		return x.Pos().IsValid() && x.Pos() != ast.Unparen(s.X).Pos()
+	case *ssa.Field:
+		return x.Pos() != s.Pos()
+	}
+	return true
+}
+
 // hasEffects reports whether evaluating an expression may do more than compute a value.
 func hasEffects(x ast.Expr) (found bool) {
 	ast.Inspect(x, func(n ast.Node) bool {
