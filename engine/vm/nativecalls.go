@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"runtime"
 	"strings"
+	"text/template/parse"
 
 	"golang.org/x/tools/go/ssa"
 
@@ -45,12 +46,13 @@ func (m *Machine) bindNative(c *funcCode) nativeFunc {
 	return m.nativeCaller(v, fn.Signature, nil)
 }
 
-// reflectMethods has the methods of package reflect that read the Value of a json.UnsupportedValueError. Cells cannot
-// import that package, so the VM builds types with the same layout, which have no native methods.
-var reflectMethods = map[string]any{
+// foreignMethods has the methods that read the Value of a json.UnsupportedValueError and the Root of a template. Cells cannot
+// import their packages, so the VM builds types with the same layout, which have no native methods.
+var foreignMethods = map[string]any{
 	"(reflect.Value).Float": reflect.Value.Float, "(reflect.Value).Interface": reflect.Value.Interface,
 	"(reflect.Value).IsValid": reflect.Value.IsValid, "(reflect.Value).Kind": reflect.Value.Kind,
 	"(reflect.Value).Type": reflect.Value.Type, "(reflect.Kind).String": reflect.Kind.String,
+	"(reflect.Value).String": reflect.Value.String, "(*text/template/parse.ListNode).String": (*parse.ListNode).String,
 }
 
 // nativeFuncValue returns the native function for a function without a body; a method has its
@@ -61,11 +63,15 @@ func (m *Machine) nativeFuncValue(fn *ssa.Function) reflect.Value {
 	if obj == nil || obj.Pkg() == nil || fn.Origin() != nil || refusedFuncs[obj.FullName()] != "" || intrinsics[obj.FullName()] != nil {
 		return reflect.Value{}
 	}
-	if method, ok := reflectMethods[obj.FullName()]; ok {
+	if method, ok := foreignMethods[obj.FullName()]; ok {
 		return reflect.ValueOf(method)
 	}
 	if r := fn.Signature.Recv(); r != nil {
-		x, _ := m.typeOf(r.Type()).reflectType.MethodByName(obj.Name())
+		t := m.typeOf(r.Type())
+		if _, built := m.types.methodSets.Load(t.runtimeType); built {
+			return reflect.Value{} // the type is from a package that cells cannot import, and its methods would call themselves
+		}
+		x, _ := t.reflectType.MethodByName(obj.Name())
 		return x.Func
 	}
 	return m.symbols.Func(obj.Pkg().Path(), obj.Name())

@@ -198,6 +198,20 @@ func TestPanicIsTheError(t *testing.T) {
 	}
 }
 
+// The type of Root is from a package that programs cannot import.
+func TestMissingMethodIsNamed(t *testing.T) {
+	var out output
+	src := "package main\nimport (`fmt`; `text/template`)\n" +
+		"func main() { r := template.Must(template.New(`a`).Parse(`x{{.}}`)).Root; fmt.Print(r); r.Copy() }"
+	err := run(t.Context(), t, src, vm.MachineLimits{}, &out)
+	if out.String() != "x{{.}}" {
+		t.Errorf("printed %q", out.String())
+	}
+	if err == nil || !strings.Contains(err.Error(), "does not offer the function or method (*text/template/parse.ListNode).Copy") {
+		t.Errorf("error is %v", err)
+	}
+}
+
 func TestLimitsAreErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		src string
