@@ -173,7 +173,8 @@ func canWait(in ssa.Instruction) bool {
 	case *ssa.FieldAddr, *ssa.IndexAddr, *ssa.Field, *ssa.Index, *ssa.Lookup, *ssa.BinOp, *ssa.ChangeType, *ssa.ChangeInterface, *ssa.MakeInterface:
 		return !isCopiedEarly(x.(ssa.Value))
 	case *ssa.UnOp:
-		return x.Op != token.ARROW && !isCopiedEarly(x)
+		isNilCheck := len(*x.Referrers()) == 0 // of &*p
+		return x.Op != token.ARROW && !isNilCheck && !isCopiedEarly(x)
 	case *ssa.Convert:
 		_, toSlice := x.Type().Underlying().(*types.Slice)
 		return !toSlice && !isCopiedEarly(x)
