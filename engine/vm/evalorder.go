@@ -15,34 +15,41 @@ import (
 // The language fixes only the order of calls and receive operations. Package ssa reads each variable where it appears, but the
 // Go compiler first makes the calls. Programs rely on that, as in "return v, json.Unmarshal(b, &v)".
 
-// statements maps the positions of expressions to the simple statement that evaluates them. A condition or another expression in
-// a compound statement counts as a statement of its own. The value is nil if several statements have the position.
-type statements map[token.Pos]ast.Node
+// statements has the syntax of a function by the positions that package ssa gives to its instructions.
+type statements struct {
+	// at has the simple statement that evaluates an expression. A condition or another expression in a compound statement counts
+	// as a statement of its own. The value is nil if several statements have the position.
+	at      map[token.Pos]ast.Node
+	indexes map[token.Pos]*ast.IndexExpr
+}
 
 // statementsOf returns the statements of a function, without those of its function literals.
 func statementsOf(syntax ast.Node) statements {
-	s := statements{}
+	s := statements{at: map[token.Pos]ast.Node{}, indexes: map[token.Pos]*ast.IndexExpr{}}
+	var selectedSend *ast.SendStmt // a select statement evaluates the channel completely before the value
 	ast.Inspect(syntax, func(n ast.Node) bool {
-		switch n.(type) {
+		switch x := n.(type) {
+		case *ast.CommClause:
+			selectedSend, _ = x.Comm.(*ast.SendStmt)
 		case *ast.AssignStmt, *ast.ReturnStmt, *ast.SendStmt, *ast.ValueSpec, ast.Expr:
-			if n != syntax {
+			if n != syntax && n != selectedSend {
 				s.add(n)
 				return false
 			}
 		}
 		return true
 	})
-	delete(s, token.NoPos)
+	delete(s.at, token.NoPos)
 	return s
 }
 
 // add records the positions that package ssa can give to the instructions of a statement.
 func (s statements) add(statement ast.Node) {
 	record := func(pos token.Pos) {
-		if other, ok := s[pos]; ok && other != statement {
-			s[pos] = nil
+		if other, ok := s.at[pos]; ok && other != statement {
+			s.at[pos] = nil
 		} else {
-			s[pos] = statement
+			s.at[pos] = statement
 		}
 	}
 	ast.Inspect(statement, func(n ast.Node) bool {
@@ -55,6 +62,7 @@ func (s statements) add(statement ast.Node) {
 			record(n.Lparen)
 		case *ast.IndexExpr:
 			record(n.Lbrack)
+			s.indexes[n.Lbrack] = n
 		case *ast.CompositeLit:
 			record(n.Lbrace)
 		}
@@ -73,16 +81,16 @@ func orderOperands(fn *ssa.Function) {
 		var current ast.Node
 		first, end := 0, 0 // the instructions of the current statement, up to its last call
 		for i, in := range b.Instrs {
-			statement := s[in.Pos()]
-			if _, phi := in.(*ssa.Phi); phi || statement == nil {
+			statement := s.at[ownPos(in)]
+			if statement == nil {
 				continue
 			}
 			if statement != current {
 				delayReads(b.Instrs[first:end])
 				current, first, end = statement, i, i
 			}
-			if x, ok := in.(*ssa.Index); ok && end > first {
-				indexLast(b.Instrs[first:i], x, closingBracket(statement, x.Pos()))
+			if x, ok := in.(*ssa.Index); ok && end > first && s.indexes[x.Pos()] != nil {
+				indexLast(b.Instrs[first:i], x, s.indexes[x.Pos()])
 				end = i
 			}
 			if mayChangeVariables(in) {
@@ -105,22 +113,34 @@ func mayChangeVariables(in ssa.Instruction) bool {
 	return false
 }
 
-// closingBracket returns the end of the index that begins at lbrack.
-func closingBracket(statement ast.Node, lbrack token.Pos) token.Pos {
-	for n := range ast.Preorder(statement) {
-		if x, ok := n.(*ast.IndexExpr); ok && x.Lbrack == lbrack {
-			return x.Rbrack
-		}
+// ownPos returns the position of an instruction, if it is in the expression that the instruction belongs to. A phi or the store of
+// a variadic argument can have the position of a declaration.
+func ownPos(in ssa.Instruction) token.Pos {
+	switch in.(type) {
+	case *ssa.Phi, *ssa.Store:
+		return token.NoPos
 	}
-	return token.NoPos
+	return in.Pos()
 }
 
 // indexLast moves the evaluation of a string or array before that of its index. For f()[g()], package ssa calls g first.
-// list has the instructions of the statement before x.
-func indexLast(list []ssa.Instruction, x *ssa.Index, rbrack token.Pos) {
+// list has the instructions of the statement before x, and only those of the expression e are visited.
+func indexLast(list []ssa.Instruction, x *ssa.Index, e *ast.IndexExpr) {
 	index, _ := x.Index.(ssa.Instruction)
-	first := slices.IndexFunc(list, func(in ssa.Instruction) bool { return x.Pos() < in.Pos() && in.Pos() < rbrack })
-	last := slices.Index(list, index)
+	first, last := -1, -1 // the instructions of the index
+	start := e.Pos()
+	for i, in := range slices.Backward(list) {
+		pos := ownPos(in)
+		if pos.IsValid() && (pos < start || pos > e.Rbrack) {
+			break
+		}
+		if in == index {
+			last = i
+		}
+		if pos > e.Lbrack {
+			first = i
+		}
+	}
 	if first >= 0 && first <= last {
 		copy(list[first:], slices.Concat(list[last+1:], list[first:last+1]))
 	}
@@ -170,8 +190,10 @@ func literalAt(addr ssa.Value) ssa.Instruction {
 // canWait reports whether compiled Go executes an instruction after the calls that do not need its result.
 func canWait(in ssa.Instruction) bool {
 	switch x := in.(type) {
-	case *ssa.FieldAddr, *ssa.IndexAddr, *ssa.Field, *ssa.Index, *ssa.Lookup, *ssa.BinOp, *ssa.ChangeType, *ssa.ChangeInterface, *ssa.MakeInterface:
+	case *ssa.FieldAddr, *ssa.IndexAddr, *ssa.Field, *ssa.Index, *ssa.BinOp, *ssa.ChangeType, *ssa.ChangeInterface, *ssa.MakeInterface:
 		return !isCopiedEarly(x.(ssa.Value))
+	case *ssa.Lookup:
+		return !isStringOfBytes(x.Index) && !isCopiedEarly(x)
 	case *ssa.UnOp:
 		isNilCheck := len(*x.Referrers()) == 0 // of &*p
 		return x.Op != token.ARROW && !isNilCheck && !isCopiedEarly(x)
@@ -194,17 +216,14 @@ func isCopiedEarly(v ssa.Value) bool {
 			return false
 		}
 	}
-	if isPassedByValue(v.Type()) {
-		return false
-	}
 	return slices.ContainsFunc(*v.Referrers(), func(user ssa.Instruction) bool {
 		switch user := user.(type) {
 		case *ssa.MakeInterface:
-			return true
+			return !isPassedByValue(v.Type())
 		case *ssa.Lookup:
-			return user.Index == v
+			return user.Index == v && !isKeyByValue(v.Type())
 		case *ssa.MapUpdate:
-			return user.Key == v
+			return user.Key == v && !isKeyByValue(v.Type())
 		}
 		return false
 	})
@@ -223,4 +242,26 @@ func isPassedByValue(t types.Type) bool {
 		return u.Len() == 1 && isPassedByValue(u.Elem())
 	}
 	return false
+}
+
+// isKeyByValue reports whether the runtime looks up a key of type t without its address.
+func isKeyByValue(t types.Type) bool {
+	switch u := t.Underlying().(type) {
+	case *types.Basic:
+		isSmall := slices.Contains([]types.BasicKind{types.Int8, types.Uint8, types.Int16, types.Uint16}, u.Kind())
+		return u.Info()&(types.IsInteger|types.IsString) != 0 && !isSmall
+	case *types.Pointer, *types.Chan:
+		return true
+	case *types.Struct:
+		return u.NumFields() == 1 && isKeyByValue(u.Field(0).Type())
+	case *types.Array:
+		return u.Len() == 1 && isKeyByValue(u.Elem())
+	}
+	return false
+}
+
+// isStringOfBytes reports whether v is string(b). Compiled Go does not copy b for m[string(b)], so it reads the map at once.
+func isStringOfBytes(v ssa.Value) bool {
+	c, ok := v.(*ssa.Convert)
+	return ok && types.Identical(c.X.Type().Underlying(), types.NewSlice(types.Typ[types.Byte]))
 }
