@@ -77,7 +77,7 @@ func dereferencedReceivers(fn *ssa.Function) map[ssa.Instruction]ssa.Value {
 	selectors := map[token.Pos]*ast.SelectorExpr{} // by the position of the call or method value
 	add := func(pos token.Pos, x ast.Expr) {
 		if s, ok := ast.Unparen(x).(*ast.SelectorExpr); ok {
-			if _, ok := ast.Unparen(s.X).(*ast.StarExpr); ok {
+			if star, ok := ast.Unparen(s.X).(*ast.StarExpr); ok && !isAddress(star.X) {
 				selectors[pos] = s
 			}
 		}
@@ -101,6 +101,18 @@ func dereferencedReceivers(fn *ssa.Function) map[ssa.Instruction]ssa.Value {
 		}
 	}
 	return out
+}
+
+// isAddress reports whether x has the form &v or new(T). Such a pointer is never nil, and package ssa can replace *x by its value.
+func isAddress(x ast.Expr) bool {
+	switch x := ast.Unparen(x).(type) {
+	case *ast.UnaryExpr:
+		return x.Op == token.AND
+	case *ast.CallExpr:
+		name, ok := ast.Unparen(x.Fun).(*ast.Ident)
+		return ok && name.Name == "new"
+	}
+	return false
 }
 
 // receiverOf returns the position and the receiver of a call of a declared method, or of a method value. For other instructions
