@@ -112,7 +112,7 @@ func Any(n int) any { return result{n} }`
 	if safe, raw := readFile(t, filepath.Join(dir, "safe.csv")), readFile(t, filepath.Join(dir, "raw.csv")); safe != "value\n'=1+1\n-5\n" || raw != "value\n=1+1\n-5\n" {
 		t.Errorf("%q and %q", safe, raw)
 	}
-	run("0\n9\n2\n", "map --call F --max-failures 1 --retries 0 --out a.xlsx f.go", exitFailed, "a.xlsx: farm wrote 1 number as text")
+	run("0\n9\n2\n", "map --call F --max-failures 1 --retries 0 --out a.xlsx f.go", exitFailed, "a.xlsx: farm wrote 1 number in \"value\" as text")
 	run("3\n", "map --id long --call F --out a.xlsx f.go", exitRefused, `"farm job results --out FILE long"`)
 	if r := run("", "map --preview --in a.xlsx", 0, "workbook"); r.out != "\"=1+1\"\nnull\n9223372036854775808\n" {
 		t.Errorf("the workbook has %q", r.out)

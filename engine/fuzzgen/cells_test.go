@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/engine/fuzzgen"
+	"farm/engine/fuzzgen/internal/random"
 	"farm/engine/vm/rtype"
 	ns "farm/namespace"
 	"farm/namespace/live"
@@ -68,7 +68,7 @@ func (r *cellRunner) runCells(ctx context.Context, cells []string) error {
 	return nil
 }
 
-func (r *cellRunner) run(ctx context.Context, p fuzzgen.Program) (o outcome) {
+func (r *cellRunner) run(ctx context.Context, p random.Program) (o outcome) {
 	err := r.runCells(ctx, p.Cells())
 	o.output = r.stdout.take()
 	warnings := r.stderr.take()
@@ -115,8 +115,8 @@ func (o outcome) fault(want string) string {
 
 // TestProgramsAsCells proves that each engine prints what compiled Go prints, unless it refuses a cell by name or warns.
 func TestProgramsAsCells(t *testing.T) {
-	programs := fuzzgen.Programs([]byte("cells"), cellPrograms)
-	want := fuzzgen.Split(runCompiled(t, fuzzgen.File(programs...)))
+	programs := random.Programs([]byte("cells"), cellPrograms)
+	want := random.Split(runCompiled(t, random.File(programs...)))
 	for engine, maxExcused := range map[string]int{ns.EngineVM: maxExcusedOnVM, ns.EngineYaegi: maxExcusedOnYaegi} {
 		t.Run(engine, func(t *testing.T) {
 			if err := rtype.Supported(); err != nil && engine == ns.EngineVM {
@@ -141,7 +141,7 @@ func TestProgramsAsCells(t *testing.T) {
 }
 
 // compareEngines runs a program on the vm, and then on yaegi. ok is false if the vm cannot run it.
-func compareEngines(ctx context.Context, vm, yaegi *cellRunner, p fuzzgen.Program, timeout time.Duration) (o outcome, fault string, ok bool) {
+func compareEngines(ctx context.Context, vm, yaegi *cellRunner, p random.Program, timeout time.Duration) (o outcome, fault string, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	want := vm.run(ctx, p)
@@ -171,7 +171,7 @@ func TestSearchYaegi(t *testing.T) {
 func searchYaegi(t *testing.T, first int, counts map[string]int) {
 	vm, yaegi := newCellRunner(t, ns.EngineVM), newCellRunner(t, ns.EngineYaegi)
 	for i := first; i < first+programsPerFile; i++ {
-		p := fuzzgen.Programs(fmt.Appendf(nil, "program %d", i), 1)[0]
+		p := random.Programs(fmt.Appendf(nil, "program %d", i), 1)[0]
 		o, fault, ok := compareEngines(t.Context(), vm, yaegi, p, runTimeout)
 		switch {
 		case !ok && o.excuse != "":
@@ -180,7 +180,7 @@ func searchYaegi(t *testing.T, first int, counts map[string]int) {
 			t.Errorf("program %d does not run: %v\n%s", i, o.err, p)
 		case fault != "":
 			counts["wrong"]++
-			p = fuzzgen.Shrink(p, func(smaller fuzzgen.Program) bool {
+			p = random.Shrink(p, func(smaller random.Program) bool {
 				other, otherFault, ok := compareEngines(t.Context(), vm, yaegi, smaller, shrinkTimeout)
 				printsAddress := strings.Contains(otherFault, "0x")
 				fails := ok && otherFault != "" && (other.err == nil) == (o.err == nil) && !printsAddress

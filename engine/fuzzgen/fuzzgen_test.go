@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"farm/engine/fuzzgen"
+	"farm/engine/fuzzgen/internal/random"
 	"farm/engine/vm/rtype"
 	ns "farm/namespace"
 	"farm/namespace/live"
@@ -71,9 +72,9 @@ func compareWithGo(t *testing.T, data []byte, n int) {
 	if err := rtype.Supported(); err != nil {
 		t.Skip(err)
 	}
-	programs := fuzzgen.Programs(data, n)
-	src := fuzzgen.File(programs...)
-	want, got := fuzzgen.Split(runCompiled(t, src)), fuzzgen.Split(runOnVM(t, src))
+	programs := random.Programs(data, n)
+	src := random.File(programs...)
+	want, got := random.Split(runCompiled(t, src)), random.Split(runOnVM(t, src))
 	if len(want) != n || len(got) != n {
 		t.Fatalf("%d compiled programs and %d on the vm have started, want %d", len(want), len(got), n)
 	}
@@ -166,18 +167,29 @@ func firstDifference(want, got string) string {
 }
 
 func TestInputDeterminesPrograms(t *testing.T) {
-	a := fuzzgen.Programs([]byte("x"), fewPrograms)
-	if !slices.Equal(a, fuzzgen.Programs([]byte("x"), fewPrograms)) {
+	a := random.Programs([]byte("x"), fewPrograms)
+	if !slices.Equal(a, random.Programs([]byte("x"), fewPrograms)) {
 		t.Error("the programs of one input differ")
 	}
-	if slices.Equal(a, fuzzgen.Programs([]byte("y"), fewPrograms)) {
+	if slices.Equal(a, random.Programs([]byte("y"), fewPrograms)) {
 		t.Error("two inputs have the same programs")
+	}
+}
+
+func TestOneProgramOfAFile(t *testing.T) {
+	if err := rtype.Supported(); err != nil {
+		t.Skip(err)
+	}
+	data, header := []byte("x"), fuzzgen.Header(2)
+	all, one := fuzzgen.Split(runOnVM(t, fuzzgen.File(data, 3))), fuzzgen.Split(runOnVM(t, fuzzgen.One(data, 2)))
+	if len(all) != 3 || len(one) != 1 || one[header] == "" || one[header] != all[header] {
+		t.Errorf("the program alone prints %q, and the file %q", one, all)
 	}
 }
 
 func TestShrinkKeepsTheCause(t *testing.T) {
 	const p = "type T int\nfunc p0() {\n\tsay(1)\n\tif fuel > 0 {\n\t\tsay(2, id(3+cause))\n\t}\n}\n"
-	got := fuzzgen.Shrink(p, func(p fuzzgen.Program) bool { return strings.Contains(string(p), "cause") })
+	got := random.Shrink(p, func(p random.Program) bool { return strings.Contains(string(p), "cause") })
 	if want := "func p0() { cause }"; strings.Join(strings.Fields(string(got)), " ") != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -1,4 +1,4 @@
-package fuzzgen
+package random
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ type Program string
 // cutLine separates the statements of a program's cells.
 const cutLine = "\tcut()\n"
 
-var entryLine = regexp.MustCompile(`(?m)^func (p\d+)\(\) \{\n`)
+var entryLine = regexp.MustCompile(`(?m)^func p(\d+)\(\) \{\n`)
 
 // Programs returns n programs that data determines.
 func Programs(data []byte, n int) []Program {
@@ -28,9 +28,9 @@ func Programs(data []byte, n int) []Program {
 // File returns a Go file that runs programs of one call of Programs. Split divides its output.
 func File(programs ...Program) string {
 	var decls, calls strings.Builder
-	for i, p := range programs {
+	for _, p := range programs {
 		decls.WriteString(string(p))
-		fmt.Fprintf(&calls, "\tfuel = %d\n\trun(%d, %s)\n", fuel, i, entryLine.FindStringSubmatch(string(p))[1])
+		fmt.Fprintf(&calls, "\tfuel = %d\n\trun(%s, p%[2]s)\n", fuel, entryLine.FindStringSubmatch(string(p))[1])
 	}
 	return "package main\n\n" + sharedCode + runCode + decls.String() + "\nfunc main() {\n" + calls.String() + "}\n"
 }

@@ -1,4 +1,4 @@
-// Package fuzzgen generates random Go programs, to compare farm's engines with the Go compiler.
+// Package random generates random Go programs, to compare farm's engines with the Go compiler.
 //
 // The input bytes determine a program. Each program is valid, terminates, prints its steps and always behaves the same:
 //
@@ -10,4 +10,4 @@
 // Many programs fit into one file, so that one compiler run suffices. A program can also be split into cells.
 //
 // The package is for tests. It runs no programs itself.
-package fuzzgen
+package random

@@ -1,4 +1,4 @@
-package fuzzgen
+package random
 
 import (
 	"go/ast"

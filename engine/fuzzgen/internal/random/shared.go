@@ -1,4 +1,4 @@
-package fuzzgen
+package random
 
 // sharedCode is the code that all programs use.
 const sharedCode = `import (

@@ -1,4 +1,4 @@
-package fuzzgen
+package random
 
 import (
 	"crypto/sha256"
