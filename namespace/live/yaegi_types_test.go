@@ -16,6 +16,8 @@ func TestYaegiRefusesTypesByName(t *testing.T) {
 			func f() int { type L int; return int(id(L(1))) }`,
 		"the name int together with generic code for a local type": `import "slices"
 			func f() bool { type L struct{}; int := 0; return slices.Index([]L{{}}, L{}) == int }`,
+		"a panic in a deferred call (1)": `func f() { i := 0
+			again: defer func(n int) { if n == 1 { panic(n) } }(i); i++; if i < 2 { goto again } }`,
 		"a struct with two fields such as n and Xn": `type S struct{ a, Xa int }; func f() int { return S{1, 2}.a }`,
 		"this use of a struct that refers to itself": `type N struct{ Edges map[*N]int }
 			func f() int { defer func() { recover() }(); n := &N{}; n.Edges = map[*N]int{n: 1}; return n.Edges[n] }`,

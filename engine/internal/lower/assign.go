@@ -250,7 +250,7 @@ func (s *stmtLowerer) needsTemps(x *ast.AssignStmt) bool {
 		if tv.IsType() || tv.IsBuiltin() {
 			return false
 		}
-		if s.hasDeferred || s.l.mayNameResult(r) {
+		if s.mayHaveDeferred() || s.l.mayNameResult(r) {
 			return true
 		}
 	case *ast.UnaryExpr:

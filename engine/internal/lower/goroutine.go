@@ -113,7 +113,7 @@ func (s *stmtLowerer) deferEvaluated(x *ast.DeferStmt, recoversInVain bool) (pre
 	}
 	lit, ok := ast.Unparen(x.Call.Fun).(*ast.FuncLit)
 	recovers := ok && gosrc.Mentions(lit)["recover"]
-	othersWait := s.hasDeferred || s.loopDepth > 0
+	othersWait := s.hasDeferred || s.loopDepth > 0 || s.jumpsBackOver(x.Pos())
 	s.hasDeferred = true
 	switch {
 	case othersWait && ok:

@@ -50,9 +50,10 @@ func (l *lowerer) lowerDecl(n ast.Decl) error {
 	l.skipping = map[*ast.SwitchStmt]bool{}
 	l.recoverers = map[*types.Var]bool{}
 	l.immediate = map[*ast.FuncLit]bool{}
+	l.isolateResults(n)
 	l.separateDelayedArguments(n)
 	l.simplify(n)
-	captured := l.capturedVars(n)
+	captured := l.capturedVars(n, l.immediate)
 	l.copyIntoInterfaces(n)
 	astutil.Apply(n, l.foldConstant, l.lowerExpr)
 	l.lowerStmts(n, captured)
@@ -102,15 +103,15 @@ func assign(lhs, rhs ast.Expr) ast.Stmt {
 func copyIdent(id *ast.Ident) *ast.Ident { return &ast.Ident{Name: id.Name, NamePos: id.NamePos} }
 
 // capturedVars returns the variables that function literals capture, and those whose address is
-// taken: a pointer keeps a variable alive after its iteration, too.
-func (l *lowerer) capturedVars(n ast.Node) map[types.Object]bool {
+// taken: a pointer keeps a variable alive after its iteration, too. The skipped literals capture nothing.
+func (l *lowerer) capturedVars(n ast.Node, skipped map[*ast.FuncLit]bool) map[types.Object]bool {
 	out := map[types.Object]bool{}
 	for n := range ast.Preorder(n) {
 		if v := l.rootVar(l.addressed(n)); v != nil {
 			out[v] = true
 		}
 		lit, ok := n.(*ast.FuncLit)
-		if !ok || l.immediate[lit] {
+		if !ok || skipped[lit] {
 			continue
 		}
 		ast.Inspect(lit.Body, func(m ast.Node) bool {

@@ -30,13 +30,14 @@ func (l *lowerer) zeroResults(ft *ast.FuncType) (list []ast.Stmt) {
 	return list
 }
 
-// nameResults names the results of a function with a defer statement, so that they are zero after a recovered panic.
+// nameResults names the results that a function can return without setting them, so that they are zero: blank ones, and
+// all of them if a deferred call can recover from a panic.
 func (l *lowerer) nameResults(ft *ast.FuncType, body *ast.BlockStmt) {
-	if ft.Results == nil || body == nil || !hasDefer(body) {
+	if ft.Results == nil || body == nil {
 		return
 	}
 	for _, f := range ft.Results.List {
-		if len(f.Names) == 0 {
+		if len(f.Names) == 0 && hasDefer(body) {
 			f.Names = []*ast.Ident{ident("_", f.Type.Pos())}
 		}
 		for i, id := range f.Names {
@@ -45,6 +46,57 @@ func (l *lowerer) nameResults(ft *ast.FuncType, body *ast.BlockStmt) {
 			}
 		}
 	}
+}
+
+// isolateResults moves the body of a declared function into a literal if a closure or a pointer can outlive the call with a
+// named result. In yaegi, that result is a variable of the caller, which the next call uses again. A literal has its own.
+func (l *lowerer) isolateResults(n ast.Decl) {
+	d, ok := n.(*ast.FuncDecl)
+	if !ok || d.Recv != nil || d.Body == nil {
+		return
+	}
+	f, ok := l.info.Defs[d.Name].(*types.Func)
+	if !ok || !l.resultEscapes(d.Body, f.Signature()) || l.callsRecover(d.Body) {
+		return
+	}
+	pos, results := d.Body.Pos(), f.Signature().Results()
+	lit := &ast.FuncLit{Type: &ast.FuncType{Func: pos, Params: &ast.FieldList{Opening: pos, Closing: pos}, Results: d.Type.Results}, Body: d.Body}
+	l.setType(lit, types.NewSignatureType(nil, nil, nil, nil, results, false))
+	l.immediate[lit] = true
+	call := &ast.CallExpr{Fun: lit, Lparen: d.Body.Rbrace, Rparen: d.Body.Rbrace}
+	l.setType(call, results)
+	if results.Len() == 1 {
+		l.setType(call, results.At(0).Type())
+	}
+	d.Type.Results = gosrc.MustParseExpr("func() "+l.resultList(f.Signature()), d.Type.Results.Pos()).(*ast.FuncType).Results
+	d.Body = &ast.BlockStmt{Lbrace: pos, List: []ast.Stmt{&ast.ReturnStmt{Return: pos, Results: []ast.Expr{call}}}, Rbrace: d.Body.Rbrace}
+}
+
+// resultEscapes reports whether a function takes the address of a named result, or uses one in a literal that is not deferred.
+func (l *lowerer) resultEscapes(body *ast.BlockStmt, sig *types.Signature) bool {
+	if sig.Results().Len() == 0 || sig.Results().At(0).Name() == "" {
+		return false
+	}
+	deferred := map[*ast.FuncLit]bool{}
+	for n := range ast.Preorder(body) {
+		if x, ok := n.(*ast.DeferStmt); ok {
+			lit, _ := x.Call.Fun.(*ast.FuncLit)
+			deferred[lit] = true
+		}
+	}
+	captured := l.capturedVars(body, deferred)
+	return slices.ContainsFunc(slices.Collect(sig.Results().Variables()), func(v *types.Var) bool { return captured[v] })
+}
+
+// callsRecover reports whether a function itself calls recover, which would have no effect in a literal.
+func (l *lowerer) callsRecover(body *ast.BlockStmt) (found bool) {
+	ast.Inspect(body, func(n ast.Node) bool {
+		id, isName := n.(*ast.Ident)
+		_, isOther := n.(*ast.FuncLit)
+		found = found || (isName && l.info.Uses[id] == types.Universe.Lookup("recover"))
+		return !isOther
+	})
+	return found
 }
 
 // hasDefer reports whether the body of a function has a defer statement.
@@ -129,7 +181,7 @@ func (s *stmtLowerer) returnStmt(x *ast.ReturnStmt) []ast.Stmt {
 // pointer, or after a recovered panic. In yaegi, the call in a return statement uses them for its own results.
 func (s *stmtLowerer) showsResults() bool {
 	isCaptured := func(v *types.Var) bool { return s.captured[v] }
-	return s.hasDeferred || (s.sig != nil && slices.ContainsFunc(slices.Collect(s.sig.Results().Variables()), isCaptured))
+	return s.mayHaveDeferred() || (s.sig != nil && slices.ContainsFunc(slices.Collect(s.sig.Results().Variables()), isCaptured))
 }
 
 // isStoredWrongly reports whether one of several results must not be computed in its place, as yaegi does with calls and

@@ -17,6 +17,7 @@ type stmtLowerer struct {
 	inLoop      map[types.Object]bool   // variables declared in loops
 	gotos       map[string][]*ast.Ident // labels in the goto statements of the function, by name
 	hasDeferred bool                    // whether an earlier statement of the function is a defer statement
+	defers      bool                    // whether any statement of the function is one
 }
 
 // lowerStmts lowers the statements of all functions in n.
@@ -39,6 +40,7 @@ func (s *stmtLowerer) funcBody(b *ast.BlockStmt, ft *ast.FuncType, sig *types.Si
 		return
 	}
 	inner := &stmtLowerer{l: s.l, sig: sig, captured: s.captured, labels: s.labels, gotos: findGotos(b), inLoop: map[types.Object]bool{}}
+	inner.defers = hasDefer(b)
 	ast.Inspect(b, func(n ast.Node) bool {
 		switch n.(type) {
 		case *ast.ForStmt, *ast.RangeStmt:
@@ -73,6 +75,21 @@ func findGotos(body *ast.BlockStmt) map[string][]*ast.Ident {
 
 // mayRepeat reports whether one call of the function can run the current statement several times.
 func (s *stmtLowerer) mayRepeat() bool { return s.loopDepth > 0 || len(s.gotos) > 0 }
+
+// jumpsBackOver reports whether a goto statement after pos has its label before pos.
+func (s *stmtLowerer) jumpsBackOver(pos token.Pos) bool {
+	for _, uses := range s.gotos {
+		for _, id := range uses {
+			if label := s.l.info.Uses[id]; label != nil && label.Pos() <= pos && pos < id.Pos() {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// mayHaveDeferred reports whether a defer statement of the function can run before the current statement.
+func (s *stmtLowerer) mayHaveDeferred() bool { return s.hasDeferred || (s.defers && s.mayRepeat()) }
 
 // funcLiterals lowers the function literals in an expression or simple statement.
 func (s *stmtLowerer) funcLiterals(n ast.Node) {

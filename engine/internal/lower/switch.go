@@ -114,7 +114,7 @@ func (s *stmtLowerer) typeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 		for _, c := range x.Body.List {
 			c := c.(*ast.CaseClause)
 			o := s.l.info.Implicits[c]
-			if o != nil && s.loopDepth > 0 && s.captured[o] {
+			if o != nil && s.mayRepeat() && s.captured[o] {
 				id := a.Lhs[0].(*ast.Ident)
 				t := s.l.newTemp(id.Pos())
 				c.Body = []ast.Stmt{define(t, copyIdent(id)), &ast.BlockStmt{Lbrace: c.Pos(), Rbrace: c.End(),
