@@ -35,6 +35,7 @@ func (h *interpreterHost) doubtFunctions() map[string]any {
 		"DoubtMethods":        h.doubtMethods,
 		"DoubtPrintedWrapper": h.doubtPrintedWrapper,
 		"WarnOfHidden":        h.warnOfHidden,
+		"WarnOfLimit":         h.warnOnce,
 	}
 }
 

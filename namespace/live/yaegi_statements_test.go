@@ -53,6 +53,22 @@ func checkPrinted(t *testing.T, path string) {
 	})
 }
 
+// These cells are right, but similar ones are not, and only a run could tell them apart.
+func TestPanicsThatYaegiMayGetWrongWarn(t *testing.T) {
+	for cell, result := range map[string]string{
+		"func stop() (r any) { p := &r; *p = recover(); return }\nfunc f() { defer stop(); panic(1) }\nf()": "a result of stop",
+		"import \"fmt\"\nfunc f(i fmt.Stringer) { if i != nil { defer panic(i) } }\nf(nil)":                 "the value of this panic",
+	} {
+		var stderr bytes.Buffer
+		l := newOn(t, "yaegi", LoadOptions{Stderr: &stderr})
+		mustRun(t, l, cell)
+		l.Close()
+		if !strings.Contains(stderr.String(), result+" may be wrong") {
+			t.Errorf("%s: got %q, want a warning about %s", cell, &stderr, result)
+		}
+	}
+}
+
 func TestRecoverInFunctionValueIsRefusedAtAPanic(t *testing.T) {
 	l := newOn(t, "yaegi", LoadOptions{})
 	defer l.Close()

@@ -47,9 +47,7 @@ func (l *lowerer) lowerBuiltin(cur *astutil.Cursor, n *ast.CallExpr, name string
 		l.lowerPrint(cur, n, name)
 	case "panic":
 		l.copyPanicValue(&n.Args[0])
-		if cur.Name() != "Call" { // a defer or go statement panics later
-			l.checkPanicValue(&n.Args[0])
-		}
+		l.checkPanicValue(&n.Args[0], cur.Name() == "Call")
 	case "clear":
 		cur.Replace(hostCall("Clear", n.Args[0]))
 	case "recover":
@@ -70,16 +68,28 @@ func (l *lowerer) copyPanicValue(x *ast.Expr) {
 	}
 }
 
-// checkPanicValue replaces a nil operand of panic by the run-time error that Go has for it.
-func (l *lowerer) checkPanicValue(x *ast.Expr) {
-	switch t := l.typeOf(*x); {
-	case l.info.Types[*x].IsNil():
+// checkPanicValue replaces a nil operand of panic by the run-time error that Go has for it. A defer or go statement delays
+// the panic, so its operand must be able to hold that error.
+func (l *lowerer) checkPanicValue(x *ast.Expr, isDelayed bool) {
+	t := l.typeOf(*x)
+	if l.info.Types[*x].IsNil() {
 		*x = hostCall("NilPanic")
-	case t != nil && types.IsInterface(t) && l.hasSource(t):
-		code := fmt.Sprintf("(v %[1]s) %[1]s { if v == nil { panic(%[2]s.NilPanic()) }; return v }", l.typeSource(t), hostName)
-		*x = callFunc(l.generate("panicValue", code, t), *x, (*x).Pos())
-		l.setType(*x, t)
+		return
 	}
+	if t == nil || !types.IsInterface(t) || !l.hasSource(t) {
+		return
+	}
+	ifNil := "panic(" + hostName + ".NilPanic())"
+	if isDelayed {
+		if !types.AssignableTo(types.Universe.Lookup("error").Type(), t) {
+			l.warnAtStart(*x, "WarnOfLimit", "the value of this panic", "takes a nil interface for no panic")
+			return
+		}
+		ifNil = "return " + hostName + ".NilPanic()"
+	}
+	code := fmt.Sprintf("(v %[1]s) %[1]s { if v == nil { %[2]s }; return v }", l.typeSource(t), ifNil)
+	*x = callFunc(l.generate("panicValue", code, t), *x, (*x).Pos())
+	l.setType(*x, t)
 }
 
 // keepPrecision converts a result of complex, real or imag with single precision, which yaegi would give double precision.

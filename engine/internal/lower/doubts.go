@@ -34,10 +34,11 @@ func (l *lowerer) doubt(x *ast.Expr, check string, texts ...string) {
 	}
 }
 
-// warnAtStart makes each cell that reaches a node warn that compiled code sees the named type wrongly there.
-func (l *lowerer) warnAtStart(n ast.Node, result, name string) {
+// warnAtStart makes each cell that reaches a node warn of a result, through a function of the host. WarnOfHidden takes the
+// name of a type that compiled code sees wrongly as its detail, and WarnOfLimit takes what yaegi does.
+func (l *lowerer) warnAtStart(n ast.Node, warn, result, detail string) {
 	l.usesHelpers = true // each cell that reaches this code must see it again
-	l.warnings = append(l.warnings, fmt.Sprintf("%s, %q, %q", l.place(n.Pos()).Value, result, name))
+	l.warnings = append(l.warnings, fmt.Sprintf("%s.%s(%s, %q, %q)", hostName, warn, l.place(n.Pos()).Value, result, detail))
 }
 
 // showToHost is doubt for an operand that matters even if the namespace declares no types.

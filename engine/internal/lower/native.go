@@ -331,7 +331,7 @@ var basicVerbs = map[types.BasicInfo]string{
 func (l *lowerer) doubtVerb(x ast.Expr, verbs []verb, i int) {
 	t := l.typeOf(x)
 	if l.needsTag(t) && (i >= len(verbs) || l.rejectsVerb(t, verbs[i].char, map[types.Type]bool{})) {
-		l.warnAtStart(x, "the note about a wrong verb", l.typeName(t))
+		l.warnAtStart(x, "WarnOfHidden", "the note about a wrong verb", l.typeName(t))
 	}
 }
 

@@ -131,7 +131,7 @@ func (l *lowerer) doubtDeclared(n *ast.SelectorExpr, methods []string, fits func
 		}
 	}
 	if names != nil {
-		l.warnAtStart(n, "the result of "+n.Sel.Name, slices.Min(names))
+		l.warnAtStart(n, "WarnOfHidden", "the result of "+n.Sel.Name, slices.Min(names))
 	}
 }
 

@@ -56,7 +56,11 @@ func (l *lowerer) isolateResults(n ast.Decl) {
 		return
 	}
 	f, ok := l.info.Defs[d.Name].(*types.Func)
-	if !ok || !l.resultEscapes(d.Body, f.Signature()) || l.callsRecover(d.Body) {
+	if !ok || !l.resultEscapes(d.Body, f.Signature()) {
+		return
+	}
+	if l.callsRecover(d.Body) {
+		l.warnAtStart(d, "WarnOfLimit", "a pointer or closure that keeps a result of "+d.Name.Name, "shares that result between the calls of a function that calls recover")
 		return
 	}
 	pos, results := d.Body.Pos(), f.Signature().Results()

@@ -332,8 +332,8 @@ func (l *lowerer) prologue(hasMethods bool) string {
 	for _, name := range slices.Sorted(maps.Keys(l.untagged)) {
 		fmt.Fprintf(&b, "%s.OmitTags(%q); ", hostName, name)
 	}
-	for _, args := range l.warnings {
-		fmt.Fprintf(&b, "%s.WarnOfHidden(%s); ", hostName, args)
+	for _, call := range l.warnings {
+		b.WriteString(call + "; ")
 	}
 	for _, at := range l.unseenKeys {
 		fmt.Fprintf(&b, "%s.DoubtUnseenKey(%s); ", hostName, at)
