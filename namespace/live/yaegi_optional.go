@@ -121,6 +121,11 @@ func printsUnexported(t types.Type, v reflect.Value, isUnexported bool, depth in
 	if !isUnexported && (t == nil || hasFormatMethod(t)) {
 		return false
 	}
+	return printsUnexportedMember(t, v, isUnexported, depth)
+}
+
+// printsUnexportedMember is printsUnexported for the elements, keys and fields of v.
+func printsUnexportedMember(t types.Type, v reflect.Value, isUnexported bool, depth int) bool {
 	var key, elem types.Type
 	var fields *types.Struct
 	if t != nil {

@@ -275,19 +275,18 @@ func (l *lowerer) lowerFormatCall(n *ast.CallExpr, formatIndex, first int) {
 			l.refuseFormattedResults(a, results)
 		}
 		v := verb{char: 'v'}
-		if formatIndex >= 0 && known && i < len(verbs) {
+		hasVerbs := formatIndex >= 0 && known
+		if hasVerbs && i < len(verbs) {
 			v = verbs[i]
 		}
 		if !known && (l.hasFormatMethod(t) || l.hidesFormatMethod(t, true, map[types.Type]bool{})) {
 			l.refuse(a.Pos(), "a non-constant format for this type", "the engine yaegi does not support the type's methods for all verbs: use a constant format")
 			return
 		}
-		if formatIndex >= 0 && known {
+		if hasVerbs {
 			l.doubtVerb(a, verbs, i)
 		}
-		if l.isStandardInterface(t) && v.char != 'T' && v.char != 'p' {
-			l.doubtWrapper(&a, "DoubtPrintedWrapper", v.String())
-		}
+		l.doubtPrintedWrapper(&a, t, v)
 		x, edit := l.lowerOperand(a, t, v)
 		if formatIndex < 0 {
 			x = l.stringOperand(x, t)
@@ -300,13 +299,10 @@ func (l *lowerer) lowerFormatCall(n *ast.CallExpr, formatIndex, first int) {
 			x, _ = l.toStandardInterface(x, l.errorTypeOf(x), errorType)
 			x = hostCall("Err", x) // otherwise fmt does not recognize the error
 		case x != a:
-		case !known && types.IsInterface(t):
-			x = l.openForVerb(x, n.Args[formatIndex], i)
-		case !known && l.needsTag(t):
-			l.tagOperand(&x)
-			x = l.openForVerb(x, n.Args[formatIndex], i)
+		case !known:
+			x = l.openForAnyFormat(n, formatIndex, i, x, t)
 		default:
-			x = l.openOperand(x, t, v, strings.HasPrefix(l.namedFunc(n.Fun).Name(), "Append"))
+			x = l.openOperand(x, t, v, l.appendsText(n))
 		}
 		if formatIndex < 0 && types.IsInterface(t) {
 			x = hostCall("Unspaced", x)
@@ -319,6 +315,30 @@ func (l *lowerer) lowerFormatCall(n *ast.CallExpr, formatIndex, first int) {
 	}
 	if changed {
 		n.Args[formatIndex] = &ast.BasicLit{Kind: token.STRING, ValuePos: n.Args[formatIndex].Pos(), Value: strconv.Quote(text)}
+	}
+}
+
+// appendsText reports whether a call is one of fmt.Append, fmt.Appendf and fmt.Appendln.
+func (l *lowerer) appendsText(n *ast.CallExpr) bool {
+	return strings.HasPrefix(l.namedFunc(n.Fun).Name(), "Append")
+}
+
+// openForAnyFormat prepares operand i of a call whose verbs are not known before it runs.
+func (l *lowerer) openForAnyFormat(n *ast.CallExpr, formatIndex, i int, x ast.Expr, t types.Type) ast.Expr {
+	switch {
+	case types.IsInterface(t):
+	case l.needsTag(t):
+		l.tagOperand(&x)
+	default:
+		return l.openOperand(x, t, verb{char: 'v'}, l.appendsText(n))
+	}
+	return l.openForVerb(x, n.Args[formatIndex], i)
+}
+
+// doubtPrintedWrapper lets the host examine an operand in a standard interface, if the verb prints its value.
+func (l *lowerer) doubtPrintedWrapper(x *ast.Expr, t types.Type, v verb) {
+	if l.isStandardInterface(t) && v.char != 'T' && v.char != 'p' {
+		l.doubtWrapper(x, "DoubtPrintedWrapper", v.String())
 	}
 }
 
