@@ -23,7 +23,7 @@ type statements struct {
 	indexes map[token.Pos]*ast.IndexExpr
 }
 
-// statementsOf returns the statements of a function, without those of its function literals.
+// statementsOf returns the statements of a function. It skips function literals.
 func statementsOf(syntax ast.Node) statements {
 	s := statements{at: map[token.Pos]ast.Node{}, indexes: map[token.Pos]*ast.IndexExpr{}}
 	var selectedSend *ast.SendStmt // a select statement evaluates the channel completely before the value
@@ -123,8 +123,8 @@ func ownPos(in ssa.Instruction) token.Pos {
 	return in.Pos()
 }
 
-// indexLast moves the evaluation of a string or array before that of its index. For f()[g()], package ssa calls g first.
-// list has the instructions of the statement before x, and only those of the expression e are visited.
+// indexLast evaluates a string or array first, and then its index. For f()[g()], package ssa calls g first.
+// list has the instructions of the statement before x. Only the instructions of the index expression move.
 func indexLast(list []ssa.Instruction, x *ssa.Index, e *ast.IndexExpr) {
 	index, _ := x.Index.(ssa.Instruction)
 	first, last := -1, -1 // the instructions of the index

@@ -66,7 +66,7 @@ const (
 // maxLossPlaces limits the places for one kind of loss.
 const maxLossPlaces = 100
 
-// Export returns root index of a unit as JSON for a data file, and what that JSON lacks. The JSON is that of a result,
+// Export returns one root of a unit as JSON for a data file, and its losses. It writes the JSON like a result,
 // with these differences:
 //
 //   - A matrix of gonum appears as in Display.
@@ -273,7 +273,7 @@ func (w *jsonWriter) fieldAt(t int, path []int) (f fieldDesc) {
 	return f
 }
 
-// exportValue records the losses of the value at the current offset, but not those of its parts. It writes the value
+// exportValue records the losses of the value at the current offset. It does not visit the parts. It writes the value
 // and reports true if Export has a form of its own for it.
 func (w *jsonWriter) exportValue(t int, addressable bool) bool {
 	e, d := w.export, &w.descs[t]

@@ -40,7 +40,10 @@ func (l *lowerer) separateArguments(n *ast.CallExpr) {
 	}
 	results := l.typeOf(n.Args[0]).(*types.Tuple)
 	missesNil := sig.Variadic() && results.Len() == sig.Params().Len()-1
-	if f := l.namedFunc(n.Fun); (f != nil && f.Pkg() != l.pkg) || (!missesNil && !l.passesWrongly(results, sig)) {
+	if f := l.namedFunc(n.Fun); f != nil && f.Pkg() != l.pkg {
+		return
+	}
+	if !missesNil && !l.passesWrongly(results, sig) {
 		return
 	}
 	pos, call := n.Pos(), *n

@@ -150,7 +150,10 @@ func (s *stmtLowerer) returnStmt(x *ast.ReturnStmt) []ast.Stmt {
 	apart := len(x.Results) > 1 && len(targets) == len(x.Results)
 	needsTemp := func(i int) bool {
 		converts := len(targets) == len(x.Results) && isOperationToInterface(x.Results[i], targets[i])
-		return converts || (apart && (s.needsEarlyEvaluation(x.Results[i]) || s.isStoredWrongly(x.Results[i])))
+		if converts || !apart {
+			return converts
+		}
+		return s.needsEarlyEvaluation(x.Results[i]) || s.isStoredWrongly(x.Results[i])
 	}
 	for i := 1; apart && i < len(x.Results); i++ {
 		r := x.Results[i]

@@ -13,7 +13,7 @@ import (
 	"farm/tasks"
 )
 
-// export returns the JSON of a variable for a file, and what it lacks. The kernel writes it from the stored value,
+// export returns the JSON of a variable for a file, and its losses. The kernel writes the JSON from the stored value,
 // unless that needs methods which only a cell can call.
 func (r *run) export(s *scope, name string, opt value.ExportOptions) ([]byte, []value.Loss, error) {
 	if err := r.fetch(s, name); err != nil {

@@ -27,7 +27,7 @@ func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection,
 	}
 }
 
-// keptFlags returns the names of the flags whose values in a submission are not those of the existing task.
+// keptFlags returns the names of the flags in which a submission differs from the existing task.
 func keptFlags(existing *tasks.Info, t *tasks.Task, now time.Time) (flags []string) {
 	has, wants, err := view.ComparableOptions(existing.Options, taskopts.Of(t), len(t.Command) > 0)
 	if err != nil {
@@ -63,7 +63,7 @@ func startFlag(t *tasks.Task) string {
 	return "delay or --at"
 }
 
-// hasOtherStart reports whether a submission asks for another start than that of the existing task, and one of the two is still ahead.
+// hasOtherStart reports whether a submission and the existing task have different start times. Times that have both passed count as equal.
 func hasOtherStart(existing *tasks.Info, t *tasks.Task, now time.Time) bool {
 	wanted := t.At
 	if t.Delay > 0 {

@@ -115,7 +115,12 @@ func (g *generator) mapKey(t *goType, i int) string {
 
 // findPlace returns a place that passes a test and that the current statement can read.
 func (g *generator) findPlace(test func(place) bool) (p place, ok bool) {
-	list := filter(g.places(), func(p place) bool { return test(p) && (len(p.guards) == 0 || g.guarding || g.panicAllowed) })
+	list := filter(g.places(), func(p place) bool {
+		if !test(p) {
+			return false
+		}
+		return len(p.guards) == 0 || g.guarding || g.panicAllowed
+	})
 	if len(list) == 0 {
 		return p, false
 	}

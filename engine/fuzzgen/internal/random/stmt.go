@@ -166,7 +166,7 @@ func (g *generator) intOperation(t *goType) string {
 	return pick(g.choices, " += ", " -= ", " *= ", " &= ", " |= ", " ^= ", " &^= ") + g.value(t, 2)
 }
 
-// appendTo returns statements that append to a slice. The elements may overwrite those of another slice.
+// appendTo returns statements that append to a slice. They may overwrite the elements of another slice.
 func (g *generator) appendTo(p place) string {
 	t := p.typ
 	g.guards = append(g.guards, slices.Concat(p.guards, []string{"len(" + p.text + ") < 20"})...)
@@ -233,7 +233,8 @@ func (g *generator) commaOK() {
 // change returns a call that changes a place or its elements, or "".
 func (g *generator) change() string {
 	p, ok := g.findPlace(func(p place) bool {
-		return p.typ.kind == kMap || p.typ.kind == kSlice || (p.addressable && !p.typ.isSimple())
+		isCompositeVariable := p.addressable && !p.typ.isSimple()
+		return p.typ.kind == kMap || p.typ.kind == kSlice || isCompositeVariable
 	})
 	if !ok {
 		return ""

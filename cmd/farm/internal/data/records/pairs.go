@@ -22,7 +22,7 @@ func Pairs(list json.RawMessage) (pairs []Pair) {
 }
 
 // PairRows returns a row for each pair, and the schema of these rows. A key or value that is an object has a column for
-// each of its fields. If both have a name, "key_" comes before that of the key.
+// each of its fields. If the key and the value have a column with the same name, the key's column gets the prefix "key_".
 func PairRows(pairs []Pair, schemas [2]*Schema) (rows []json.RawMessage, row *Schema) {
 	var columns [2][]SchemaField
 	var positions [2]map[string]int

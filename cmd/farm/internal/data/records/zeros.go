@@ -42,7 +42,8 @@ func omissionOf(f *writtenField, s *Schema, all []*writtenField) *omission {
 	for i, other := range all {
 		if f.pointers != "" && strings.HasPrefix(other.pointers, f.pointers) {
 			o.witnesses = append(o.witnesses, i)
-			o.alwaysHas = o.alwaysHas || (other.pointers == f.pointers && !other.omitEmpty && !other.omitZero)
+			isAlwaysWritten := other.pointers == f.pointers && !other.omitEmpty && !other.omitZero
+			o.alwaysHas = o.alwaysHas || isAlwaysWritten
 		}
 	}
 	return o
@@ -121,7 +122,10 @@ func appendKey(b, key []byte) []byte {
 
 // appendFilled appends a value with its zeros. prefix begins the names of its fields in notes.
 func (z *Zeros) appendFilled(b, value []byte, s *Schema, prefix string) []byte {
-	if s == nil || !s.omits || (value[0] != '{' && value[0] != '[') {
+	if s == nil || !s.omits {
+		return append(b, value...)
+	}
+	if value[0] != '{' && value[0] != '[' {
 		return append(b, value...)
 	}
 	b = append(b, value[0])

@@ -52,7 +52,8 @@ func TestZerosOfOmittedFields(t *testing.T) {
 		z := NewZeros(c.format)
 		got := z.Fill(json.RawMessage(c.record), schemaOfSource(t, c.types))
 		notes := strings.Join(z.Notes(), "\n")
-		if string(got) != c.want || !strings.HasPrefix(notes, c.note) || (c.note == "" && notes != "") {
+		hasUnwantedNotes := c.note == "" && notes != ""
+		if string(got) != c.want || !strings.HasPrefix(notes, c.note) || hasUnwantedNotes {
 			t.Errorf("%s: %s becomes %s with the notes %q, want %s and %q", c.types, c.record, got, notes, c.want, c.note)
 		}
 	}
