@@ -19,7 +19,7 @@ import (
 // harmless lists the changes of the API that apidiff calls incompatible, each with the reason why no
 // caller can break. A new release empties the list.
 var harmless = map[string]string{
-	"farm/scheduler: NewestLevel: value changed from 4 to 5": "it is defined as the highest level of the build",
+	"farm/scheduler: NewestLevel: value changed from 5 to 6": "it is defined as the highest level of the build",
 }
 
 // Programs that compile with the last release also compile with this version.
