@@ -41,12 +41,6 @@ var (
 	Last = All[len(All)-1]
 )
 
-// modulesOf is the release whose go.mod and go.sum all releases are built with, so that the go command
-// compiles each third-party package once. The earlier releases name other versions of golang.org/x/net and
-// golang.org/x/exp, and Level1 also of hashicorp/raft, raft-boltdb and go-metrics. A later release can take
-// this place only if its modules store the same bytes.
-var modulesOf = Level4
-
 // toolchain builds the releases, because the first two compute wrong values if Go 1.27 builds them.
 const toolchain = "go1.26.8"
 
@@ -168,10 +162,19 @@ func exists(path string) bool {
 
 // Export writes the source of the release to dir, ready for the go command.
 func (r Release) Export(ctx context.Context, dir string) error {
-	if err := export(ctx, r.commit, dir); err != nil {
+	top, err := git(ctx, "rev-parse", "--show-toplevel")
+	if err != nil {
 		return err
 	}
-	return export(ctx, modulesOf.commit, dir, "go.mod", "go.sum")
+	checkout := strings.TrimSpace(top.String())
+	archive, err := git(ctx, "-C", checkout, "archive", "--format=tar", r.commit) // git archives only the current folder
+	if err != nil {
+		return err
+	}
+	if err := untar.Extract(archive, dir); err != nil {
+		return err
+	}
+	return r.writeModules(ctx, checkout, dir)
 }
 
 // ReadFile returns a file of the release's source. Its path begins at the top of the repository.
@@ -185,19 +188,6 @@ func (r Release) ReadFile(ctx context.Context, path string) ([]byte, error) {
 		return nil, fmt.Errorf("read %s of release %s: %w", path, r.Version, err)
 	}
 	return content, nil
-}
-
-// export writes the files of a commit to dir: either all files or the named ones.
-func export(ctx context.Context, commit, dir string, files ...string) error {
-	root, err := git(ctx, "rev-parse", "--show-toplevel") // git archives only the current folder
-	if err != nil {
-		return err
-	}
-	archive, err := git(ctx, append([]string{"-C", strings.TrimSpace(root.String()), "archive", "--format=tar", commit}, files...)...)
-	if err != nil {
-		return err
-	}
-	return untar.Extract(archive, dir)
 }
 
 func git(ctx context.Context, args ...string) (*bytes.Buffer, error) {
