@@ -6,7 +6,7 @@ GO     ?= go
 # Flags of "go test" for "make test", "make test-long" and "make test-search", such as "-p 4".
 TEST   ?=
 # Packages for "make test-race". The race detector is slow, so it checks those of the core that start goroutines.
-CORE   := fsm replica worker tasks internal cmd/farm/internal/lineedit
+CORE   := fsm replica worker tasks $(filter-out %/frontend %/httpapi %/jupyter %/remote %/tables,$(wildcard internal/*)) cmd/farm/internal/lineedit
 STARTS := '^[[:space:]]*go [a-z]|[.]Go[(]|AfterFunc[(]'
 RACE   ?= $(filter-out %/gobuild %/suite,$(sort $(patsubst %/,./%,$(dir $(shell grep -rlE $(STARTS) --include='*.go' --exclude-dir=testdata $(CORE))))))
 # Flags for "make bench", such as --json.
@@ -51,7 +51,7 @@ CHECKPTR := -gcflags=./engine/vm/...=-d=checkptr
 QUICK  := -gcflags='all=-l -dwarf=false' -gcflags=std=-dwarf=false -gcflags=./engine/vm/...=-dwarf=false
 # Packages whose results depend on the Go version.
 VERSIONED := ./engine/vm/... ./engine/cell ./engine/internal/... ./engine/yaegi/... ./namespace ./namespace/value ./namespace/live ./worker ./tasks \
-  ./internal/sandbox/confine ./cmd/farm/internal/data/records ./internal/taskopts ./internal/text/unicode15 ./internal/text/directjson ./internal/text/plainjson
+  ./internal/sandbox/confine ./internal/tables/records ./internal/taskopts ./internal/text/unicode15 ./internal/text/directjson ./internal/text/plainjson
 
 .DEFAULT_GOAL := help
 
@@ -74,12 +74,12 @@ test-packages: ## test the packages of this platform, the unit, the manifests an
 
 .PHONY: test-jupyter
 test-jupyter: ## test the kernel with Jupyter's own clients; needs jupyter with nbconvert and jupyter_kernel_test on PATH
-	$(GO) test -count=1 -vet=off -v -run '^TestWithJupyter$$' ./cmd/farm/internal/jupyter -jupyter
+	$(GO) test -count=1 -vet=off -v -run '^TestWithJupyter$$' ./internal/jupyter -jupyter
 
 .PHONY: test-tables
 test-tables: ## exchange tables with other programs; needs python3 with pyarrow, pandas, duckdb and openpyxl
 	$(GO) test -count=1 -vet=off -v -run '^TestTablesWithPython$$' ./cmd/farm -tables
-	$(GO) test -count=1 -vet=off -v -run '^TestRoundTripsWithPython$$' ./cmd/farm/internal/jupyter -tables
+	$(GO) test -count=1 -vet=off -v -run '^TestRoundTripsWithPython$$' ./internal/jupyter -tables
 
 .PHONY: test-comparison
 test-comparison: ## compare commands in a shell and in farm, as root and as another user; needs root, acl, python3, rsync, ssh, xz and zip

@@ -11,9 +11,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/node"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/console"
 	"farm/localfarm"
 	"farm/namespace"
 	"farm/replica"

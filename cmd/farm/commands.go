@@ -14,9 +14,9 @@ import (
 	"farm/cmd/farm/internal/dev"
 	"farm/cmd/farm/internal/gotool"
 	"farm/cmd/farm/internal/job"
-	"farm/cmd/farm/internal/jupyter"
 	"farm/cmd/farm/internal/manual"
 	"farm/cmd/farm/internal/node"
+	"farm/cmd/farm/internal/notebook"
 	"farm/cmd/farm/internal/ns"
 	"farm/cmd/farm/internal/queue"
 	"farm/cmd/farm/internal/repl"
@@ -42,7 +42,7 @@ func (a *app) commands() (sorted []*cli.Command) {
 		task.Commands(a.io, a.farm),
 		job.Commands(a.io, a.farm),
 		repl.Commands(a.io, a.farm),
-		jupyter.Commands(a.io, a.farm),
+		notebook.Commands(a.io, a.farm),
 		cron.Commands(a.io, a.farm),
 		gotool.Commands(a.io),
 		queue.Commands(a.io, a.farm),

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/view"
 	"farm/internal/net/ports/portstest"
 	"farm/localfarm"
 )

@@ -20,7 +20,7 @@ import (
 
 	"farm/api"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 	"farm/internal/net/hosts"
 	"farm/tasks"
 )

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/view"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -21,8 +21,8 @@ import (
 	"farm/chaos"
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/node"
+	"farm/internal/frontend/console"
 	"farm/internal/sys/gcpace"
 	"farm/worker"
 )

@@ -12,7 +12,7 @@ import (
 
 	"farm/api"
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 )
 
 // brokenWriter returns an error after room bytes, as a file does.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 )
 
 // columnNames returns different names with the signs that JSON tags and tables treat specially.

@@ -14,8 +14,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"pgregory.net/rapid"
 
-	"farm/cmd/farm/internal/data/tablefile"
 	_ "farm/internal/dev/seeds"
+	"farm/internal/tables/tablefile"
 )
 
 const sameValue = "func F(v any) any { return v }"

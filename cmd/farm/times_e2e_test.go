@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/view"
 	"farm/tasks"
 )
 

@@ -15,7 +15,7 @@ func shared(more ...string) []string {
 }
 
 // maxGroups is the greatest number of folders in internal. A newcomer must be able to guess where code is.
-const maxGroups = 15
+const maxGroups = 20
 
 // groups has a rule for each folder of internal, from the lowest to the highest. An exception for a single package
 // comes before the rule of its group.
@@ -45,6 +45,12 @@ var groups = []place{
 	{pkg: "internal/program/...", uses: shared("internal/program/...", "namespace/value"), tests: []string{"engine/cell", "namespace"}},
 	{pkg: "internal/leaderstream/...", uses: shared("internal/leaderstream", "internal/leaderstream/relay")},
 	{pkg: "internal/agent/...", uses: shared("internal/agent/...", "internal/leaderstream")},
+	{pkg: "internal/frontend/assist", uses: shared("internal/frontend/console", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
+	{pkg: "internal/frontend/...", uses: shared("internal/frontend/console", "tasks")},
+	{pkg: "internal/tables/...", uses: []string{"internal/tables/...", "internal/frontend/console", "internal/frontend/usage", "tasks", "internal/text/...", "internal/sys/atomicfile", "internal/work/jsonfit"}},
+	{pkg: "internal/remote/...", uses: []string{"internal/remote/...", "internal/frontend/usage", "internal/credential", "internal/net/hosts", "tasks"}, tests: []string{"internal/net/slowlink", "internal/work/names", "tasks/taskstest"}},
+	{pkg: "internal/httpapi", uses: shared("internal/frontend/...", "tasks"), tests: []string{"internal/jupyter/protocol", "localfarm"}},
+	{pkg: "internal/jupyter/...", uses: shared("internal/jupyter/...", "internal/frontend/...", "internal/tables/...", "engine/cell", "namespace/...", "tasks"), tests: []string{"embedded", "internal/sandbox", "localfarm", "worker"}},
 	{pkg: "internal/dev/...", uses: []string{"internal/dev/...", "internal/net/hosts", "internal/sys/clock"}},
 }
 
@@ -89,12 +95,9 @@ var places = []place{
 	{pkg: "packaging/slurm", tests: []string{"localfarm", "tasks"}},
 	{pkg: "embedded", uses: shared("replica", "worker", "tasks"), tests: []string{"internal/sandbox"}},
 	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest", "internal/net/ports"}},
-	{pkg: "cmd/farm/internal/assist", uses: shared("cmd/farm/internal/lineedit", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
-	{pkg: "cmd/farm/internal/jupyter", uses: shared("cmd/...", "engine/cell", "localfarm", "namespace/...", "tasks"), tests: []string{"embedded", "internal/sandbox", "worker"}},
 	{pkg: "cmd/farm/internal/lineedit"},
-	{pkg: "cmd/farm/internal/remote/...", uses: []string{"cmd/farm/internal/remote/...", "cmd/farm/internal/cmdline", "internal/credential", "internal/net/hosts", "tasks"}, tests: []string{"internal/net/slowlink", "internal/work/names", "tasks/taskstest"}},
-	{pkg: "cmd/farm/internal/data/...", uses: []string{"cmd/farm/internal/data/...", "cmd/farm/internal/cmdline", "cmd/farm/internal/console", "tasks", "internal/text/...", "internal/sys/atomicfile", "internal/work/jsonfit"}},
 	{pkg: "cmd/...", uses: shared("cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "replica", "replica/monitor", "worker", "namespace", "tasks",
+		"internal/frontend/...", "internal/httpapi", "internal/jupyter", "internal/remote/...", "internal/tables/...",
 		"internal/agent", "internal/leaderstream/...", "internal/program/gobuild", "internal/dev/released"), tests: []string{"tasks/taskstest/conform", "internal/sandbox"}},
 }
 
@@ -121,7 +124,7 @@ var outside = map[string][]string{
 	"go.etcd.io/bbolt":                    {"fsm", "replica/consensus", "internal/sys/boltfile"},
 	"github.com/hashicorp/raft-boltdb":    {"replica/consensus"},
 	"github.com/hashicorp/go-msgpack":     {"replica/consensus"},
-	"github.com/hashicorp/yamux":          {"cmd/farm/internal/remote/tunnel"},
+	"github.com/hashicorp/yamux":          {"internal/remote/tunnel"},
 	"github.com/hashicorp/raft-wal":       {"replica/consensus"},
 	"github.com/traefik/yaegi":            {"engine/yaegi/...", "engine/typeinfo/gen/blob", "namespace/value"},
 	"golang.org/x/tools":                  {"engine/...", "namespace/gotest", "compat"},
@@ -131,15 +134,15 @@ var outside = map[string][]string{
 	"google.golang.org/grpc":              {"api", "replica", "replica/internal/...", "tasks/...", "worker/...", "internal/...", "localfarm", "chaos/...", "cmd/..."},
 	"github.com/urfave/cli":               {"cmd/..."},
 	"golang.org/x/net":                    {"replica", "replica/internal/route"},
-	"golang.org/x/term":                   {"cmd/..."},
-	"golang.org/x/text":                   {"internal/text/unicode15", "internal/text/present", "cmd/..."},
-	"github.com/klauspost/compress":       {"internal/sys/atomicfile", "backup", "compat", "cmd/..."},
-	"github.com/xuri/excelize":            {"cmd/farm/internal/data/tablefile", "compat/oracle"},
-	"github.com/go-zeromq/zmq4":           {"cmd/farm/internal/jupyter/...", "cmd/farm/internal/httpapi", "chaos", "compat/oracle"},
-	"github.com/parquet-go/parquet-go":    {"cmd/farm/internal/data/tablefile", "compat/oracle"},
-	"github.com/andybalholm/brotli":       {"cmd/farm/internal/data/tablefile"},
-	"github.com/pierrec/lz4":              {"cmd/farm/internal/data/tablefile"},
-	"github.com/bmatcuk/doublestar":       {"cmd/farm/internal/data/glob"},
+	"golang.org/x/term":                   {"internal/frontend/console", "cmd/..."},
+	"golang.org/x/text":                   {"internal/text/unicode15", "internal/text/present", "internal/tables/...", "cmd/..."},
+	"github.com/klauspost/compress":       {"internal/sys/atomicfile", "backup", "compat", "internal/remote", "internal/tables/...", "cmd/..."},
+	"github.com/xuri/excelize":            {"internal/tables/tablefile", "compat/oracle"},
+	"github.com/go-zeromq/zmq4":           {"internal/jupyter/...", "internal/httpapi", "chaos", "compat/oracle"},
+	"github.com/parquet-go/parquet-go":    {"internal/tables/tablefile", "compat/oracle"},
+	"github.com/andybalholm/brotli":       {"internal/tables/tablefile"},
+	"github.com/pierrec/lz4":              {"internal/tables/tablefile"},
+	"github.com/bmatcuk/doublestar":       {"internal/tables/glob"},
 	"mvdan.cc/sh":                         {"internal/work/shell", "compat/oracle"},
 	"github.com/BurntSushi/toml":          {"cmd/..."},
 	"github.com/coreos/go-systemd":        {"cmd/...", "replica/consensus/internal/stdlog/before"},

@@ -11,8 +11,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
 	"farm/tasks"
 )
 
@@ -57,7 +57,7 @@ func (a *actions) runAudit(ctx context.Context, conn *connect.Connection, c *cli
 }
 
 func (a *actions) printAuditEvent(c *cli.Context, e tasks.AuditEvent) error {
-	return a.io.PrintObject(c, AuditJSON{e.Number, view.Time(e.Time), e.By, e.Action, e.Object, e.Detail}, func() {
+	return a.io.PrintObject(c.Bool("json"), AuditJSON{e.Number, view.Time(e.Time), e.By, e.Action, e.Object, e.Detail}, func() {
 		line := fmt.Sprintf("%-4d %s  %-16s %-17s %s  %s", e.Number, e.Time.Format(time.RFC3339), cmp.Or(e.By, "-"), e.Action, e.Object, e.Detail)
 		fmt.Fprintln(a.io.Out, console.Visible(strings.TrimSpace(line)))
 	})

@@ -12,8 +12,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/view"
 	"farm/internal/credential"
+	"farm/internal/frontend/view"
 	"farm/tasks"
 )
 

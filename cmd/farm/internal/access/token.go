@@ -13,8 +13,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
 	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/tasks"
@@ -88,7 +88,7 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			return a.io.PrintObject(c, jsonToken(info, text), func() {
+			return a.io.PrintObject(c.Bool("json"), jsonToken(info, text), func() {
 				fmt.Fprintln(a.io.Out, text)
 				rights := string(info.Role)
 				if len(info.Allow) > 0 {
@@ -132,7 +132,7 @@ func (a *actions) tokenListCommand() *cli.Command {
 			}
 			table := a.io.Table("ID", "ROLE", "NAMESPACES", "QUEUES", "HANDLERS", "EXPIRES", "CREATED BY", "ALLOWS")
 			for _, t := range list {
-				if err := a.io.PrintObject(c, jsonToken(t, ""), func() {
+				if err := a.io.PrintObject(c.Bool("json"), jsonToken(t, ""), func() {
 					table.Row(t.ID, t.Role, strings.Join(t.Namespaces, ","), strings.Join(t.Queues, ","), strings.Join(t.Handlers, ","), view.ExpiryText(t), t.By, allowedText(t, ","))
 				}); err != nil {
 					return err

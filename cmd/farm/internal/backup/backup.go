@@ -15,8 +15,9 @@ import (
 	"farm/backup"
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/usage"
+	"farm/internal/frontend/view"
 )
 
 type actions struct {
@@ -81,7 +82,7 @@ func (a *actions) runBackup(ctx context.Context, conn *connect.Connection, c *cl
 	if err != nil {
 		return fmt.Errorf("backup: %w", err)
 	}
-	return a.io.PrintObject(c, jsonBackup(d, path), func() {
+	return a.io.PrintObject(c.Bool("json"), jsonBackup(d, path), func() {
 		a.io.Message("saved %s to %s", backupText(d), path)
 		if d.Secured && !d.Encrypted {
 			a.io.Message("the backup contains all data and the key of the farm's authority: keep it secret, or encrypt it with --key")
@@ -101,7 +102,7 @@ func (a *actions) backupVerifyCommand() *cli.Command {
 				if err != nil {
 					return err
 				}
-				return a.io.PrintObject(c, jsonInventory(v, c.Args().First()), func() { fmt.Fprintf(a.io.Out, "sound: %s\n", inventoryText(v)) })
+				return a.io.PrintObject(c.Bool("json"), jsonInventory(v, c.Args().First()), func() { fmt.Fprintf(a.io.Out, "sound: %s\n", inventoryText(v)) })
 			})
 		},
 	}
@@ -151,7 +152,7 @@ func readBackupKeys(value string) ([]backup.AgeKey, error) {
 	case value == "" || strings.HasPrefix(value, "age1"):
 		return backup.ReadKeys(strings.NewReader(value))
 	}
-	return nil, cmdline.MissingFile(err)
+	return nil, usage.MissingFile(err)
 }
 
 // readBackup calls read with the backup that the only argument names, and with the keys of --key.
@@ -168,7 +169,7 @@ func (a *actions) readBackup(c *cli.Context, read func(io.Reader, []backup.AgeKe
 	if args[0] != "-" {
 		f, err := os.Open(args[0])
 		if err != nil {
-			return cmdline.MissingFile(err)
+			return usage.MissingFile(err)
 		}
 		defer f.Close()
 		name, in = args[0], f

@@ -95,7 +95,7 @@ func (a *actions) restoreFarm(c *cli.Context, r io.Reader, keys []backup.AgeKey)
 	} else if err != nil {
 		return err
 	}
-	return a.io.PrintObject(c, jsonInventory(v, c.Args().First()), func() {
+	return a.io.PrintObject(c.Bool("json"), jsonInventory(v, c.Args().First()), func() {
 		a.io.Message("restored %s", inventoryText(v))
 		if c.IsSet("data") && !v.Secured && secret == nil {
 			a.io.Message("the new farm is open, like the original")

@@ -13,8 +13,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
 	"farm/internal/work/label"
 	"farm/internal/work/trouble"
 	"farm/tasks"
@@ -44,9 +44,9 @@ func (a *actions) statusCommand() *cli.Command {
 			"code 3.",
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			return a.showHealth(c, func(s *tasks.Status) error {
-				return a.io.PrintObject(c, view.Status(s), func() { a.showStatus(s) })
+				return a.io.PrintObject(c.Bool("json"), view.Status(s), func() { a.showStatus(s) })
 			}, func(views []tasks.NodeView) error {
-				return a.io.PrintObject(c, view.StatusJSON{Nodes: viewsJSON(views), Workers: []view.WorkerJSON{}, Queues: []view.QueueJSON{}}, func() { a.showViews(views) })
+				return a.io.PrintObject(c.Bool("json"), view.StatusJSON{Nodes: viewsJSON(views), Workers: []view.WorkerJSON{}, Queues: []view.QueueJSON{}}, func() { a.showViews(views) })
 			})
 		}),
 	}

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
 	"farm/tasks"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/view"
 	"farm/internal/net/hosts"
 	"farm/tasks"
 )

@@ -12,8 +12,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
 	"farm/internal/resources"
 	"farm/internal/work/kinds"
 	"farm/tasks"
@@ -43,7 +43,7 @@ func (a *actions) workerListCommand() *cli.Command {
 			table := a.io.Table("WORKER", "NODE", "SLOTS", "BUSY", "STATE", "ISOLATION", "TOKEN", "HAS", "CPUS", "MEMORY", "RESOURCES", "USED", "ENDS IN", "AWAITED", "ALLOWS", "RUNS ALONE", "SET ASIDE FOR").
 				KeepReadable("USED", "NODE", "TOKEN", "ISOLATION", "AWAITED", "ALLOWS", "HAS", "RESOURCES", "ENDS IN", "MEMORY", "CPUS")
 			for _, w := range s.Workers {
-				if err := a.io.PrintObject(c, view.Worker(w), func() {
+				if err := a.io.PrintObject(c.Bool("json"), view.Worker(w), func() {
 					table.Row(slices.Concat([]any{w.ID, w.Node, w.Slots, w.Busy, w.State, w.Isolation, w.By, view.LabelsAndHandlers(w.Labels, w.Handlers)},
 						resourceCells(w, time.Now()), []any{allows(w), w.LoneTask, asideWorks(w)})...)
 				}); err != nil {

@@ -2,8 +2,8 @@ package cmdline
 
 import (
 	"errors"
-	"fmt"
 
+	"farm/internal/frontend/usage"
 	"farm/tasks"
 )
 
@@ -19,12 +19,10 @@ const (
 )
 
 // UsageError is a mistake in the command line. It ends the command with ExitUsage.
-type UsageError struct{ msg string }
-
-func (e *UsageError) Error() string { return e.msg }
+type UsageError = usage.Error
 
 // UsageErrorf returns a UsageError.
-func UsageErrorf(format string, args ...any) error { return &UsageError{fmt.Sprintf(format, args...)} }
+func UsageErrorf(format string, args ...any) error { return usage.Errorf(format, args...) }
 
 // ErrSilent is the error of a failure that the command has already reported to the user.
 var ErrSilent = errors.New("failed")

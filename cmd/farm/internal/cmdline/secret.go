@@ -9,8 +9,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/cmd/farm/internal/console"
 	"farm/internal/credential"
+	"farm/internal/frontend/console"
 	"farm/tasks"
 )
 

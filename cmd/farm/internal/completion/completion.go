@@ -15,10 +15,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/manual"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
+	"farm/internal/tables/records"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
 	"farm/tasks"

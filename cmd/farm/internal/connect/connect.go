@@ -13,8 +13,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
 	"farm/internal/credential"
+	"farm/internal/frontend/console"
 	"farm/internal/net/hosts"
 	"farm/internal/resources/offer"
 	"farm/localfarm"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 	"farm/internal/text"
 	"farm/internal/work/feature"
 	"farm/tasks"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 	"farm/internal/work/kinds"
 	"farm/localfarm"
 )

@@ -13,9 +13,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
 	"farm/internal/taskopts"
 	"farm/internal/work/cron"
 	"farm/internal/work/label"
@@ -77,7 +77,7 @@ func (a *actions) cronHandOverCommand() *cli.Command {
 				}
 				return func() error {
 					defer a.warnTokenExpires(i)
-					return a.io.PrintObject(c, view.Schedule(i), func() { a.io.Message("schedule %s has the rights of token %s", i.Name, i.By) })
+					return a.io.PrintObject(c.Bool("json"), view.Schedule(i), func() { a.io.Message("schedule %s has the rights of token %s", i.Name, i.By) })
 				}, nil
 			})
 		}),
@@ -232,7 +232,7 @@ func (a *actions) cronShowCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			return a.io.PrintObject(c, view.Schedule(i), func() { a.showSchedule(i) })
+			return a.io.PrintObject(c.Bool("json"), view.Schedule(i), func() { a.showSchedule(i) })
 		}),
 	}
 }
@@ -322,7 +322,7 @@ func (a *actions) cronRunCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			return a.io.PrintObject(c, view.Task(i), func() { fmt.Fprintln(a.io.Out, i.ID) })
+			return a.io.PrintObject(c.Bool("json"), view.Task(i), func() { fmt.Fprintln(a.io.Out, i.ID) })
 		}),
 	}
 }

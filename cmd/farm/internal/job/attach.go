@@ -14,8 +14,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/data/glob"
-	"farm/cmd/farm/internal/data/records"
+	"farm/internal/tables/glob"
+	"farm/internal/tables/records"
 	"farm/internal/work/argv"
 )
 

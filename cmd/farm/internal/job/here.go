@@ -11,8 +11,8 @@ import (
 	"unicode"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/console"
 	"farm/internal/work/argv"
 	"farm/internal/work/wording"
 	"farm/tasks"

@@ -12,9 +12,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/data/datafile"
-	"farm/cmd/farm/internal/data/records"
+	"farm/internal/frontend/console"
+	"farm/internal/tables/datafile"
+	"farm/internal/tables/records"
 	"farm/tasks"
 )
 
@@ -54,7 +54,7 @@ func (in *inputs) read(verb string, c *cli.Context) error {
 			return cmdline.UsageErrorf("%s: --%s is for data files, but the inputs come from %s; --file gives a file to all inputs", verb, flag, in.sweep.flag())
 		}
 	}
-	return in.Read(verb, c)
+	return in.Configure(verb, cmdline.DataSettings(c))
 }
 
 // fromStdin reports whether inputs come from standard input.

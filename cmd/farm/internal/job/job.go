@@ -13,10 +13,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/remote"
-	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
+	"farm/internal/remote"
 	"farm/internal/taskopts"
 	"farm/internal/text"
 	"farm/tasks"
@@ -149,7 +149,7 @@ func (a *actions) jobShowCommand() *cli.Command {
 			if first != nil {
 				object.Options = new(taskopts.Of(first).JSON())
 			}
-			return a.io.PrintObject(c, object, func() {
+			return a.io.PrintObject(c.Bool("json"), object, func() {
 				a.showJob(j, first, firstFailure(ctx, conn, j))
 				if j.Waiting.Tasks > 0 || j.Waiting.Text != "" && j.Incomplete == "" { // the line "incomplete" explains a wait for inputs
 					a.io.Message("%s", j.WaitText())
@@ -379,7 +379,7 @@ func (a *actions) jobCancelCommand() *cli.Command {
 				if err != nil {
 					return nil, err
 				}
-				return func() error { return a.io.PrintObject(c, view.Job(j), func() { a.noteIncomplete(j) }) }, nil
+				return func() error { return a.io.PrintObject(c.Bool("json"), view.Job(j), func() { a.noteIncomplete(j) }) }, nil
 			})
 		}),
 	}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 )
 
 func TestCancelledInputsDoNotHideFailures(t *testing.T) {

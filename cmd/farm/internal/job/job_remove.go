@@ -9,7 +9,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/view"
 	"farm/tasks"
 )
 
@@ -25,7 +25,7 @@ func (a *actions) jobRemoveCommand() *cli.Command {
 				if err := removeJob(ctx, conn, id, c.Bool("cancel")); err != nil {
 					return nil, err
 				}
-				return func() error { return a.io.PrintObject(c, view.RemovedJobJSON{ID: id}, func() {}) }, nil
+				return func() error { return a.io.PrintObject(c.Bool("json"), view.RemovedJobJSON{ID: id}, func() {}) }, nil
 			})
 		}),
 	}

@@ -12,8 +12,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/tables/records"
 	"farm/internal/text"
 	"farm/internal/work/kinds"
 	"farm/namespace"

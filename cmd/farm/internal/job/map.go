@@ -8,6 +8,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/usage"
 	"farm/tasks"
 )
 
@@ -132,7 +133,7 @@ func (o *mapOptions) checkKind() error {
 		return cmdline.UsageErrorf("map: a handler runs in its worker's own process: %s are for programs", flags)
 	case !folder && forPrograms:
 		if _, err := os.Stat(o.file); err != nil && o.file != "-" {
-			return cmdline.MissingFile(err)
+			return usage.MissingFile(err)
 		}
 		return cmdline.UsageErrorf("map: %s is a cell, which has no files and no network, so %s are not for it; %s", o.file, flags, work.ProgramAdvice)
 	case folder && o.Engine != "" && o.FoldCall == "":

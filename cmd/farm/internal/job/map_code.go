@@ -6,9 +6,9 @@ import (
 
 	"farm/api"
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/data/datafile"
-	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/tables/datafile"
+	"farm/internal/tables/records"
 	"farm/internal/work/finding"
 	"farm/internal/work/jobcode"
 	"farm/internal/work/jsonfit"

@@ -12,8 +12,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/data/datafile"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/tables/datafile"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )
@@ -55,7 +55,7 @@ func (a *actions) newJobOptions(verb string) jobOptions {
 
 // flags returns the flags that fill o together with read. own are the further flags of the command.
 func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
-	return cmdline.ClientFlags(slices.Concat(own, o.inputs.flags(), o.outOptions.flags(), datafile.DataFlags(), []cli.Flag{
+	return cmdline.ClientFlags(slices.Concat(own, o.inputs.flags(), o.outOptions.flags(), cmdline.DataFlags(), []cli.Flag{
 		&cli.GenericFlag{Name: "fold", Usage: "combine the results with `NS:FUNC`: call the function FUNC in the namespace NS with each of them", Value: cmdline.Setter(o.setFold)},
 		&cli.BoolFlag{Name: "fold-any-order", Usage: "with --fold: use each result as soon as it is ready, not in the order of the inputs", Destination: &o.FoldAnyOrder},
 		&cli.BoolFlag{Name: "continue", Usage: "with --fold: keep the present variables of the namespace, instead of starting again", Destination: &o.Continue},

@@ -8,9 +8,9 @@ import (
 	"io"
 	"iter"
 
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/data/records"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
+	"farm/internal/tables/records"
 	"farm/internal/text/plainjson"
 	"farm/internal/work/wording"
 	"farm/tasks"

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/console"
 	"farm/internal/text"
 	"farm/tasks"
 )

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/console"
 	"farm/tasks"
 )
 

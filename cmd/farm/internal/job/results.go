@@ -11,11 +11,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/data/datafile"
-	"farm/cmd/farm/internal/data/records"
-	"farm/cmd/farm/internal/data/tablefile"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/console"
+	"farm/internal/tables/datafile"
+	"farm/internal/tables/records"
+	"farm/internal/tables/tablefile"
 	"farm/internal/work/jobcode"
 	"farm/tasks"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 	"farm/tasks"
 )
 

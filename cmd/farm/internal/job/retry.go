@@ -10,7 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/view"
 	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/tasks"
@@ -87,7 +87,7 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 		if retried && before.StopAfter > 0 && before.Stopped != "" && !c.IsSet("max-failures") {
 			a.io.Message("job %s has stopped at its limit of failures, and stops there again if the same inputs fail; --max-failures -1 runs all inputs", id)
 		}
-		return a.io.PrintObject(c, view.Job(j), func() { a.io.Message("job %s is %s: %s inputs done", j.ID, j.State, view.DoneText(j)) })
+		return a.io.PrintObject(c.Bool("json"), view.Job(j), func() { a.io.Message("job %s is %s: %s inputs done", j.ID, j.State, view.DoneText(j)) })
 	}, nil
 }
 

@@ -13,7 +13,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 	"farm/tasks"
 )
 

@@ -16,9 +16,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/data/records"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/console"
+	"farm/internal/tables/records"
 	"farm/internal/text"
 	"farm/internal/work/argv"
 	"farm/internal/work/here"

@@ -7,8 +7,8 @@ import (
 	"io"
 	"strings"
 
-	"farm/cmd/farm/internal/data/datafile"
-	"farm/cmd/farm/internal/data/records"
+	"farm/internal/tables/datafile"
+	"farm/internal/tables/records"
 	"farm/internal/text"
 	"farm/internal/work/argv"
 	"farm/tasks"

@@ -10,8 +10,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/remote"
+	"farm/internal/remote"
 	"farm/internal/work/kinds"
 	"farm/internal/work/waiting"
 	"farm/tasks"
@@ -21,7 +22,7 @@ import (
 const sshLabel = "via=ssh"
 
 func sshFlag(hosts *[]string) cli.Flag {
-	return remote.Flag("also work on `HOSTS` while this command runs, such as lab1,me@gpu7; with --label "+sshLabel+" only there", hosts)
+	return cmdline.SSHFlag("also work on `HOSTS` while this command runs, such as lab1,me@gpu7; with --label "+sshLabel+" only there", hosts)
 }
 
 // startHosts starts workers for a job on the hosts of --ssh, and waits until the job can begin. The caller must close the fleet.

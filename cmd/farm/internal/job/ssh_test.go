@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/cmd/farm/internal/remote"
+	"farm/internal/remote"
 	"farm/tasks"
 )
 

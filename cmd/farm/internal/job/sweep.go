@@ -9,10 +9,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/data/datafile"
-	"farm/cmd/farm/internal/data/grid"
-	"farm/cmd/farm/internal/data/records"
+	"farm/internal/frontend/console"
+	"farm/internal/tables/datafile"
+	"farm/internal/tables/grid"
+	"farm/internal/tables/records"
 )
 
 // fileColumn is the name of the path in an input that has a file and other values.

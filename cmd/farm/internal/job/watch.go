@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 	"farm/tasks"
 )
 

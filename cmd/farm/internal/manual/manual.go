@@ -15,7 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 )
 
 type actions struct {

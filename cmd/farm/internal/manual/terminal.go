@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 )
 
 // These are numbers of columns.

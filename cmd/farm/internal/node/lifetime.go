@@ -11,8 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
 	"farm/internal/agent"
+	"farm/internal/frontend/console"
 	"farm/internal/leaderstream"
 	"farm/internal/leaderstream/uplink"
 	"farm/tasks"

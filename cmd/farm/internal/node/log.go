@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 )
 
 // logOptions are the settings of the log of a node or worker.

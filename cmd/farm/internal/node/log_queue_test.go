@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 )
 
 // stalledPipe accepts nothing until open is closed.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 	"farm/replica"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/data/records"
 	"farm/internal/sys/pipefile"
+	"farm/internal/tables/records"
 )
 
 // settingPrefix returns the beginning of the environment variables of "farm node" or "farm worker". FARM_

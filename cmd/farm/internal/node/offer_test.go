@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"farm/api"
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 	"farm/internal/resources"
 	"farm/replica"
 	"farm/worker"

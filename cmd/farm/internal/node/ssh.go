@@ -12,10 +12,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/remote"
-	"farm/cmd/farm/internal/remote/tunnel"
 	"farm/internal/credential"
+	"farm/internal/frontend/console"
+	"farm/internal/remote"
+	"farm/internal/remote/tunnel"
 )
 
 // sshOptions are the settings of "farm worker --ssh", and of the workers that it starts.
@@ -39,7 +39,7 @@ func (o *sshOptions) withSSHFlags(flags []cli.Flag) []cli.Flag {
 		}
 	}
 	afterJoin := slices.Index(flags, findFlag(flags, "join")) + 1
-	return slices.Insert(flags, afterJoin, remote.Flag("run a worker on each of `HOSTS` instead of this machine, such as lab1,me@gpu7", &o.hosts),
+	return slices.Insert(flags, afterJoin, cmdline.SSHFlag("run a worker on each of `HOSTS` instead of this machine, such as lab1,me@gpu7", &o.hosts),
 		cli.Flag(&cli.BoolFlag{Name: tunnel.AttachFlag, Hidden: true}), cli.Flag(&cli.BoolFlag{Name: tunnel.WorkerFlag, Hidden: true}),
 		cli.Flag(&cli.GenericFlag{Name: remote.ConfigFlag, Hidden: true, Value: cmdline.Setter(useClientConfig)}))
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/remote/tunnel"
+	"farm/internal/remote/tunnel"
 	"farm/worker"
 )
 

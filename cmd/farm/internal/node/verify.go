@@ -7,7 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/view"
 	"farm/replica"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
 	"farm/internal/credential"
+	"farm/internal/frontend/console"
 	"farm/internal/leaderstream/uplink"
 	"farm/internal/resources/offer"
 	"farm/internal/sys/gcpace"

@@ -10,7 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/view"
 	"farm/tasks"
 )
 

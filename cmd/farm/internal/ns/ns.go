@@ -12,8 +12,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
 	"farm/namespace"
 	"farm/tasks"
 )

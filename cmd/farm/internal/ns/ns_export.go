@@ -11,9 +11,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/data/records"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/usage"
+	"farm/internal/frontend/view"
 	"farm/internal/sys/atomicfile"
+	"farm/internal/tables/records"
 	"farm/namespace"
 	"farm/tasks"
 )
@@ -110,7 +111,7 @@ func (a *actions) readExport(file string) (*namespace.Export, error) {
 	if file != "-" {
 		f, err := os.Open(file)
 		if err != nil {
-			return nil, cmdline.MissingFile(err)
+			return nil, usage.MissingFile(err)
 		}
 		defer f.Close()
 		in = f

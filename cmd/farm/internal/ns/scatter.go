@@ -8,9 +8,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/data/datafile"
-	"farm/cmd/farm/internal/data/records"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/view"
+	"farm/internal/tables/datafile"
+	"farm/internal/tables/records"
 )
 
 // maxScatter is the largest number of bytes that "farm scatter" reads.
@@ -22,10 +22,10 @@ func (a *actions) scatterCommand() *cli.Command {
 		Description: "FILE has a JSON array, JSON Lines, a table or lines of text (docs/files.md); - is standard input. Each " +
 			"namespace gets an equal part of the list in the variable KEY. An existing variable keeps its type; a new one " +
 			"gets a type that fits the whole list. " + connect.SelectionHelp + " After an interruption, some namespaces can have their part and others not; run the command again.",
-		Flags: cmdline.ClientFlags(datafile.DataFlags()...),
+		Flags: cmdline.ClientFlags(cmdline.DataFlags()...),
 		Action: cmdline.Action(3, -1, func(c *cli.Context, args []string) error {
 			o := datafile.Reader{Streams: a.io, Paths: args[2:]}
-			if err := o.Read("scatter", c); err != nil {
+			if err := o.Configure("scatter", cmdline.DataSettings(c)); err != nil {
 				return err
 			}
 			o.MaxRecord, o.Arrays = maxScatter, records.ArraysSplit

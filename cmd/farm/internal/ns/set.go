@@ -13,9 +13,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/data/datafile"
-	"farm/cmd/farm/internal/data/records"
+	"farm/internal/frontend/console"
+	"farm/internal/tables/datafile"
+	"farm/internal/tables/records"
 )
 
 func (a *actions) setCommand() *cli.Command {
@@ -24,7 +24,7 @@ func (a *actions) setCommand() *cli.Command {
 		Description: "KEY is the name of the variable. " + connect.SelectionHelp + " JSON may be - for standard input. An existing variable keeps its type and reads the value as Go's " +
 			"encoding/json does. With --in the value comes from a file: a JSON value, or a list of the rows of a table or of " +
 			"the lines of a text. A file is a text if its name ends in .txt, or if the variable is a list and the file is not JSON.",
-		Flags: cmdline.ClientFlags(append(datafile.DataFlags(),
+		Flags: cmdline.ClientFlags(append(cmdline.DataFlags(),
 			&cli.BoolFlag{Name: "strict", Usage: "refuse fields that the type of the variable does not have"},
 			&cli.StringSliceFlag{Name: "in", Usage: "read the value from `FILE`; may be repeated", KeepSpace: true})...),
 		Action: func(c *cli.Context) error {
@@ -70,7 +70,7 @@ var unusualKey = regexp.MustCompile(`(?:[^\pL\p{Nd}!#$%&()*+\-./:;<=>?@[\]^_{|}~
 // input, or the files of --in.
 func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value, error) {
 	v := datafile.NewValue(a.io, c.StringSlice("in"))
-	if err := v.Read("set", c); err != nil {
+	if err := v.Configure("set", cmdline.DataSettings(c)); err != nil {
 		return nil, err
 	}
 	if len(args) == 3 && args[2] != records.Stdin {

@@ -8,8 +8,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/data/datafile"
-	"farm/cmd/farm/internal/data/records"
+	"farm/internal/tables/datafile"
+	"farm/internal/tables/records"
 	"farm/namespace"
 	"farm/tasks"
 )

@@ -14,12 +14,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/cmd/farm/internal/assist"
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/lineedit"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/assist"
+	"farm/internal/frontend/console"
 	"farm/tasks"
 )
 
@@ -180,7 +180,7 @@ func scanLines(ctx context.Context, in io.Reader) <-chan scannedLine {
 	go func() {
 		defer close(out)
 		sc := bufio.NewScanner(in)
-		sc.Buffer(nil, work.MaxSource)
+		sc.Buffer(nil, assist.MaxSource)
 		tell := func(s scannedLine) bool {
 			select {
 			case out <- s:
@@ -235,10 +235,10 @@ func (e *entry) addTypedLine(line string, pasted bool) []string {
 	}
 	blank := strings.TrimSpace(line) == ""
 	e.text += line + "\n"
-	want := lineedit.FindMissing(e.text)
+	want := assist.FindMissing(e.text)
 	switch {
-	case len(e.text) > work.MaxSource: // too long, so the check will refuse it
-	case pasted, want == lineedit.Text, want != lineedit.Nothing && !blank:
+	case len(e.text) > assist.MaxSource: // too long, so the check will refuse it
+	case pasted, want == assist.Text, want != assist.Nothing && !blank:
 		return nil
 	}
 	return []string{e.take()}
@@ -252,8 +252,8 @@ func (e *entry) addScriptLine(line string) []string {
 	}
 	blank := strings.TrimSpace(line) == ""
 	e.text += line + "\n"
-	want := lineedit.FindMissing(e.text)
-	if len(e.text) <= work.MaxSource && (!blank || want == lineedit.Bracket || want == lineedit.Text) {
+	want := assist.FindMissing(e.text)
+	if len(e.text) <= assist.MaxSource && (!blank || want == assist.Bracket || want == assist.Text) {
 		return nil
 	}
 	return []string{e.take()}
@@ -262,7 +262,7 @@ func (e *entry) addScriptLine(line string) []string {
 // addCommand returns the unfinished cell and line, if line is a command. A command can stand
 // wherever a cell can begin.
 func (e *entry) addCommand(line string) (texts []string, ok bool) {
-	if !strings.HasPrefix(strings.TrimSpace(line), ":") || lineedit.FindMissing(e.text) != lineedit.Nothing {
+	if !strings.HasPrefix(strings.TrimSpace(line), ":") || assist.FindMissing(e.text) != assist.Nothing {
 		return nil, false
 	}
 	return []string{e.take(), line}, true

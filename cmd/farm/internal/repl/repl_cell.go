@@ -8,8 +8,9 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/assist"
+	"farm/internal/frontend/console"
 	"farm/tasks"
 )
 
@@ -72,7 +73,7 @@ func (r *repl) runCell(ctx context.Context, p *replContexts, text string) error 
 		return nil
 	case err == nil:
 		err = info.Err()
-		work.RemoveTypo(p.wait, r.io, r.conn, id, err)
+		assist.RemoveTypo(p.wait, r.io, r.conn.Client, id, err)
 	case ctx.Err() != nil, p.work.Err() != nil:
 		return r.interrupted(ctx, p, id)
 	}
@@ -99,7 +100,7 @@ func (r *repl) submitCell(p *replContexts, src work.Source, id string) (*tasks.I
 	}
 	stop := context.AfterFunc(p.work, func() { _, _ = r.conn.Cancel(p.wait, id) }) // Watch reports the outcome
 	defer stop()
-	out := work.NewOutput(r.io)
+	out := console.NewOutput(r.io)
 	for e, err := range r.conn.Watch(p.wait, id) {
 		answered()
 		switch {

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
 	"farm/tasks"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"farm/bench"
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 	"farm/internal/sys/gcpace"
 )
 

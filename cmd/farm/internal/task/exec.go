@@ -9,8 +9,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/assist"
+	"farm/internal/frontend/console"
 	"farm/tasks"
 )
 
@@ -80,7 +81,7 @@ func (a *actions) runExec(ctx context.Context, o *execOptions) error {
 				return err
 			}, nil
 		}
-		work.RemoveTypo(ctx, a.io, conn, id, info.Err())
+		assist.RemoveTypo(ctx, a.io, conn.Client, id, info.Err())
 		return func() error { return a.showExec(src, ns, info, o.json) }, nil
 	})
 }
@@ -94,7 +95,7 @@ func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src wor
 	}
 	id := tasks.NewID()
 	err := a.runTask(ctx, conn, src, tasks.Task{ID: id, Namespace: ns, Source: src.Text, Engine: src.Engine}, "", json)
-	work.RemoveTypo(ctx, a.io, conn, id, err)
+	assist.RemoveTypo(ctx, a.io, conn.Client, id, err)
 	return err
 }
 

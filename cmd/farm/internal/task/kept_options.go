@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/view"
+	"farm/internal/frontend/view"
 	"farm/internal/taskopts"
 	"farm/tasks"
 )

@@ -10,8 +10,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
 	"farm/tasks"
 )
 
@@ -74,7 +75,7 @@ func (a *actions) runLogs(ctx context.Context, conn *connect.Connection, id stri
 	case !i.State.Final():
 		return a.logsSoFar(ctx, conn, id)
 	}
-	work.NewOutput(a.io).Finish(i)
+	console.NewOutput(a.io).Finish(i)
 	return nil
 }
 
@@ -89,7 +90,7 @@ func (a *actions) earlierLogs(ctx context.Context, conn *connect.Connection, id 
 	}
 	for _, e := range i.Earlier {
 		if e.Number == attempt {
-			work.NewOutput(a.io).Finish(&tasks.Info{Stdout: e.Stdout, Stderr: e.Stderr})
+			console.NewOutput(a.io).Finish(&tasks.Info{Stdout: e.Stdout, Stderr: e.Stderr})
 			return nil
 		}
 	}

@@ -12,8 +12,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
 	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/internal/work/wording"
@@ -172,9 +173,9 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		t.ID = tasks.NewID()
 	}
 	var info *tasks.Info
-	out := work.NewOutput(a.io)
+	out := console.NewOutput(a.io)
 	if t.Program != nil {
-		out = work.NewProgramOutput(a.io)
+		out = console.NewProgramOutput(a.io)
 	}
 	h, err := a.submitTask(ctx, conn, t)
 	duplicate := err == nil && h.Duplicate
@@ -187,7 +188,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 		if json {
 			info, err = work.Follow(ctx, a.io, conn, h.ID, false)
 		} else {
-			info, err = out.Follow(ctx, conn, h.ID)
+			info, err = out.Follow(ctx, conn.Client, h.ID)
 		}
 		stopExplaining()
 	}

@@ -14,9 +14,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/view"
 	"farm/cmd/farm/internal/work"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/view"
 	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/tasks"
@@ -124,7 +124,7 @@ func (a *actions) taskShowCommand() *cli.Command {
 			}
 			object := view.Task(i)
 			object.ProcessJSON = process
-			return a.io.PrintObject(c, object, func() { a.showTask(i, process) })
+			return a.io.PrintObject(c.Bool("json"), object, func() { a.showTask(i, process) })
 		}),
 	}
 }
@@ -251,7 +251,7 @@ func (a *actions) taskWaitCommand() *cli.Command {
 
 // showEnd shows the outcome of a finished task, and writes its files. The outcome of the function main is its output.
 func (a *actions) showEnd(ctx context.Context, conn *connect.Connection, i *tasks.Info, outDir string, asJSON bool) error {
-	out := work.NewProgramOutput(a.io)
+	out := console.NewProgramOutput(a.io)
 	if i.Kind == string(kinds.Program) && !asJSON {
 		in, err := conn.TaskInput(ctx, i.ID)
 		if err != nil {

@@ -15,9 +15,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
 	"farm/internal/chunk/bundle"
 	"farm/internal/credential"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/usage"
 	"farm/internal/resources"
 	"farm/internal/work/kinds"
 	"farm/tasks"
@@ -85,7 +86,7 @@ func SharedFiles(flags []string) (shared map[string]string, err error) {
 			return nil, cmdline.UsageErrorf("--file %q is not FILE or NAME=FILE", f)
 		}
 		if _, err := os.Stat(path); err != nil {
-			return nil, cmdline.MissingFile(err)
+			return nil, usage.MissingFile(err)
 		}
 		name = filepath.Clean(name)
 		if !filepath.IsLocal(name) {

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/internal/frontend/usage"
 	"farm/tasks"
 )
 
@@ -88,7 +89,7 @@ func readAtMost(path string, limit int) ([]byte, error) {
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, cmdline.MissingFile(err)
+		return nil, usage.MissingFile(err)
 	}
 	defer f.Close()
 	b, err := io.ReadAll(io.LimitReader(f, int64(limit)+1))

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 	"farm/internal/program/gobuild"
 	"farm/namespace"
 	"farm/tasks"

@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -17,19 +16,17 @@ import (
 	"farm/api"
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/data/records"
+	"farm/internal/frontend/assist"
+	"farm/internal/frontend/console"
+	"farm/internal/frontend/usage"
 	"farm/internal/nsimport"
 	"farm/internal/program/gobuild"
+	"farm/internal/tables/records"
 	"farm/internal/work/finding"
 	"farm/internal/work/jobcode"
 	"farm/namespace"
 	"farm/tasks"
 )
-
-// MaxSource is the largest number of bytes that the command reads as source. Namespaces
-// accept fewer; their check reports the exact limit.
-const MaxSource = 4 << 20
 
 // Source is a cell or program, with the name that stands before positions in messages.
 type Source struct {
@@ -45,19 +42,19 @@ func ReadSource(streams *console.Streams, path string) (Source, error) {
 	if path != "-" {
 		f, err := os.Open(path)
 		if err != nil {
-			return Source{}, cmdline.MissingFile(err)
+			return Source{}, usage.MissingFile(err)
 		}
 		defer f.Close()
 		in, name = f, path
 	} else if streams.InTerm {
 		streams.Message("reading Go from the terminal; Ctrl-D ends it")
 	}
-	b, err := io.ReadAll(io.LimitReader(records.FromUTF16(in), MaxSource+1))
+	b, err := io.ReadAll(io.LimitReader(records.FromUTF16(in), assist.MaxSource+1))
 	if err != nil {
 		return Source{}, fmt.Errorf("read %s: %w", name, err)
 	}
-	if len(b) > MaxSource {
-		return Source{}, fmt.Errorf("%s: %w", name, &namespace.LimitError{What: "source", Limit: MaxSource, Got: int64(len(b))})
+	if len(b) > assist.MaxSource {
+		return Source{}, fmt.Errorf("%s: %w", name, &namespace.LimitError{What: "source", Limit: assist.MaxSource, Got: int64(len(b))})
 	}
 	return Source{Name: name, Text: string(b)}, nil
 }
@@ -87,16 +84,7 @@ func (s Source) nameFrame(frame string) string {
 // check checks the source as the farm would, before anything is submitted. It returns the
 // *tasks.TaskError that the task would have.
 func (s Source) check(items map[string][]byte) error {
-	return checkError(namespace.CheckForEngine(items, s.Engine, s.Text))
-}
-
-// checkError returns the *tasks.TaskError for an error of the compiler. It returns nil if the check itself has failed, so
-// that the farm decides.
-func checkError(err error) error {
-	if refusal := jobcode.OfCompiler(err); refusal != nil {
-		return &tasks.TaskError{Kind: refusal.Code, Message: refusal.Message}
-	}
-	return nil
+	return assist.Check(items, s.Engine, s.Text)
 }
 
 // EngineFlag returns the flag that selects the engine of a cell.
@@ -122,58 +110,9 @@ func EngineSetter(to *string) cmdline.Setter {
 // ImportsNamespaces reports whether the source imports a namespace.
 func (s Source) ImportsNamespaces() bool { return len(nsimport.List(s.Text)) > 0 }
 
-// maxCheckedNamespaces is the number of namespaces that a command reads to check a cell.
-const maxCheckedNamespaces = 8
-
-// CheckIn checks the source against the current content of a namespace and of its imports. ns is
-// empty for a private namespace. The farm decides instead if the namespaces are too large to read, or
-// if unfinished tasks can change them.
+// CheckIn checks the source against the current content of a namespace, as assist.CheckIn does.
 func (s Source) CheckIn(ctx context.Context, conn *connect.Connection, ns string) error {
-	var names []string
-	for _, im := range nsimport.List(s.Text) {
-		names = append(names, im.Namespace)
-	}
-	if len(names) > maxCheckedNamespaces || slices.Contains(names, ns) {
-		return nil
-	}
-	if ns != "" {
-		names = append(names, ns)
-	}
-	for again := false; ; again = true {
-		stored := namespace.Imports{}
-		for _, name := range names {
-			items, err := conn.Namespace(name).Items(ctx)
-			if errors.Is(err, tasks.ErrLimit) {
-				return nil
-			}
-			if err != nil && !errors.Is(err, tasks.ErrNotFound) {
-				return err
-			}
-			stored[name] = items
-		}
-		own := stored[ns]
-		delete(stored, ns)
-		_, err := stored.Compile(own, s.Engine, s.Text)
-		if bad := checkError(err); bad == nil || again {
-			return bad
-		}
-		// A task that finished after the read can have declared the missing name. If no
-		// task is unfinished now, the second check is final.
-		if busy, err := haveUnfinishedTasks(ctx, conn, names); busy || err != nil {
-			return err
-		}
-	}
-}
-
-func haveUnfinishedTasks(ctx context.Context, conn *connect.Connection, namespaces []string) (bool, error) {
-	for _, name := range namespaces {
-		for _, state := range []tasks.State{tasks.Queued, tasks.Running} {
-			if live, err := conn.List(ctx, tasks.Filter{Namespace: name, State: state, Limit: 1}); err != nil || len(live) > 0 {
-				return len(live) > 0, err
-			}
-		}
-	}
-	return false, nil
+	return assist.CheckIn(ctx, conn.Client, ns, s.Engine, s.Text)
 }
 
 // CheckProgram checks the cell of a job before anything is submitted. It must declare the functions call and fold, unless their

@@ -12,9 +12,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/cmd/farm/internal/console"
-	"farm/cmd/farm/internal/data/datafile"
-	"farm/cmd/farm/internal/data/records"
+	"farm/internal/frontend/console"
+	"farm/internal/tables/datafile"
+	"farm/internal/tables/records"
 	"farm/internal/taskopts"
 	"farm/internal/work/kinds"
 	"farm/tasks"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 	"farm/internal/work/here"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 )
 
 func TestWarnOfVariables(t *testing.T) {

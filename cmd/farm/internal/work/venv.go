@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 	"farm/internal/work/argv"
 	"farm/internal/work/shell"
 	"farm/internal/work/venv"

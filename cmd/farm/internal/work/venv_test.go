@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/cmd/farm/internal/console"
+	"farm/internal/frontend/console"
 )
 
 func TestWarningOfActiveEnvironment(t *testing.T) {

@@ -1,0 +1,53 @@
+package usage
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// MissingFile returns the usage error for a file that cannot be opened. If the file does
+// not exist, the error suggests a file with a similar name.
+func MissingFile(err error) error {
+	var path *fs.PathError
+	if !errors.As(err, &path) || !errors.Is(err, fs.ErrNotExist) {
+		return Errorf("%v", err)
+	}
+	dir, name := filepath.Split(path.Path)
+	list, _ := os.ReadDir(filepath.Clean(dir + ".")) // without the list there is no suggestion
+	best, least := "", 1+len(name)/4                 // more differences make a different name
+	for _, e := range list {
+		if d := editDistance(strings.ToLower(name), strings.ToLower(e.Name())); !e.IsDir() && d <= least {
+			best, least = e.Name(), d-1
+		}
+	}
+	if best != "" {
+		return Errorf("%v; did you mean %s?", err, dir+best)
+	}
+	return Errorf("%v", err)
+}
+
+// editDistance returns the number of letters that must be added, removed or replaced to turn a
+// into b.
+func editDistance(a, b string) int {
+	x, y := []rune(a), []rune(b)
+	row := make([]int, len(y)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range x {
+		before := row[0]
+		row[0] = i + 1
+		for j := range y {
+			replaced := before
+			if x[i] != y[j] {
+				replaced++
+			}
+			before = row[j+1]
+			row[j+1] = min(replaced, row[j]+1, before+1)
+		}
+	}
+	return row[len(y)]
+}

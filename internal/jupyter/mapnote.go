@@ -1,0 +1,259 @@
+package jupyter
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"go/token"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/work/names"
+	"farm/tasks"
+)
+
+const (
+	// mapMark follows the notebook's namespace in the names of the namespaces of %map.
+	mapMark = engineMark + "map-"
+	// maxNotedMaps is the number of variables that can have a job of %map without a success.
+	maxNotedMaps = 100
+	// maxPartialBytes limits the results of %partial while each of them still has the description of its type.
+	maxPartialBytes = 512 << 20
+)
+
+// mapNote describes the job of a %map.
+type mapNote struct {
+	Job         string        `json:"job"`
+	Copy        string        `json:"copy"`        // namespace with which the calls run
+	Version     uint64        `json:"version"`     // of that namespace before the job
+	Type        string        `json:"type"`        // of the variable for the results
+	Declaration string        `json:"declaration"` // cell that declares that variable; empty if the notebook has it
+	Timeout     time.Duration `json:"timeout"`     // of the calls; 0: the default
+}
+
+// results returns the namespace of the fold.
+func (n mapNote) results() string { return n.Copy + ".r" }
+
+// declareID returns the ID of the task that declares the variable.
+func (n mapNote) declareID() string { return n.Job + ".declare" }
+
+// storeID returns the ID of the task that sets the variable.
+func (n mapNote) storeID() string { return n.Job + ".store" }
+
+// mapPrefix begins the names of the namespaces of all jobs for one variable.
+func mapPrefix(notebook, result string) string {
+	return fmt.Sprintf("%s%s%.4x-", notebook, mapMark, sha256.Sum256([]byte(result)))
+}
+
+// chooseJob reads the inputs of a map, and returns its job. That is the one in the notes if it computes the same.
+// A new job has a random part in its ID, because a cell that has succeeded before must compute again.
+func (r *run) chooseJob(m *mapping) (note mapNote, continued bool, err error) {
+	random := strings.ToLower(rand.Text()[:8])
+	note.Copy = mapPrefix(r.name, m.result) + random
+	if !names.Name.Valid(note.results()) {
+		return note, false, fmt.Errorf("%%map needs the namespace %s, whose name is too long: choose a shorter one with %%ns", note.results())
+	}
+	if err := r.namespace().Fork(r.wait, note.Copy); err != nil {
+		return note, false, err
+	}
+	copied := r.conn.Namespace(note.Copy)
+	info, err := copied.Show(r.work)
+	if err == nil {
+		err = r.checkMap(m, copied.Name())
+	}
+	if err == nil {
+		err = r.readInputs(m)
+	}
+	if err != nil {
+		return note, false, errors.Join(err, copied.Drop(r.wait))
+	}
+	idPrefix := "map-" + m.digest + "-"
+	if old, ok, err := r.notedJob(m.result, idPrefix); err != nil || ok {
+		return old, true, errors.Join(err, copied.Drop(r.wait))
+	}
+	note.Timeout = r.timeout
+	note.Job, note.Version, note.Type, note.Declaration = idPrefix+random, info.Version, m.listType(), m.declaration(m.scope)
+	if err := r.forgetMap(m.result, note.Copy); err != nil {
+		return note, false, err
+	}
+	return note, false, r.changeNotes(r.wait, func(n *notes) { n.Maps[m.result] = note })
+}
+
+// notedJob returns the note for a variable, and reports whether its job has an ID with a prefix and can continue.
+func (r *run) notedJob(result, idPrefix string) (note mapNote, ok bool, err error) {
+	n, err := r.notes(r.work)
+	if err != nil || !strings.HasPrefix(n.Maps[result].Job, idPrefix) {
+		return note, false, err
+	}
+	note = n.Maps[result]
+	job, err := r.conn.Job(r.work, note.Job)
+	if err == nil && job.Failed > job.Cancelled && r.timeout != note.Timeout && !r.retryWithTimeout(job) {
+		return note, false, nil // its calls would run into the old timeout again
+	}
+	for _, name := range []string{note.Copy, note.results()} {
+		if err == nil {
+			_, err = r.conn.Namespace(name).Show(r.work)
+		}
+	}
+	if errors.Is(err, tasks.ErrNotFound) {
+		return note, false, nil
+	}
+	return note, err == nil, err
+}
+
+// retryWithTimeout lets the inputs without a result run with the present timeout, and reports whether the farm can do that.
+func (r *run) retryWithTimeout(job *tasks.Job) bool {
+	if r.timeout == 0 || job.Incomplete != "" {
+		return false
+	}
+	_, err := r.conn.WaitJob(r.work, job.ID)
+	if err == nil {
+		_, err = r.conn.RetryJobWithTimeout(r.work, job.ID, tasks.RetryOptions{}, r.timeout)
+	}
+	return err == nil || !errors.Is(err, tasks.ErrInvalid) && !errors.Is(err, tasks.ErrNotFound) // other errors are no reason to discard results
+}
+
+// forgetMap ends the job for a variable, and removes its note and all namespaces for that variable but one.
+func (r *run) forgetMap(result, but string) error {
+	if err := endMaps(r.wait, r.conn, r.name, mapPrefix(r.name, result), but); err != nil {
+		return err
+	}
+	return r.changeNotes(r.wait, func(n *notes) { delete(n.Maps, result) })
+}
+
+// endMaps removes the namespaces of %map whose names have a prefix, except for one. Their jobs no longer change the
+// notebook afterwards.
+func endMaps(ctx context.Context, conn *tasks.Client, notebook, prefix, but string) error {
+	found, err := conn.Namespaces(ctx, prefix+"*")
+	found = slices.DeleteFunc(found, func(ns *tasks.NamespaceInfo) bool { return ns.Name == but })
+	if err != nil || len(found) == 0 {
+		return err
+	}
+	n, err := readNotes(ctx, conn.Namespace(notebook+notesMark))
+	if errors.Is(err, errDamagedNotes) { // %reset must still work
+		n, err = &notes{}, nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, note := range n.Maps {
+		if !strings.HasPrefix(note.Copy, prefix) {
+			continue
+		}
+		if err := note.end(ctx, conn); err != nil && !errors.Is(err, tasks.ErrNotFound) {
+			return err
+		}
+	}
+	for _, ns := range found {
+		if err := conn.Namespace(ns.Name).Drop(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// end cancels the job, and waits until nothing of it runs.
+func (n mapNote) end(ctx context.Context, conn *tasks.Client) error {
+	if _, err := conn.CancelJob(ctx, n.Job); err != nil {
+		return err
+	}
+	if _, err := conn.WaitJob(ctx, n.Job); err != nil {
+		return err
+	}
+	if info, err := conn.Wait(ctx, n.storeID()); info == nil {
+		return err
+	}
+	return nil
+}
+
+// describeMaps tells the user what has become of the jobs of earlier kernels.
+func (r *run) describeMaps() error {
+	n, err := r.notes(r.work)
+	if errors.Is(err, errDamagedNotes) || errors.Is(err, tasks.ErrDenied) { // only magics need them
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, result := range slices.Sorted(maps.Keys(n.Maps)) {
+		note := n.Maps[result]
+		job, err := r.conn.Job(r.work, note.Job)
+		switch {
+		case errors.Is(err, tasks.ErrNotFound), errors.Is(err, tasks.ErrDenied):
+		case err != nil:
+			return err
+		case job.State == "running":
+			r.out.note("Job %s still runs, and will set %s. Its %%map cell shows the progress.", job.ID, result)
+		case job.State != "succeeded":
+			r.out.note("Job %s lacks results for %s. Its %%map cell continues it.", job.ID, result)
+		default:
+			if _, err := r.conn.Wait(r.work, note.storeID()); err != nil {
+				r.out.note("Job %s could not set %s: %v. Its %%map cell tries again.", job.ID, result, err)
+			} else {
+				r.out.note("Job %s has finished, and has set %s.", job.ID, result)
+			}
+		}
+	}
+	return nil
+}
+
+// partial runs %partial.
+func (r *run) partial(s step) error {
+	values, comma := strings.CutSuffix(s.args[0], ",")
+	positions, result := s.args[1], s.args[3]
+	if !comma || s.args[2] != "=" || !token.IsIdentifier(values) || !token.IsIdentifier(positions) || values == positions {
+		return s.usageError("two different names and = must come first")
+	}
+	n, err := r.notes(r.work)
+	if err != nil {
+		return err
+	}
+	note, ok := n.Maps[result]
+	if !ok {
+		return fmt.Errorf("%w: %s has no failed or unfinished %%map", tasks.ErrNotFound, result)
+	}
+	parts, at, err := r.readyResults(note.Job)
+	if err != nil {
+		return err
+	}
+	if err := r.storeParts(r.name, values, note.Type, parts); err != nil {
+		return err
+	}
+	declaration := fmt.Sprintf("var %s []int", positions)
+	if err := r.runDeclaration(r.name, declaration); err != nil {
+		return err
+	}
+	return r.namespace().Set(r.wait, positions, at)
+}
+
+// readyResults returns the results that a job has at present, and their positions.
+func (r *run) readyResults(job string) (parts [][]byte, positions []int, err error) {
+	for cursor, size := "", 0; ; {
+		page, err := r.conn.JobResultPage(r.work, job, cursor, 1000)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, x := range page.Results {
+			if x.Value == nil {
+				continue
+			}
+			var e mapElement
+			if err := json.Unmarshal(x.Value, &e); err != nil {
+				return nil, nil, err
+			}
+			parts, positions, size = append(parts, e.Part), append(positions, e.Position), size+len(e.Part)
+		}
+		if size > maxPartialBytes {
+			return nil, nil, fmt.Errorf("%w: the results have more than %d bytes", tasks.ErrLimit, maxPartialBytes)
+		}
+		cursor = page.Next
+		if cursor == "" {
+			return parts, positions, nil
+		}
+	}
+}

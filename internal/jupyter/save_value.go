@@ -1,0 +1,114 @@
+package jupyter
+
+import (
+	"errors"
+	"fmt"
+	"go/types"
+	"slices"
+	"strings"
+
+	"farm/internal/tables/records"
+	"farm/namespace"
+	"farm/namespace/value"
+	"farm/tasks"
+)
+
+// export returns the JSON of a variable for a file, and its losses. The kernel writes the JSON from the stored value,
+// unless that needs methods which only a cell can call.
+func (r *run) export(s *scope, name string, opt value.ExportOptions) ([]byte, []value.Loss, error) {
+	if err := r.fetch(s, name); err != nil {
+		return nil, nil, err
+	}
+	exported, err := s.export(name, opt)
+	if err != nil || !exported.NeedsCell {
+		return exported.JSON, exported.Losses, err
+	}
+	info, err := r.runTask(s.namespace, name, ignoreEvent)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case info.Missing == "":
+		return info.Value, exported.CellLosses, nil
+	case exported.JSON != nil:
+		return exported.JSON, exported.Losses, nil
+	}
+	return nil, nil, fmt.Errorf("%w: %s: %s", tasks.ErrInvalid, name, info.Missing)
+}
+
+// export calls value.Export for a variable whose whole value the scope has.
+func (s *scope) export(name string, opt value.ExportOptions) (value.Exported, error) {
+	stored, err := namespace.LocateValue(s.items, name)
+	if err != nil {
+		return value.Exported{}, err
+	}
+	engine, err := namespace.EngineOf(s.items)
+	if err != nil {
+		return value.Exported{}, err
+	}
+	opt.HasText, opt.Column = s.hasText, records.ColumnOfTag
+	opt.Methods = func(typ, method string) bool {
+		isCalled := engine == namespace.EngineVM || method == "Error" // JSON does not find the methods of yaegi
+		return isCalled && s.declarations[typ+"."+method] != ""
+	}
+	exported, err := value.Export(stored.Data, stored.Root, opt)
+	if e, ok := errors.AsType[*value.LimitError](err); ok {
+		return exported, fmt.Errorf("%w: the JSON of %s has more than %d bytes", tasks.ErrLimit, name, e.Limit)
+	}
+	if _, ok := errors.AsType[*value.CycleError](err); ok {
+		return exported, fmt.Errorf("%w: %s: %w", tasks.ErrInvalid, name, err)
+	}
+	return exported, err
+}
+
+// hasText reports whether a type that the namespace declares or imports has the method String or Error.
+func (s *scope) hasText(path, name string) bool {
+	packages := []*types.Package{s.pkg}
+	for i := 0; i < len(packages); i++ {
+		if found, ok := packages[i].Scope().Lookup(name).(*types.TypeName); ok && packages[i].Path() == path {
+			methods := types.NewMethodSet(types.NewPointer(found.Type()))
+			return methods.Lookup(nil, "String") != nil || methods.Lookup(nil, "Error") != nil
+		}
+		for _, imported := range packages[i].Imports() {
+			if !slices.Contains(packages, imported) {
+				packages = append(packages, imported)
+			}
+		}
+	}
+	return false
+}
+
+// lossFormats has the notes about the kinds of losses, in their order. The verb stands for the places.
+var lossFormats = []struct {
+	kind   value.LossKind
+	format string
+}{
+	{value.LostPrivate, "the file lacks %s, because it has only the fields whose names begin with a capital letter"},
+	{value.LostSameName, "the file lacks fields with the name %s, because several have that name; " +
+		"copy the values into a struct that has a field with a name of its own for each, or give the fields different json tags"},
+	{value.LostEmbedded, "the file lacks %s, because of an embedded value such as a time; give the embedded field a name"},
+	{value.LostContent, "the file has {} for values of %s; convert them to texts or lists first"},
+	{value.LostBytes, "texts in %s are not valid UTF-8, and the file has U+FFFD for the invalid bytes; use []byte, or convert the texts"},
+	{value.LostKey, "several keys of a map have the same text in %s, so the file or its readers keep only one of their values"},
+	{value.LostText, "the file has the values of %s, and not the texts of their methods String or Error; use a string field for the text"},
+	{value.LostDuration, "the durations in %s are numbers of nanoseconds"},
+}
+
+// lossNotes describes the losses of a file, and the zeros of its table.
+func lossNotes(losses []value.Loss, zeros *records.Zeros) (notes []string) {
+	places := map[value.LossKind][]string{}
+	for _, loss := range losses {
+		places[loss.Kind] = append(places[loss.Kind], loss.Place)
+	}
+	for _, f := range lossFormats {
+		if names := places[f.kind]; names != nil {
+			notes = append(notes, fmt.Sprintf(f.format, strings.Join(names, ", ")))
+		}
+	}
+	for _, column := range places[value.LostOmission] {
+		zeros.NoteFilled(column)
+	}
+	for _, column := range places[value.LostZero] {
+		zeros.NoteUnknown(column)
+	}
+	return append(notes, zeros.Notes()...)
+}

@@ -1,0 +1,43 @@
+// Package remote runs workers on other machines through the user's ssh. It copies this binary to them, gives the workers
+// a short-lived token, and keeps their tunnels open. It never prints, and connects them only to the nodes of the farm.
+package remote
+
+import (
+	"crypto/rand"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Limits of --ssh.
+const (
+	maxHosts     = 256
+	maxHostBytes = 255
+)
+
+// destination matches the names that ssh cannot take for an option, and that no shell changes. The settings of ssh can
+// pass a name to one. The group is the host without the user.
+var destination = regexp.MustCompile(`^(?:ssh://)?(?:\w[\w.+-]*@)*([[:alnum:]][\w.:-]*)$`)
+
+// ParseHosts returns the hosts without repetitions. Its error continues the sentence "--ssh TEXT …".
+func ParseHosts(all []string) (hosts []string, err error) {
+	for _, name := range all {
+		switch {
+		case len(name) > maxHostBytes || !destination.MatchString(name):
+			return nil, fmt.Errorf("is not valid: %.80q is not HOST, USER@HOST or USER@HOST:PORT; put options of ssh into ~/.ssh/config", name)
+		case slices.Contains(hosts, name):
+		case len(hosts) == maxHosts:
+			return nil, fmt.Errorf("has too many hosts; the limit is %d", maxHosts)
+		default:
+			hosts = append(hosts, name)
+		}
+	}
+	return hosts, nil
+}
+
+// workerName returns a new name for the worker on a valid host.
+func workerName(host string) string {
+	name := strings.ReplaceAll(destination.FindStringSubmatch(host)[1], ":", "-")
+	return name[:min(len(name), 64)] + "-" + strings.ToLower(rand.Text()[:10])
+}

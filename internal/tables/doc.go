@@ -1,0 +1,9 @@
+// Package tables groups the code that turns data files into JSON records, and results into data files.
+// It has no code itself, and none of its packages connects to a farm.
+//
+//   - datafile opens the files that a user names. Start there.
+//   - records reads and writes the text formats, and converts each record to a Go type.
+//   - tablefile adds Excel workbooks and Parquet files.
+//   - glob finds the files that match a pattern.
+//   - grid makes records from all combinations of some values.
+package tables

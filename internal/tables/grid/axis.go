@@ -1,0 +1,247 @@
+package grid
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/big"
+	"regexp"
+	"sort"
+	"strings"
+	"sync"
+	"unicode/utf8"
+
+	"farm/internal/tables/records"
+)
+
+// Axis is a name with its values.
+type Axis struct {
+	Name string
+	// Notes has remarks for the user about values that are probably not meant.
+	Notes []string
+
+	spans []span
+	kind  records.CellKind // what all values are for a function that takes any type
+}
+
+// span is one text, or a range of numbers.
+type span struct {
+	end  int64 // number of the values of the axis up to the end of this span
+	text string
+
+	// The numbers of a range are multiples of a tenth to the power of places.
+	first, step *big.Int // nil for a text
+	places      int
+	width       int // least number of digits before the point
+}
+
+// maxDigits is the largest number of digits before and after the point of a number in a range.
+const maxDigits = 40
+
+var decimal = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(fmt.Sprintf(`^([-+]?)([0-9]{1,%d})(?:\.([0-9]{1,%[1]d}))?$`, maxDigits))
+})
+
+// Parse reads NAME=VALUES. The values are separated by commas. Each one is a range, such as 1..9 or
+// 0..1..0.25, or a text. A text in double quotes can contain commas, dots and doubled quotes.
+// An error continues the sentence "--grid text …".
+func Parse(text string) (*Axis, error) {
+	name, list, ok := strings.Cut(text, "=")
+	a := &Axis{Name: strings.TrimSpace(name)}
+	switch {
+	case !ok || a.Name == "":
+		return nil, errors.New("is not NAME=VALUES, such as rate=0.1,0.2 or seed=1..100")
+	case !utf8.ValidString(text):
+		return nil, errors.New("is not valid UTF-8")
+	}
+	for more := true; more; {
+		var value string
+		var quoted bool
+		var err error
+		if value, quoted, list, err = cutValue(list); err != nil {
+			return nil, err
+		}
+		list, more = strings.CutPrefix(list, ",")
+		switch {
+		case quoted:
+			a.add(span{text: value}, 1, records.TextCell)
+		case isRange(value):
+			if err := a.addRange(value); err != nil {
+				return nil, err
+			}
+		default:
+			a.noteDashRange(value)
+			a.add(span{text: value}, 1, kindOf(value))
+		}
+	}
+	return a, nil
+}
+
+// Texts returns an axis whose values are the given texts.
+func Texts(name string, texts []string) *Axis {
+	a := &Axis{Name: name}
+	for _, text := range texts {
+		a.add(span{text: text}, 1, records.TextCell)
+	}
+	return a
+}
+
+// cutValue splits a list before the comma that follows its first value.
+func cutValue(list string) (value string, quoted bool, rest string, err error) {
+	rest, quoted = strings.CutPrefix(strings.TrimSpace(list), `"`)
+	if !quoted {
+		value, _, _ = strings.Cut(list, ",")
+		rest, value = list[len(value):], strings.TrimSpace(value)
+		if value == "" {
+			err = errors.New(`has an empty value; write "" for an empty text`)
+		}
+		return value, false, rest, err
+	}
+	for {
+		part, after, closed := strings.Cut(rest, `"`)
+		value += part
+		if !closed {
+			return "", true, "", errors.New("has a quotation mark that is never closed")
+		}
+		rest, closed = strings.CutPrefix(after, `"`)
+		if !closed {
+			break
+		}
+		value += `"`
+	}
+	rest = strings.TrimSpace(rest)
+	if rest != "" && rest[0] != ',' {
+		err = errors.New("has text after a closing quotation mark; put the whole value in marks, and double those inside it")
+	}
+	return value, true, rest, err
+}
+
+// isRange reports whether a value is meant as a range. Paths such as ../data are not.
+func isRange(value string) bool {
+	before, _, dots := strings.Cut(value, "..")
+	return dots && (decimal().MatchString(before) || !strings.Contains(value, "/") && value != "..")
+}
+
+// dashRange matches a range of Slurm, such as 1-10, 0-20:5 or 1-100%4.
+var dashRange = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^(\d+)-(\d+)(?::(\d+))?(?:%\d+)?$`) })
+
+// noteDashRange adds a note for the first value that looks like a range of Slurm. A month such as 2024-01 does not.
+func (a *Axis) noteDashRange(value string) {
+	m := dashRange().FindStringSubmatch(value)
+	if m == nil || len(a.Notes) > 0 || len(m[1]) > len(m[2]) || len(m[1]) == len(m[2]) && m[1] >= m[2] {
+		return
+	}
+	meant := strings.TrimSuffix(strings.Join(m[1:], ".."), "..")
+	a.Notes = append(a.Notes, fmt.Sprintf(`%s is one value; write %s for a range, or "%[1]s" in double quotes for the text`, value, meant))
+}
+
+// kindOf returns the kind of a value that is not in quotes. A number with leading zeros is text.
+func kindOf(value string) records.CellKind {
+	switch {
+	case value == "true", value == "false":
+		return records.BoolCell
+	case strings.ContainsAny(value[:1], "-0123456789") && json.Valid([]byte(value)):
+		return records.NumberCell
+	}
+	return records.TextCell
+}
+
+// add appends a span of n values. The axis keeps a kind only if all its values have it.
+func (a *Axis) add(s span, n int64, kind records.CellKind) {
+	if len(a.spans) > 0 && kind != a.kind {
+		kind = records.TextCell
+	}
+	s.end = a.Len() + n
+	a.spans, a.kind = append(a.spans, s), kind
+}
+
+// addRange appends FIRST..LAST or FIRST..LAST..STEP.
+func (a *Axis) addRange(text string) error {
+	parts := strings.Split(text, "..")
+	var numbers [][]string // the sign, the digits before the point and those after it
+	for _, part := range parts {
+		m := decimal().FindStringSubmatch(part)
+		if m == nil || len(parts) > 3 {
+			return fmt.Errorf(`has %s, which is not a range such as 1..100 or 0..1..0.25; put it in double quotes if it is text`, text)
+		}
+		numbers = append(numbers, m[1:])
+	}
+	if len(numbers) == 2 {
+		if numbers[0][2]+numbers[1][2] != "" {
+			return fmt.Errorf("has the range %s, which needs a step: write %[1]s..STEP", text)
+		}
+		numbers = append(numbers, []string{"", "1", ""})
+	}
+	scaled := func(n []string, places int) *big.Int {
+		x, _ := new(big.Int).SetString(n[0]+n[1]+n[2]+strings.Repeat("0", places-len(n[2])), 10)
+		return x
+	}
+	distance, step := new(big.Int).Sub(scaled(numbers[1], maxDigits), scaled(numbers[0], maxDigits)), scaled(numbers[2], maxDigits)
+	if step.Sign() == 0 || step.Sign() < 0 && distance.Sign() > 0 {
+		return fmt.Errorf("has the range %s, whose step never reaches its end; the form is FIRST..LAST..STEP", text)
+	}
+	steps := new(big.Int).Quo(distance, step)
+	if steps.Abs(steps).Cmp(big.NewInt(MaxInputs-a.Len())) >= 0 {
+		return fmt.Errorf("has more than %d values, the limit of a grid", MaxInputs)
+	}
+	if steps.Sign() == 0 && distance.Sign() != 0 {
+		a.Notes = append(a.Notes, fmt.Sprintf("the range %s has only its first value; the form is FIRST..LAST..STEP", text))
+	}
+	s := span{places: max(len(numbers[0][2]), len(numbers[2][2]))}
+	s.first, s.step = scaled(numbers[0], s.places), scaled(numbers[2], s.places)
+	s.step.Abs(s.step)
+	if distance.Sign() < 0 {
+		s.step.Neg(s.step)
+	}
+	kind := records.NumberCell
+	for _, n := range numbers[:2] {
+		if len(n[1]) > 1 && n[1][0] == '0' {
+			s.width, kind = max(len(numbers[0][1]), len(numbers[1][1])), records.TextCell
+		}
+	}
+	a.add(s, steps.Int64()+1, kind)
+	return nil
+}
+
+// Len returns the number of values.
+func (a *Axis) Len() int64 {
+	if len(a.spans) == 0 {
+		return 0
+	}
+	return a.spans[len(a.spans)-1].end
+}
+
+// Value returns the text of the value at a position.
+func (a *Axis) Value(position int64) string {
+	i := sort.Search(len(a.spans), func(i int) bool { return a.spans[i].end > position })
+	s := &a.spans[i]
+	if s.first == nil {
+		return s.text
+	}
+	if i > 0 {
+		position -= a.spans[i-1].end
+	}
+	x, sign := big.NewInt(position), ""
+	if x.Add(x.Mul(x, s.step), s.first).Sign() < 0 {
+		sign = "-"
+	}
+	digits := x.Abs(x).String()
+	digits = strings.Repeat("0", max(max(s.width, 1)+s.places-len(digits), 0)) + digits
+	if s.places == 0 {
+		return sign + digits
+	}
+	point := len(digits) - s.places
+	return sign + digits[:point] + "." + digits[point:]
+}
+
+// samples yields the positions of the values that show whether all values fit a type: each text, and
+// the first two numbers and the last one of each range.
+func (a *Axis) samples(yield func(int64) bool) {
+	first := int64(0)
+	for _, s := range a.spans {
+		if !yield(first) || s.end-first > 1 && !(yield(first+1) && yield(s.end-1)) {
+			return
+		}
+		first = s.end
+	}
+}

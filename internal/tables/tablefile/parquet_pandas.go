@@ -1,0 +1,116 @@
+package tablefile
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
+
+	"farm/internal/tables/records"
+)
+
+// pandasFrame is what pandas notes about a table in the metadata of a file.
+type pandasFrame struct {
+	Indexes []json.RawMessage `json:"index_columns"` // the name of a column, or the description of a range
+	Columns []pandasColumn
+
+	byName map[string]pandasColumn
+}
+
+type pandasColumn struct {
+	FieldName string `json:"field_name"`
+	NumpyType string `json:"numpy_type"`
+	Metadata  struct{ Timezone string }
+}
+
+// readPandas returns the notes of pandas, which are empty for the files of other programs.
+func (p *parquetFile) readPandas() *pandasFrame {
+	frame := &pandasFrame{byName: map[string]pandasColumn{}}
+	if text, _ := p.file.Lookup("pandas"); text != "" && json.Unmarshal([]byte(text), frame) != nil {
+		p.note("has metadata of pandas that farm cannot read, so an index may be missing")
+	}
+	for _, c := range frame.Columns {
+		frame.byName[c.FieldName] = c
+	}
+	return frame
+}
+
+func (frame *pandasFrame) column(name string) pandasColumn { return frame.byName[name] }
+
+// applyTypes applies zones and durations to a file without a schema of Arrow. The library fastparquet writes
+// such files, and stores a duration as a time of day.
+func (frame *pandasFrame) applyTypes(p *parquetFile) {
+	for _, f := range p.fields {
+		c := frame.column(f.name)
+		if t, ok := f.logical.(*format.TimeType); ok && strings.HasPrefix(c.NumpyType, "timedelta64") {
+			f.readAsDuration(t.Unit.Value.Duration())
+		}
+		p.readInZone(f, c.Metadata.Timezone)
+	}
+}
+
+// isRowNumber reports whether a column is an index of whole numbers without a name, as a filter leaves it behind.
+func (frame *pandasFrame) isRowNumber(name string) bool {
+	return len(frame.Indexes) == 1 && name == "__index_level_0__" && frame.column(name).NumpyType == "int64" &&
+		string(frame.Indexes[0]) == strconv.Quote(name)
+}
+
+// addRangeIndex adds the column of an index that has a name and evenly spaced numbers. pandas stores only its range.
+func (frame *pandasFrame) addRangeIndex(p *parquetFile, row records.Need) {
+	var index struct {
+		Kind, Name        string
+		Start, Stop, Step int64
+	}
+	if len(frame.Indexes) != 1 || json.Unmarshal(frame.Indexes[0], &index) != nil || index.Kind != "range" || index.Name == "" || index.Step == 0 {
+		return
+	}
+	length := (index.Stop - index.Start) / index.Step
+	if (index.Stop-index.Start)%index.Step != 0 {
+		length++
+	}
+	if length == p.rows {
+		p.addComputed(index.Name, "the index of pandas", row, func(number int) records.Cell {
+			return numberCell(strconv.FormatInt(index.Start+int64(number-1)*index.Step, 10))
+		})
+	} else if p.rows > 0 && row.Welcomes(index.Name) && !row.IsCommand() {
+		p.note("lacks the values of its index %.40q, because it is a part of a larger table; write it with index=True", index.Name)
+	}
+}
+
+// shortPeriods are the lengths of the periods of pandas below a day, by their new and old names.
+var shortPeriods = map[string]time.Duration{
+	"h": time.Hour, "min": time.Minute, "s": time.Second, "ms": time.Millisecond, "us": time.Microsecond, "ns": time.Nanosecond,
+	"H": time.Hour, "T": time.Minute, "S": time.Second, "L": time.Millisecond, "U": time.Microsecond, "N": time.Nanosecond,
+}
+
+// readAsPeriod lets a field hold periods of pandas, which count from 1970. frequency is a text such as M or W-SUN.
+func (f *field) readAsPeriod(frequency string) {
+	unit, end, _ := strings.Cut(strings.TrimLeft(frequency, "0123456789"), "-")
+	weekday := int64(slices.Index([]string{"SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"}, end))
+	day := func(n int64) string { return time.Unix(n*secondsOfDay, 0).UTC().Format(dateLayout) }
+	f.convert = func(v parquet.Value) (records.Cell, error) {
+		switch n, step := v.Int64(), shortPeriods[unit]; {
+		case unit == "Y", unit == "A":
+			return records.Cell{Text: strconv.FormatInt(1970+n, 10)}, nil
+		case unit == "Q":
+			return records.Cell{Text: fmt.Sprintf("%dQ%d", 1970+n>>2, 1+n&3)}, nil
+		case unit == "M":
+			return records.Cell{Text: time.Date(1970, time.Month(1+n), 1, 0, 0, 0, 0, time.UTC).Format("2006-01")}, nil
+		case unit == "W" && weekday >= 0:
+			last := 7*n - 4 + weekday
+			return records.Cell{Text: day(last-6) + "/" + day(last)}, nil
+		case unit == "D":
+			return timeCell(day(n)), nil
+		case step >= time.Second:
+			return timeCell(time.Unix(n*int64(step/time.Second), 0).UTC().Format(dateTimeLayout)), nil
+		case step > 0:
+			return timeCell(timeAfter(n, step).Format(dateTimeLayout)), nil
+		}
+		return null, fmt.Errorf("farm cannot read periods of the frequency %.20q; convert them with to_timestamp()", frequency)
+	}
+}

@@ -1,0 +1,133 @@
+package tablefile
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"farm/internal/tables/records"
+)
+
+// A result or input that is a list or map has one column of that type, which is the same in every file. Before
+// it stands a column for each element or key, as in the other tables.
+
+// MaxEmptyParts is the largest number of empty cells in the columns for the elements or keys of a Parquet file.
+// They cost time although they hold nothing.
+const MaxEmptyParts = 50_000_000
+
+// partColumns are the columns for the elements of the lists, or for the keys of the maps, in one column.
+type partColumns struct {
+	records.Spreading
+	elem   *records.Schema
+	names  []string
+	index  map[string]int // position in names
+	filled int            // number of cells with a value
+}
+
+// name returns the name of the column for the part at index i of a value.
+func (p *partColumns) name(raw json.RawMessage, key string, i int) string {
+	if raw[0] == '[' {
+		return p.ElementColumn(i)
+	}
+	return key
+}
+
+// note adds the columns for a value. It stops when there are more than a table can have.
+func (p *partColumns) note(raw json.RawMessage) {
+	i := 0
+	for key := range records.Parts(raw) {
+		if len(p.names) > records.MaxColumns {
+			return
+		}
+		name := p.name(raw, key, i)
+		if _, known := p.index[name]; !known {
+			p.index[name] = len(p.names)
+			p.names = append(p.names, name)
+		}
+		i++
+		p.filled++
+	}
+}
+
+// appendValues appends the value of each column for a list or map, which can be null.
+func (p *partColumns) appendValues(values []json.RawMessage, raw json.RawMessage) []json.RawMessage {
+	first := len(values)
+	values = append(values, make([]json.RawMessage, len(p.names))...)
+	if !hasValue(raw) {
+		return values
+	}
+	i := 0
+	for key, part := range records.Parts(raw) {
+		values[first+p.index[p.name(raw, key, i)]] = part
+		i++
+	}
+	return values
+}
+
+// fields returns the columns. A name that taken has in lower case gets a prefix.
+func (p *partColumns) fields(taken map[string]bool, changes *Changes) (fields []records.SchemaField) {
+	names := slices.Clone(p.names)
+	if p.Prefix != "" {
+		changes.Renamed = append(changes.Renamed, records.RenameTaken(names, p.Prefix, taken)...)
+	}
+	for _, name := range names {
+		fields = append(fields, records.SchemaField{Name: name, Schema: p.elem})
+	}
+	return fields
+}
+
+// leavesOf returns the number of leaves in a column with a schema.
+func leavesOf(s *records.Schema) int {
+	return len(newShredder([]records.SchemaField{{Schema: s}}, nil).leaves)
+}
+
+// limitParts gives up the columns for parts if the file would exceed a limit with them.
+func (p *parquetPlan) limitParts(t *records.Table, changes *Changes) {
+	width, empty := 0, 0
+	for i := range p.columns {
+		c := &p.columns[i]
+		width += leavesOf(c.schema())
+		if c.parts != nil {
+			leaves := leavesOf(c.parts.elem)
+			width += leaves * len(c.parts.names)
+			empty += leaves * (t.Len()*len(c.parts.names) - c.parts.filled)
+		}
+	}
+	// A row counts its text and its values, and a value takes at least two bytes of the text.
+	groups := 1 + (2*p.recordBytes+t.Len()*width)/rowGroupBytes
+	if width <= records.MaxColumns && empty <= MaxEmptyParts && groups*width <= maxChunks {
+		return
+	}
+	for i, name := range t.Columns() {
+		if c := &p.columns[i]; c.parts != nil {
+			c.parts = nil
+			changes.OnlyWhole = append(changes.OnlyWhole, name)
+		}
+	}
+}
+
+// makeWhole lets the readers take the records from the last column, which is the only one of the table. The
+// columns before it have its parts.
+func (p *parquetPlan) makeWhole(columns []records.SchemaField, changes *Changes) {
+	whole, parts := &columns[len(columns)-1], p.columns[0].parts
+	name := whole.Name
+	for slices.Contains(parts.names, whole.Name) {
+		whole.Name += "_"
+	}
+	if whole.Name != name {
+		changes.Renamed = append(changes.Renamed, records.Renaming{From: name, To: whole.Name})
+	}
+	p.Whole, p.Shape, p.Omitted = whole.Name, records.ListShape, nil
+	if whole.Schema.Kind == records.Map {
+		p.Shape = records.ObjectShape
+	}
+}
+
+// lowerNames returns the set of names in lower case.
+func lowerNames(names []string) map[string]bool {
+	set := map[string]bool{}
+	for _, name := range names {
+		set[strings.ToLower(name)] = true
+	}
+	return set
+}

@@ -1,0 +1,46 @@
+package tablefile
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"farm/internal/tables/records"
+)
+
+// columnLetters returns the name of a column, from 1: A to Z, then AA, AB and so on.
+func columnLetters(column int) (letters string) {
+	for ; column > 0; column = (column - 1) / 26 {
+		letters = string(rune('A'+(column-1)%26)) + letters
+	}
+	return letters
+}
+
+// columnOf returns the column, from 1, of a cell's name such as B7 or $B$7.
+func columnOf(name string) (column int, err error) {
+	rest := strings.TrimPrefix(name, "$")
+	for ; rest != "" && column <= records.MaxColumns; rest = rest[1:] {
+		letter := rest[0] &^ ('a' - 'A')
+		if letter < 'A' || letter > 'Z' {
+			break
+		}
+		column = 26*column + int(letter-'A') + 1
+	}
+	row, err := strconv.ParseUint(strings.TrimPrefix(rest, "$"), 10, 32)
+	if err != nil || row == 0 || row > lastRow || column == 0 || column > records.MaxColumns {
+		return 0, fmt.Errorf("%.20q is not the name of a cell", name)
+	}
+	return column, nil
+}
+
+// dateOf returns the date of a day's number.
+func dateOf(day int, from1904 bool) time.Time {
+	if from1904 {
+		return time.Date(1904, time.January, 1+day, 0, 0, 0, 0, time.UTC)
+	}
+	if day > 0 && day < 60 { // day 60 is the 29th of February 1900, which exists only in spreadsheets
+		day++
+	}
+	return time.Date(1899, time.December, 30+day, 0, 0, 0, 0, time.UTC)
+}
