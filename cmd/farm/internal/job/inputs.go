@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"iter"
@@ -87,6 +88,21 @@ func (in *inputs) first(ctx context.Context) iter.Seq2[json.RawMessage, error] {
 		}
 		datafile.Head(all.Lines)(yield)
 	}
+}
+
+// checkAll checks inputs that can be read twice.
+func checkAll(ctx context.Context, all iter.Seq2[json.RawMessage, error], check func(int64, json.RawMessage) error) error {
+	position := int64(0)
+	for input, err := range all {
+		if err := cmp.Or(err, context.Cause(ctx)); err != nil {
+			return err
+		}
+		if err := check(position, input); err != nil {
+			return err
+		}
+		position++
+	}
+	return nil
 }
 
 // checkFirst waits for the first of the inputs and checks it. It returns all of them, for one loop.

@@ -30,6 +30,9 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 	if err != nil {
 		return err
 	}
+	if err := o.addFiles(in); err != nil {
+		return err
+	}
 	results := a.noResults(o.outOptions)
 	if o.printsResults() {
 		if results, err = a.openResults(o.outOptions, in.Total); err != nil {
@@ -38,20 +41,11 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 	}
 	defer results.discard()
 
-	if len(o.hosts) == 0 { // otherwise -j counts their slots too
-		a.farm.LeastSlots = o.Concurrency
-	}
-	a.farm.AsksForResources = o.asksForResources()
-	conn, err := a.connectFor(ctx, o.addr, src)
+	conn, err := a.connectFor(ctx, o, src)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	if o.check != nil {
-		if err := o.check(ctx, conn); err != nil {
-			return err
-		}
-	}
 	if len(o.hosts) > 0 {
 		fleet, err := a.startHosts(ctx, conn, o)
 		if err != nil {
@@ -115,15 +109,25 @@ func (o *jobOptions) mayEditInputs() bool {
 	return o.InputFiles != nil && outErr == nil && inErr == nil && os.SameFile(out, in)
 }
 
-// connectFor connects to the farm, and checks a program against the namespaces that it imports.
-func (a *actions) connectFor(ctx context.Context, addr string, src work.Source) (*connect.Connection, error) {
-	conn, err := a.farm.Connect(ctx, addr)
-	if err != nil || !src.ImportsNamespaces() {
-		return conn, err
+// connectFor connects to the farm of a job, and makes the checks that need its namespaces.
+func (a *actions) connectFor(ctx context.Context, o *jobOptions, src work.Source) (*connect.Connection, error) {
+	if len(o.hosts) == 0 { // otherwise -j counts their slots too
+		a.farm.LeastSlots = o.Concurrency
 	}
-	if err := src.CheckIn(ctx, conn, ""); err != nil {
+	a.farm.AsksForResources = o.asksForResources()
+	conn, err := a.farm.Connect(ctx, o.addr)
+	if err != nil {
+		return nil, err
+	}
+	if src.ImportsNamespaces() {
+		err = work.TaskEnd(a.io, src, nil, src.CheckIn(ctx, conn, ""), "")
+	}
+	if err == nil && o.check != nil {
+		err = o.check(ctx, conn)
+	}
+	if err != nil {
 		conn.Close()
-		return nil, work.TaskEnd(a.io, src, nil, err, "")
+		return nil, err
 	}
 	return conn, nil
 }

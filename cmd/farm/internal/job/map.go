@@ -1,6 +1,7 @@
 package job
 
 import (
+	"context"
 	"os"
 	"strings"
 
@@ -60,14 +61,23 @@ func (a *actions) mapCommand() *cli.Command {
 		Before: refuseExpandedPattern(func(args []string) bool {
 			return len(args) == 1 || work.IsFolder(args[0]) || strings.HasSuffix(args[0], ".go")
 		}),
-		Action: func(c *cli.Context) error { return a.runMap(c, &o) },
+		Action: func(c *cli.Context) error {
+			if err := o.read(c); err != nil {
+				return err
+			}
+			if err := o.validate(); err != nil {
+				return err
+			}
+			return a.runMap(c.Context, &o)
+		},
 	}
 	cmdline.Reword(c.Flags, "memory", "a cell", "a cell or program")
 	return c
 }
 
-func (a *actions) runMap(c *cli.Context, o *mapOptions) error {
-	if err := o.read(c); err != nil {
+// read fills the options from the arguments, and from the flags that have no destination.
+func (o *mapOptions) read(c *cli.Context) error {
+	if err := o.jobOptions.read(c); err != nil {
 		return err
 	}
 	least := 1
@@ -86,22 +96,14 @@ func (a *actions) runMap(c *cli.Context, o *mapOptions) error {
 		return err
 	}
 	o.file = strings.Join(args, "")
-	if o.inputs.Preview {
-		return a.previewMap(c.Context, o)
-	}
-	if err := o.validate(); err != nil {
-		return err
-	}
-	src, err := a.loadCode(c.Context, o)
-	if err != nil {
-		return err
-	}
-	return a.launch(c.Context, &o.jobOptions, src)
+	return nil
 }
 
 // validate checks the options without a farm.
 func (o *mapOptions) validate() error {
 	switch {
+	case o.inputs.Preview: // nothing runs, so the job may be incomplete
+		return nil
 	case o.Call == "" && o.Handler == "":
 		return cmdline.UsageErrorf("map: --call is needed: it names the function. For a handler, use --handler")
 	case o.Handler != "" && (o.Call != "" || o.Chunk > 1):
@@ -142,4 +144,16 @@ func (o *mapOptions) checkKind() error {
 		return cmdline.UsageErrorf("map: with --files, --attach, --out-dir, --keep-files or --reuse each input has a task of its own; remove --chunk")
 	}
 	return nil
+}
+
+// runMap carries out "farm map".
+func (a *actions) runMap(ctx context.Context, o *mapOptions) error {
+	if o.inputs.Preview {
+		return a.previewMap(ctx, o)
+	}
+	src, err := a.loadCode(ctx, o)
+	if err != nil {
+		return err
+	}
+	return a.launch(ctx, &o.jobOptions, src)
 }

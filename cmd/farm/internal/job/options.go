@@ -1,7 +1,6 @@
 package job
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -115,36 +114,29 @@ func (o *jobOptions) kind() kinds.Name {
 	return kinds.Of("", o.Handler).Name
 }
 
-// openInputs opens and checks the inputs. For a program or command it also puts the files into o.Map.
-func (o *jobOptions) openInputs(ctx context.Context) (in datafile.Inputs, err error) {
+// openInputs opens and checks the inputs.
+func (o *jobOptions) openInputs(ctx context.Context) (datafile.Inputs, error) {
 	if o.ID != "" {
 		o.inputs.keepOriginals()
-	}
-	if in, err = o.inputs.open(ctx); err != nil {
-		return in, err
-	}
-	if o.checkInput != nil && in.Total > 0 {
-		position := int64(0)
-		for input, err := range in.Lines {
-			if err = cmp.Or(err, context.Cause(ctx)); err == nil {
-				err = o.checkInput(position, input)
-			}
-			position++
-			if err != nil {
-				return in, err
-			}
-		}
-	}
-	if o.checkInput != nil && in.Total == 0 {
-		if in.Lines, err = checkFirst(in.Lines, o.checkInput); err != nil {
-			return in, err
-		}
 	}
 	if t := o.inputs.Type; t != nil && t.Tuple {
 		o.parameters = t.Names()
 	}
+	in, err := o.inputs.open(ctx)
+	if err != nil || o.checkInput == nil {
+		return in, err
+	}
+	if in.Total > 0 {
+		return in, checkAll(ctx, in.Lines, o.checkInput)
+	}
+	in.Lines, err = checkFirst(in.Lines, o.checkInput)
+	return in, err
+}
+
+// addFiles puts the files of a program or command into o.Map.
+func (o *jobOptions) addFiles(in datafile.Inputs) (err error) {
 	if kind := o.kind(); kind != kinds.Program && kind != kinds.Command {
-		return in, nil
+		return nil
 	}
 	o.InputFiles, o.InputDir = o.inputs.sweep.filesOf, o.inputs.sweep.dir
 	if len(o.inputs.attached) > 0 {
@@ -154,13 +146,13 @@ func (o *jobOptions) openInputs(ctx context.Context) (in datafile.Inputs, err er
 	}
 	o.KeepFiles = o.KeepFiles || o.outDir != ""
 	if o.Shared, err = work.SharedFiles(o.shared); err != nil {
-		return in, err
+		return err
 	}
 	work.TellOmitted(o.inputs.Streams, o.Shared)
 	if !o.Here {
 		work.AddOwnPaths(o.inputs.Streams, o.Shared, o.shared, o.Command)
 	}
-	return in, work.CheckOutDir(o.outDir)
+	return work.CheckOutDir(o.outDir)
 }
 
 // printsResults reports whether the command writes the result of each input.

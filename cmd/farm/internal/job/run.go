@@ -1,29 +1,21 @@
 package job
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/frontend/console"
-	"farm/internal/tables/records"
-	"farm/internal/text"
 	"farm/internal/work/argv"
 	"farm/internal/work/here"
 	"farm/internal/work/shell"
-	"farm/namespace"
 	"farm/tasks"
 )
 
@@ -75,35 +67,10 @@ func (a *actions) runCommand() *cli.Command {
 			if err := o.read(c); err != nil {
 				return err
 			}
-			o.Command = c.Args().Slice()
 			if err := o.validate(); err != nil {
 				return err
 			}
-			if err := a.chooseInputs(&o); err != nil {
-				return err
-			}
-			if o.Shell {
-				work.WarnOfMisreading(a.io, o.Command)
-			}
-			if o.inputs.Preview {
-				return a.previewRun(c.Context, &o)
-			}
-			src, err := a.loadFold(&o)
-			if err != nil {
-				return err
-			}
-			o.display = a.commandDisplay(o.tag)
-			o.checkInput = func(position int64, input json.RawMessage) error {
-				if position == 0 {
-					a.warnOfLine(&o, input)
-				}
-				return o.checkLine(position, input)
-			}
-			o.findUnsent = o.unsentPath
-			if !o.hasNestedOutDir() {
-				defer a.tellOfNestedOutDir(&o)
-			}
-			return asJobError(a.launch(c.Context, &o.jobOptions, src))
+			return a.runCommands(c.Context, &o)
 		},
 	}
 	cmdline.Reword(c.Flags, "timeout", "10m", "no limit")
@@ -114,12 +81,10 @@ func (a *actions) runCommand() *cli.Command {
 	return c
 }
 
-// asJobError returns an error of package tasks with "job ID" in place of "map ID", because the user has typed no map.
-func asJobError(err error) error {
-	if e, ok := err.(*tasks.MapError); ok { //nolint:errorlint // an error that wraps it has words of its own, which must stay
-		return fmt.Errorf("job %s: %w", e.Job, e.Err)
-	}
-	return err
+// read fills the options from the arguments, and from the flags that have no destination.
+func (o *runOptions) read(c *cli.Context) error {
+	o.Command = c.Args().Slice()
+	return o.jobOptions.read(c)
 }
 
 // validate checks the options without a farm, and parses the command.
@@ -150,28 +115,36 @@ func (o *runOptions) validate() (err error) {
 	return o.jobOptions.validate()
 }
 
-// checkLine returns an error if an input has no command line.
-func (o *runOptions) checkLine(position int64, input json.RawMessage) error {
-	if _, err := o.template.Expand(input, position+1); err != nil {
-		return templateError(fmt.Errorf("%s: %w", text.Input(uint64(position)), err))
+// runCommands carries out "farm run".
+func (a *actions) runCommands(ctx context.Context, o *runOptions) error {
+	if err := a.chooseInputs(o); err != nil {
+		return err
 	}
-	return nil
+	if o.Shell {
+		work.WarnOfMisreading(a.io, o.Command)
+	}
+	if o.inputs.Preview {
+		return a.previewRun(ctx, o)
+	}
+	src, err := a.loadFold(o)
+	if err != nil {
+		return err
+	}
+	o.display = a.commandDisplay(o.tag)
+	o.checkInput = func(position int64, input json.RawMessage) error { return a.checkLine(o, position, input) }
+	o.findUnsent = o.unsentPath
+	if !o.hasNestedOutDir() {
+		defer a.tellOfNestedOutDir(o)
+	}
+	return asJobError(a.launch(ctx, &o.jobOptions, src))
 }
 
-// warnOfLine tells the user of the parts of the command that will probably not work for the first input.
-func (a *actions) warnOfLine(o *runOptions, input json.RawMessage) {
-	if name := o.template.UnsetVariable(input); name != "" {
-		a.io.Message("warning: ${%s} is a variable and stays as it is; write {%[1]s} for the column", name)
+// asJobError returns an error of package tasks with "job ID" in place of "map ID", because the user has typed no map.
+func asJobError(err error) error {
+	if e, ok := err.(*tasks.MapError); ok { //nolint:errorlint // an error that wraps it has words of its own, which must stay
+		return fmt.Errorf("job %s: %w", e.Job, e.Err)
 	}
-	if braces, column := o.template.FieldInText(input); braces != "" {
-		a.io.Message("warning: %s stays as it is, because a placeholder cannot select a part of a column; pass {%s} whole, or make a column of the field first", braces, column)
-	}
-	if text := o.template.PointsInText(); text != "" {
-		a.io.Message("%s becomes a name without its extensions; write {%[1]s} if the command needs this text", text)
-	}
-	if shared, err := work.SharedFiles(o.shared); err == nil && o.Shell {
-		work.WarnOfMissingPrograms(a.io, o.Command, shared, o.Grants)
-	}
+	return err
 }
 
 // hasNestedOutDir reports whether --out-dir has a folder with its own name, as out/out.
@@ -188,117 +161,4 @@ func (a *actions) tellOfNestedOutDir(o *runOptions) {
 	if o.hasNestedOutDir() {
 		a.io.Message(`created files keep their paths below --out-dir, so those in %s/ have arrived in %[1]s/%[1]s/; with "--out-dir ." they arrive in %[1]s/`, filepath.Clean(o.outDir))
 	}
-}
-
-// templateError gives an error of a command line the right exit code.
-func templateError(err error) error {
-	if errors.Is(err, argv.ErrLimit) {
-		return fmt.Errorf("%w: %w", tasks.ErrLimit, err)
-	}
-	return cmdline.UsageErrorf("run: %v", err)
-}
-
-// chooseInputs decides whether the command has inputs, and how to read them. Only the command line decides, and
-// never the state of standard input, so a script does the same on a terminal, in cron and over ssh.
-func (a *actions) chooseInputs(o *runOptions) error {
-	in := &o.inputs
-	command := commandWith{o.template, in.attached}
-	in.Command, in.sweep.inPlace = command, o.Here
-	detect := in.Format == records.Auto && !in.DescribesTable() && in.Sheet == ""
-	switch {
-	case !in.named && detect && !command.needsInput():
-		in.once = true
-		if mayHaveData(a.io) {
-			a.io.Message("the command has no placeholder, so it runs once; add {} or --in - to run it for each line of standard input")
-		}
-	case in.sweep.given():
-	case command.needsColumns():
-		in.Type = &records.Type{Kind: records.Map, Name: "a row", Elem: &records.Type{}}
-	case detect && !slices.ContainsFunc(in.Paths, func(path string) bool { return records.FormatOf(path) != records.Auto }):
-		in.Format, in.Encoding = records.Text, cmp.Or(in.Encoding, "utf-8") // a NUL byte must not pass for UTF-16
-	}
-	in.Arguments = command.columns
-	if o.tag { // it shows the whole row
-		in.Arguments = slices.Clone[[]string]
-	}
-	noColumns := in.Format == records.Text || in.sweep.given() && len(in.sweep.axes) == 0
-	if names := o.template.Names(); len(names) > 0 && noColumns && !o.template.NeedsColumns() {
-		a.io.Message("%s stays as it is, because the inputs have no columns; write {%s} to say that you mean this", names[0], names[0])
-	}
-	if in.Format == records.Text { // a command that fits no line must not wait for one
-		if _, err := o.template.Expand(json.RawMessage(`"1"`), 1); err != nil {
-			return templateError(err)
-		}
-	}
-	return nil
-}
-
-// mayHaveData reports whether standard input is a pipe, or a file that is not empty.
-func mayHaveData(streams *console.Streams) bool {
-	f, ok := streams.In.(*os.File)
-	if !ok {
-		return false
-	}
-	st, err := f.Stat()
-	return err == nil && (st.Mode()&os.ModeNamedPipe != 0 || st.Mode().IsRegular() && st.Size() > 0)
-}
-
-// previewRun prints the command lines of the first inputs.
-func (a *actions) previewRun(ctx context.Context, o *runOptions) error {
-	number := int64(0)
-	for input, err := range o.inputs.first(ctx) {
-		if err != nil {
-			return err
-		}
-		line, err := o.template.Preview(input, number+1)
-		if err != nil {
-			return templateError(fmt.Errorf("%s: %w", text.Input(uint64(number)), err))
-		}
-		number++
-		if a.io.OutTerm {
-			line = console.Visible(line)
-		}
-		fmt.Fprintln(a.io.Out, line)
-	}
-	return nil
-}
-
-// loadFold reads and checks the source of the fold. Without one, the namespace must have the function.
-func (a *actions) loadFold(o *runOptions) (work.Source, error) {
-	if o.foldFile == "" {
-		if o.FoldCall != "" {
-			o.check = o.checkFoldFunction
-		}
-		return work.Source{Name: "command"}, nil
-	}
-	src, err := work.ReadSource(a.io, o.foldFile)
-	if err != nil {
-		return src, err
-	}
-	if _, err := src.CheckProgram("", o.FoldCall); err != nil {
-		return src, work.TaskEnd(a.io, src, nil, err, "")
-	}
-	o.Source = src.Text
-	return src, nil
-}
-
-// checkFoldFunction returns an error if the namespace of the fold lacks its function.
-func (o *runOptions) checkFoldFunction(ctx context.Context, conn *connect.Connection) error {
-	items, err := conn.Namespace(o.FoldNamespace).Items(ctx)
-	switch {
-	case errors.Is(err, tasks.ErrLimit): // the fold itself finds out
-		return nil
-	case err != nil && !errors.Is(err, tasks.ErrNotFound):
-		return err
-	}
-	declarations, err := namespace.Declarations(items)
-	if err != nil || slices.ContainsFunc(declarations, func(d namespace.DeclInfo) bool { return d.Key == o.FoldCall }) {
-		return err
-	}
-	variables, err := namespace.List(items)
-	if err != nil || slices.ContainsFunc(variables, func(v namespace.VarInfo) bool { return v.Name == o.FoldCall && strings.HasPrefix(v.Type, "func") }) {
-		return err
-	}
-	return cmdline.UsageErrorf("run: namespace %s has no function %s; name the file that declares it with --fold-source FILE.go, or first run \"farm submit --ns %s FILE.go\"",
-		o.FoldNamespace, o.FoldCall, o.FoldNamespace)
 }
