@@ -30,16 +30,6 @@ func newAccessControl(rec Records) accessControl {
 	}
 }
 
-// moment is the part of the state that the commands of accessControl read besides its own.
-type moment struct {
-	level   uint64
-	now     int64 // log time
-	today   int64 // calendar time
-	cluster string
-}
-
-func (s *State) moment() moment { return moment{s.Level, s.Clock, s.Today(), s.cluster} }
-
 // load loads the trust and the counters of the audit log.
 func (a *accessControl) load() (err error) {
 	if a.trust, err = DecodeTrust(a.rec.Get(trustKey)); err != nil {

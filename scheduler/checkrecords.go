@@ -54,7 +54,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		}
 		return err
 	})
-	s.checkRetention(each)
+	s.retention.check(each)
 	var bytes uint64
 	each(holdPrefix, func(key string, b []byte) error {
 		h := held[key]

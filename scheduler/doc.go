@@ -16,12 +16,13 @@
 // State is the state machine of the tasks, together with their jobs and workers. [TaskState] explains
 // that machine. Read it first.
 //
-// Three components own the data that tasks use. They never call State: it passes them the time and the
+// Four components own the data that tasks use. They never call State: it passes them the time and the
 // level, and acts on their answers.
 //
 //	blobStore       chunks, programs, files and large results
 //	namespaceStore  namespaces with their items, history and stamps; large items refer to chunks
 //	accessControl   the keys of the nodes, the tokens and their rights, and the audit log
+//	retentionStore  finished tasks and jobs, until they expire or a limit displaces them
 //
 // Smaller parts keep one list or count each. They do not know State either, and those with records
 // load and write them:
@@ -39,11 +40,7 @@
 //	workerHealth     the failures of each work on each worker
 //	queueList        the settings and limits of queues
 //	scheduleList     the schedules and their next times
-//	finishedList     finished tasks and jobs, in pages
-//	shelves          finished tasks and jobs that successes must not displace
-//	keptTasks        finished tasks that remain after their retention period
 //	reusableTasks    the successful tasks of each fingerprint
-//	parkedTasks      the number of failed tasks of each queue
 //
 // Package internal/placement chooses the next task and its worker. workerList and queueList pass their
 // changes to it. State tells it which tasks can start, and assigns them (task_assign.go).
@@ -79,59 +76,5 @@
 // Records is the whole state as a map from keys to bytes. Live objects (queues, workers,
 // namespaces, open jobs, and tasks that are not final) are also in memory, and Settle writes
 // them to the records. Load rebuilds the memory from the records. docs/develop/format.md
-// describes the fields of each record.
-//
-//	m                         counters, log time, calendar and cluster ID
-//	q/<task>                  a task that is not final
-//	t/<task>                  a finished task
-//	j/<job>                   an open job
-//	h/<job>                   a finished job
-//	R/<job>                   a removed job of which tasks may remain
-//	e/<job>/<order>           a task that a retry of the job replaces
-//	o/<job>/<position>        a finished task of an ordered job that waits to be folded
-//	F                         marks a farm whose list of finished tasks is in pages
-//	F/<page>                  64 entries of the list of finished tasks and jobs, oldest first
-//	FO                        the tasks of jobs in that list, and the newest displaced entries
-//	FS/<shelf>                the totals of a shelf
-//	FX/<shelf>/<expiry>…      a finished task or job on a shelf
-//	FE/<t|h>/<end><id>        the same entry, by its end
-//	FJ/<job>                  the longest retention period of the tasks of a job
-//	k/<task>                  a finished task that remains after its retention period
-//	r/<hash>                  the newest successful tasks with a fingerprint
-//	C/<task>/<input>          a checkpoint: its attempt, time, size and basis
-//	d/<task>/<input>          the data of a checkpoint
-//	P                         marks a farm that counts parked tasks
-//	P/<queue>                 the number of parked tasks of a queue
-//	n/<namespace>             a namespace: version, epoch, holder, sizes
-//	i/<namespace>/<item>      an item: the version of its last change, and the value or manifest
-//	u/<namespace>/<version>   the undo record of a version
-//	X                         a time that keeps the stamps of dropped namespaces unique
-//	p/<hash>                  the bytes of a chunk
-//	c/<hash>                  the number of references to a chunk, and its size
-//	l/<hash>                  the lease of a chunk without references
-//	a                         the bytes of all programs, attached files and output files
-//	a/<hash>                  the number of references to one of these values
-//	b/<hash>                  such a value without references that is kept as a spare
-//	w/<worker>                a worker
-//	H/<worker>                the failures on a worker since its last success, for each work
-//	H                         the works for which workers have been set aside
-//	W/<worker>                the folders of clients that a worker has lately not seen
-//	Q/<queue>                 a queue that is paused or has limits
-//	K/<queue>/<key>           a key of a queue: its rate and its last attempt
-//	Y/<hash>                  the last turn of the jobs of a token
-//	U                         the number of unique keys that tasks hold
-//	U/<key>                   the task that holds a unique key
-//	V/<time><key>             the time at which a unique key expires
-//	s/<schedule>              a schedule
-//	N/<node>                  the newest start of a node
-//	D                         the reason why the farm takes no new work, if disks are full
-//	B                         the time of the backup from which the farm was restored
-//	S                         the stage of security, the keys of the nodes, and the authority
-//	T/<token>                 a token
-//	TH/<token>                the revoked tokens whose work a token has inherited
-//	A                         the counters of the audit log
-//	A/<class><position>       an event of the audit log
-//
-// Task, job and other names are text. Hashes have 32 bytes. Numbers and times have 8 bytes in
-// big endian order, so that keys sort by number.
+// lists the key and the fields of each record.
 package scheduler

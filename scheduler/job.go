@@ -510,6 +510,6 @@ func (s *State) endJob(j *Job) {
 	}
 	rec := j.append(nil)
 	s.rec.Put("h/"+j.ID, rec)
-	s.retainJob(j, uint64(len(rec)))
+	s.retention.retainJob(j, uint64(len(rec)), s.moment())
 	s.emit(Effect{Kind: JobEnded, Job: j})
 }

@@ -87,7 +87,7 @@ func (s *State) divides(t *TaskRecord, status Status, parts []Part) bool {
 
 // divide ends an attempt without effect, and queues the parts of its task.
 func (s *State) divide(t *TaskRecord, c *Complete, parts []Part) {
-	s.finished.observe().Reported(t, &Complete{Status: Incomplete, Duration: c.Duration})
+	s.retention.observer.Reported(t, &Complete{Status: Incomplete, Duration: c.Duration})
 	s.blocked.dropCondition(t)
 	if t.Cancelling {
 		s.finish(t, Cancelled, nil)

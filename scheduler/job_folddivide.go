@@ -63,7 +63,7 @@ func lastFolded(t *TaskRecord) uint64 {
 
 // divideFold ends an attempt without effect, and queues the parts of its task.
 func (s *State) divideFold(t *TaskRecord, c *Complete, parts []Part) {
-	s.finished.observe().Reported(t, &Complete{Status: Incomplete, Duration: c.Duration})
+	s.retention.observer.Reported(t, &Complete{Status: Incomplete, Duration: c.Duration})
 	s.blocked.dropCondition(t)
 	s.requeueWithSuccessors(t)
 	t.Body = bytes.Clone(parts[0].Body)

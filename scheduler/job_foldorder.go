@@ -243,9 +243,3 @@ func (s *State) stopFolding(j *Job) {
 	}
 	delete(s.folding, j.ID)
 }
-
-// awaitsFold reports whether a finished task must be kept because its results are not folded
-// yet.
-func (s *State) awaitsFold(task string) bool {
-	return s.unfolded[task] || s.tasks[foldID(task)] != nil
-}

@@ -114,17 +114,19 @@ func (s *State) removeJob(c *RemoveJob) Result {
 	case len(s.removals) >= MaxJobs:
 		return noRoom("%d jobs are being removed, which is the limit", len(s.removals))
 	}
-	x := &removal{job: j.ID, by: j.By, created: j.Created, began: s.Clock, entry: s.finished.firstSince(j.Created)}
+	x := &removal{job: j.ID, by: j.By, created: j.Created, began: s.Clock, entry: s.retention.finished.firstSince(j.Created)}
 	if r := s.removalAllowed(x); r.Code != OK {
 		return r
 	}
-	s.removeEntry(listedJob, j.ID, j.Finished)
-	s.deleteJob(j.ID)
+	s.retention.removeEntry(listedJob, j.ID, j.Finished)
+	s.retention.deleteJob(j.ID, s.moment())
 	s.blobs.releaseJob(j, s.Clock)
 	s.blobs.files.dropSpares(j.Attached)
-	if t := s.Task(names.BeginID(j.ID)); t != nil && t.State.Final() && t.Namespace == j.Fold && t.Job == "" && t.By == j.By && !s.needed(t.ID) {
-		s.removeRetained(t) // otherwise a new job with the ID would continue the variables of this fold
-		s.releaseFinished(t)
+	t := s.Task(names.BeginID(j.ID))
+	beganFold := t != nil && t.State.Final() && t.Namespace == j.Fold && t.Job == "" && t.By == j.By
+	if beganFold && !s.retention.needed(t.ID, s.moment()) {
+		s.retention.removeRetained(t) // otherwise a new job with the ID would continue the variables of this fold
+		s.retention.releaseFinished(t, s.moment())
 	}
 	s.removals.add(x)
 	s.stepRemoval(x)
@@ -162,11 +164,11 @@ func (s *State) stepRemoval(x *removal) {
 	for work := 0; work < removalWork && x.stage != removalDone; {
 		switch x.stage {
 		case removingListed:
-			work += s.removeListed(x)
+			work += s.retention.removeListed(x, s.moment())
 		case removingShelved:
-			work += s.removeShelved(x)
+			work += s.retention.removeShelved(x, s.moment())
 		case removingKept:
-			work += s.removeKept(x)
+			work += s.retention.removeKept(x, s.moment())
 		default:
 			work += s.removeRecords(x)
 		}
@@ -181,11 +183,11 @@ func (s *State) stepRemoval(x *removal) {
 }
 
 // removeListed searches one page of the list of finished tasks, and returns its work.
-func (s *State) removeListed(x *removal) (work int) {
-	f := &s.finished
+func (r *retentionStore) removeListed(x *removal, at moment) (work int) {
+	f := &r.finished
 	x.entry = max(x.entry, f.first)
 	if x.entry >= f.next {
-		x.leaveList(s.Level)
+		x.leaveList(at.level)
 		return 0
 	}
 	page, freed := x.entry/pageEntries, false
@@ -193,13 +195,13 @@ func (s *State) removeListed(x *removal) (work int) {
 	for i := x.entry % pageEntries; i < uint64(len(list)) && work < removalWork; i++ {
 		l := &list[i]
 		if l.at > x.began {
-			x.leaveList(s.Level)
+			x.leaveList(at.level)
 			break
 		}
 		x.entry++
 		work++
-		if l.isTask() && x.owns(s.Task(l.id)) {
-			work += s.removeWithJob(l.id)
+		if l.isTask() && x.owns(r.task(l.id)) {
+			work += r.removeWithJob(l.id, at)
 			f.count(l, -1)
 			*l, freed = listed{kind: listedNothing, at: l.at}, true
 		}
@@ -219,17 +221,17 @@ func (x *removal) leaveList(level uint64) {
 }
 
 // removeShelved searches some tasks on the shelves, and returns its work.
-func (s *State) removeShelved(x *removal) (work int) {
-	list := s.shelves.tasksFrom(x.key, x.began, keysPerScan)
+func (r *retentionStore) removeShelved(x *removal, at moment) (work int) {
+	list := r.shelves.tasksFrom(x.key, x.began, keysPerScan)
 	for _, e := range list {
 		if work >= removalWork {
 			return work
 		}
 		x.key = keyAfter(&e.listed)
 		work++
-		if x.owns(s.Task(e.id)) {
-			s.shelves.remove(e)
-			work += s.removeWithJob(e.id)
+		if x.owns(r.task(e.id)) {
+			r.shelves.remove(e)
+			work += r.removeWithJob(e.id, at)
 		}
 	}
 	if len(list) < keysPerScan {
@@ -239,17 +241,17 @@ func (s *State) removeShelved(x *removal) (work int) {
 }
 
 // removeKept searches some kept tasks, and returns its work.
-func (s *State) removeKept(x *removal) (work int) {
-	keys := firstKeys(s.rec, "k/", x.key)
+func (r *retentionStore) removeKept(x *removal, at moment) (work int) {
+	keys := firstKeys(r.rec, "k/", x.key)
 	for _, key := range keys {
 		if work >= removalWork {
 			return work
 		}
 		x.key = key + "\x00"
 		work++
-		if k := s.kept.byID[key[len("k/"):]]; k.ended >= x.created && x.owns(s.Task(k.id)) {
-			s.kept.remove(k)
-			work += s.removeWithJob(k.id)
+		if k := r.kept.byID[key[len("k/"):]]; k.ended >= x.created && x.owns(r.task(k.id)) {
+			r.kept.remove(k)
+			work += r.removeWithJob(k.id, at)
 		}
 	}
 	if len(keys) < keysPerScan {
@@ -282,10 +284,10 @@ func firstKeys(rec Records, prefix, from string) (keys []string) {
 }
 
 // removeWithJob removes a finished task and leaves no spare of its attachments. It returns the number of its chunks.
-func (s *State) removeWithJob(id string) (chunks int) {
-	t := s.removeFinished(id)
-	s.releaseFinished(t)
-	s.blobs.files.dropSpares(t.Options.attached())
+func (r *retentionStore) removeWithJob(id string, at moment) (chunks int) {
+	t := r.removeFinished(id)
+	r.releaseFinished(t, at)
+	r.blobs.files.dropSpares(t.Options.attached())
 	for _, m := range append(t.Options.attached().Manifests(), t.OutputFiles(), t.LargeResult) {
 		if m != nil {
 			chunks += len(m.Chunks)

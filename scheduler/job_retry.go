@@ -340,7 +340,7 @@ func (s *State) reopenJob(j *Job) {
 	if j.Finished == 0 {
 		return
 	}
-	s.removeEntry(listedJob, j.ID, j.Finished)
+	s.retention.removeEntry(listedJob, j.ID, j.Finished)
 	s.rec.Delete("h/" + j.ID)
 	j.Finished, j.stored = 0, false
 	s.jobs[j.ID] = j

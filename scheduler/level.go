@@ -189,7 +189,7 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 		s.beginTurns()
 	}
 	if before < RetentionByOutcome && s.Level >= RetentionByOutcome {
-		s.beginRetentionByOutcome()
+		s.retention.beginOutcomes()
 	}
 	for _, w := range s.workers.list {
 		w.findSuspect(s.Level)

@@ -236,7 +236,7 @@ func TestRetentionByBytes(t *testing.T) {
 	}
 	end("a")
 	end("b")
-	s.finished.bytes += MaxFinishedBytes - s.finished.bytes
+	s.retention.finished.bytes += MaxFinishedBytes - s.retention.finished.bytes
 	end("c")
 	if s.Task("a") != nil || s.Task("c") == nil {
 		t.Error("the oldest is not the one that went")

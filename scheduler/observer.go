@@ -22,14 +22,11 @@ type Observer interface {
 }
 
 // Observe sets the only observer. Queries do not use it, so they can run meanwhile.
-func (s *State) Observe(o Observer) { s.finished.observer = o }
-
-// observe returns the observer, or one that does nothing.
-func (f *finishedList) observe() Observer {
-	if f.observer == nil {
-		return noObserver{}
+func (s *State) Observe(o Observer) {
+	if o == nil {
+		o = noObserver{}
 	}
-	return f.observer
+	s.retention.observer = o
 }
 
 type noObserver struct{}
@@ -42,8 +39,8 @@ func (noObserver) Removed(string, int64)           {}
 // ListedBefore returns the IDs in one page of the list of finished tasks, the newest first. below is
 // math.MaxUint64 for the newest page, and then the previous value of next, which is 0 at the end.
 func (s *State) ListedBefore(below uint64) (ids []string, next uint64) {
-	list := lookup{from: &s.finished}
-	for n := min(below, s.finished.next); n > s.finished.first; {
+	list := lookup{from: &s.retention.finished}
+	for n := min(below, s.retention.finished.next); n > s.retention.finished.first; {
 		n--
 		if l := list.at(n); l.isTask() {
 			ids = append(ids, l.id)
@@ -58,7 +55,7 @@ func (s *State) ListedBefore(below uint64) (ids []string, next uint64) {
 // ShelvedFrom returns the IDs of some finished tasks on the shelves that have ended until a log time, the oldest first. from is
 // empty at first, and then the previous value of next, which is empty at the end.
 func (s *State) ShelvedFrom(from string, until int64) (ids []string, next string) {
-	for _, e := range s.shelves.tasksFrom(from, until, keysPerScan) {
+	for _, e := range s.retention.shelves.tasksFrom(from, until, keysPerScan) {
 		ids = append(ids, e.id)
 		if len(ids) == keysPerScan {
 			next = keyAfter(&e.listed)
@@ -70,8 +67,8 @@ func (s *State) ShelvedFrom(from string, until int64) (ids []string, next string
 // KeptIDs returns the IDs of the finished tasks that are neither in the list nor on a shelf. A task can move from the
 // list to a shelf, and from both to these, but not back.
 func (s *State) KeptIDs() []string {
-	ids := make([]string, s.kept.byExpiry.Len())
-	for i, k := range s.kept.byExpiry.Items() {
+	ids := make([]string, s.retention.kept.byExpiry.Len())
+	for i, k := range s.retention.kept.byExpiry.Items() {
 		ids[i] = k.id
 	}
 	return ids

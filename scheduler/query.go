@@ -10,11 +10,13 @@ import (
 )
 
 // Task returns a live or finished task, or nil. The caller must not change it.
-func (s *State) Task(id string) *TaskRecord {
-	if t := s.tasks[id]; t != nil {
+func (s *State) Task(id string) *TaskRecord { return findTask(s.tasks, s.rec, id) }
+
+func findTask(live map[string]*TaskRecord, records Records, id string) *TaskRecord {
+	if t := live[id]; t != nil {
 		return t
 	}
-	rec := s.rec.Get("t/" + id)
+	rec := records.Get("t/" + id)
 	if rec == nil {
 		return nil
 	}
@@ -51,11 +53,13 @@ func mustTask(rec []byte) *TaskRecord {
 }
 
 // Job returns an open or finished job, or nil. The caller must not change it.
-func (s *State) Job(id string) *Job {
-	if j := s.jobs[id]; j != nil {
+func (s *State) Job(id string) *Job { return findJob(s.jobs, s.rec, id) }
+
+func findJob(open map[string]*Job, records Records, id string) *Job {
+	if j := open[id]; j != nil {
 		return j
 	}
-	rec := s.rec.Get("h/" + id)
+	rec := records.Get("h/" + id)
 	if rec == nil {
 		return nil
 	}
@@ -149,9 +153,9 @@ func (s *State) Uploads() (parts int, bytes uint64) {
 func (s *State) Queues() []QueueInfo {
 	out := make([]QueueInfo, 0, len(s.placement.Queues()))
 	for _, q := range s.placement.Queues() {
-		out = append(out, queueInfo(q, s.parked.byQueue))
+		out = append(out, queueInfo(q, s.retention.parked.byQueue))
 	}
-	for i, name := range s.parked.queues() {
+	for i, name := range s.retention.parked.queues() {
 		if s.placement.Queue(name) == nil && i < MaxQueues {
 			out = append(out, s.Queue(name))
 		}
@@ -164,9 +168,9 @@ func (s *State) Queues() []QueueInfo {
 func (s *State) Queue(name string) QueueInfo {
 	q := s.placement.Queue(name)
 	if q == nil {
-		return QueueInfo{Name: name, Parked: int(s.parked.byQueue[name])}
+		return QueueInfo{Name: name, Parked: int(s.retention.parked.byQueue[name])}
 	}
-	info := queueInfo(q, s.parked.byQueue)
+	info := queueInfo(q, s.retention.parked.byQueue)
 	for _, k := range q.Busiest(MaxBusiest) {
 		info.Busiest = append(info.Busiest, KeyInfo{k.Name, k.Running, k.Waiting})
 	}

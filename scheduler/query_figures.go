@@ -44,10 +44,10 @@ func (s *State) TakeLost() (lost []LostAttempt) {
 // Its time does not depend on the number of keys.
 func (s *State) QueueCounts() (out []QueueInfo) {
 	for _, q := range s.placement.Queues() {
-		i := queueInfo(q, s.parked.byQueue)
+		i := queueInfo(q, s.retention.parked.byQueue)
 		out = append(out, QueueInfo{Name: i.Name, Paused: i.Paused, Waiting: i.Waiting, Running: i.Running, Delayed: i.Delayed, Parked: i.Parked})
 	}
-	for i, name := range s.parked.queues() {
+	for i, name := range s.retention.parked.queues() {
 		if s.placement.Queue(name) == nil && i < MaxQueues {
 			out = append(out, s.Queue(name))
 		}
@@ -113,7 +113,7 @@ func (s *State) LimitUsages() []LimitUsage {
 		queueTasks.add(x.Name, uint64(x.Tasks))
 		queueKeys.add(x.Name, uint64(x.Keys))
 	}
-	list := append(s.namespaceUsages(func(string) bool { return true }), s.retentionUsages()...)
+	list := append(s.namespaceUsages(func(string) bool { return true }), s.retention.usages(s.moment())...)
 	return append(list, queueTasks, queueKeys,
 		Usage("tasks", len(s.tasks), maxLive(s.Level)),
 		Usage("queues", len(p.Queues()), MaxQueues),

@@ -2,6 +2,9 @@ package scheduler
 
 import "cmp"
 
+// retentionStore keeps the finished tasks and jobs, and decides when they go. With each one it releases the
+// checkpoints, files and chunks that it holds. It never changes a live task or an open job.
+//
 // Finished tasks and jobs are in one of three places:
 //
 //   - In a list, from which the oldest expire first (see retention_finished.go). This is the cheapest place.
@@ -11,12 +14,62 @@ import "cmp"
 //
 // A task can move down this order, but never up. Below the level RetentionByOutcome there are no shelves, and tasks
 // with a retention period of their own are kept tasks.
+type retentionStore struct {
+	rec      Records
+	finished finishedList
+	shelves  shelves
+	kept     keptTasks
+	parked   parkedTasks
+	limits   retentionLimits
+	observer Observer // see State.Observe
+
+	live liveWork
+
+	// The parts in which finished tasks and jobs hold data.
+	blobs       *blobStore
+	checkpoints *checkpointList
+	unfinished  unfinishedTasks
+}
+
+// liveWork has the maps of State that tell whether a finished task is still needed. retentionStore only reads them.
+type liveWork struct {
+	tasks      map[string]*TaskRecord
+	jobs       map[string]*Job
+	unfolded   map[string]bool
+	dependents map[string]int // see dependencies.count
+}
+
+func newRetentionStore(rec Records, live liveWork, blobs *blobStore, checkpoints *checkpointList) retentionStore {
+	return retentionStore{
+		rec:         rec,
+		finished:    finishedList{rec: rec},
+		shelves:     shelves{rec: rec, byName: map[string]*shelf{}},
+		kept:        keptTasks{rec: rec, byID: map[string]*kept{}},
+		parked:      parkedTasks{rec: rec, byQueue: map[string]uint64{}},
+		limits:      usualRetentionLimits(),
+		observer:    noObserver{},
+		live:        live,
+		blobs:       blobs,
+		checkpoints: checkpoints,
+		unfinished:  unfinishedTasks{rec},
+	}
+}
+
+// settle writes the changed totals and the last page of the list.
+func (r *retentionStore) settle() {
+	r.finished.settle()
+	r.shelves.settle()
+}
+
+func (r *retentionStore) task(id string) *TaskRecord { return findTask(r.live.tasks, r.rec, id) }
+
+func (r *retentionStore) job(id string) *Job { return findJob(r.live.jobs, r.rec, id) }
 
 // retainTask keeps a task that has just become final. size is the result of TaskRecord.retainedBytes.
-func (s *State) retainTask(t *TaskRecord, size uint64) {
-	s.finished.observe().Retained(t)
+func (r *retentionStore) retainTask(t *TaskRecord, size uint64, at moment) {
+	r.observer.Retained(t)
 	if t.State == Succeeded {
-		s.checkpoints.remove(t.ID)
+		r.checkpoints.remove(t.ID)
 	}
 	kind, keep := byte(listedTask), t.timing().Keep
 	if t.LargeResult != nil || t.holds() || t.OutputFiles() != nil || t.reusable() {
@@ -25,71 +78,71 @@ func (s *State) retainTask(t *TaskRecord, size uint64) {
 	if t.parked() {
 		kind = listedParked
 	}
-	s.parked.add(t, 1)
-	reusableTasks{s.rec}.add(t, s.Level)
-	if s.Level >= RetentionByOutcome {
-		s.retainByOutcome(t, listed{kind: kind, at: s.Clock, size: size, id: t.ID})
+	r.parked.add(t, 1)
+	reusableTasks{r.rec}.add(t, at.level)
+	if at.level >= RetentionByOutcome {
+		r.retainByOutcome(t, listed{kind: kind, at: at.now, size: size, id: t.ID}, at)
 		return
 	}
 	if keep == 0 {
-		s.retain(kind, t.ID, size)
+		r.retain(kind, t.ID, size, at)
 		return
 	}
-	s.kept.add(&kept{id: t.ID, ended: s.Clock, until: s.Clock + keep, size: size})
-	for n := 0; n < maxExpiredTasks && s.kept.full(); n++ {
-		if !s.expireSoonest() && s.Level >= OrderedFolds {
+	r.kept.add(&kept{id: t.ID, ended: at.now, until: at.now + keep, size: size})
+	for n := 0; n < maxExpiredTasks && r.kept.full(); n++ {
+		if !r.expireSoonest(at) && at.level >= OrderedFolds {
 			return
 		}
 	}
 }
 
 // retainJob keeps a job that has just ended. size is that of its record.
-func (s *State) retainJob(j *Job, size uint64) {
-	if s.Level < RetentionByOutcome {
-		s.retain(listedJob, j.ID, size)
+func (r *retentionStore) retainJob(j *Job, size uint64, at moment) {
+	if at.level < RetentionByOutcome {
+		r.retain(listedJob, j.ID, size, at)
 		return
 	}
-	s.shelveJob(j, size)
-	s.expireShelved(displacedByOne)
+	r.shelveJob(j, size)
+	r.expireShelved(displacedByOne, at)
 }
 
 // displacedByOne is the number of entries that the end of a task or job removes, to limit the work for a log entry.
 const displacedByOne = 2
 
 // retain appends a finished task or job to the list and removes the oldest ones that exceed a limit.
-func (s *State) retain(kind byte, id string, size uint64) {
-	l := &listed{kind: kind, at: s.Clock, size: size, id: id}
-	s.finished.add(l)
+func (r *retentionStore) retain(kind byte, id string, size uint64, at moment) {
+	l := &listed{kind: kind, at: at.now, size: size, id: id}
+	r.finished.add(l)
 	if l.isResult() {
-		s.expireShelved(displacedByOne)
+		r.expireShelved(displacedByOne, at)
 	}
 	for range displacedByOne {
-		if !s.expireOldest() {
+		if !r.expireOldest(at) {
 			return
 		}
 	}
 }
 
 // listCrowded reports whether the list, which must not be empty, must lose its oldest entry whatever its age is.
-func (s *State) listCrowded() bool {
-	return s.finished.min().kind == listedNothing || s.finished.total().exceeds(s.limits.class)
+func (r *retentionStore) listCrowded() bool {
+	return r.finished.min().kind == listedNothing || r.finished.total().exceeds(r.limits.class)
 }
 
 // expireOldest removes the oldest entry of the list if a limit requires it. It reports whether it
 // did.
-func (s *State) expireOldest() bool {
-	f := &s.finished
+func (r *retentionStore) expireOldest(at moment) bool {
+	f := &r.finished
 	if f.first == f.next {
 		return false
 	}
-	aged := f.min().at+Retention <= s.Clock
-	if !aged && !s.listCrowded() {
+	aged := f.min().at+Retention <= at.now
+	if !aged && !r.listCrowded() {
 		return false
 	}
-	if s.Level >= RetentionByOutcome && s.shelveOldest(aged) {
+	if at.level >= RetentionByOutcome && r.shelveOldest(aged, at) {
 		return true
 	}
-	if !s.dismiss(f.min(), aged) {
+	if !r.dismiss(f.min(), aged, at) {
 		return false
 	}
 	f.removeMin()
@@ -98,51 +151,51 @@ func (s *State) expireOldest() bool {
 
 // dismiss removes the task or job of an entry that leaves the list or a shelf. A task that must remain becomes a kept
 // one. aged means that its retention period is over. dismiss returns false if the next call must remove the rest.
-func (s *State) dismiss(l *listed, aged bool) bool {
+func (r *retentionStore) dismiss(l *listed, aged bool, at moment) bool {
 	switch {
 	case l.kind == listedJob:
-		return s.expireJob(l.id)
+		return r.expireJob(l.id, at)
 	case l.kind == listedNothing:
 		return true
 	}
 	var forJob int64
 	// A busy farm removes a task for each one that ends. It does not read the records of ordinary ones.
 	mayStay := aged || l.isLarge()
-	if mayStay && s.kept.hasRoomForJobs(l.size) {
-		forJob = s.keptForJob(l.id)
+	if mayStay && r.kept.hasRoomForJobs(l.size) {
+		forJob = r.keptForJob(l.id, at)
 	}
 	switch {
-	case forJob > s.Clock:
-		s.kept.add(&kept{id: l.id, ended: l.at, until: forJob, size: l.size})
-	case s.Level >= OrderedFolds && s.needed(l.id):
-		s.kept.add(&kept{id: l.id, ended: l.at, until: s.Clock + neededExtension, size: l.size})
+	case forJob > at.now:
+		r.kept.add(&kept{id: l.id, ended: l.at, until: forJob, size: l.size})
+	case at.level >= OrderedFolds && r.needed(l.id, at):
+		r.kept.add(&kept{id: l.id, ended: l.at, until: at.now + neededExtension, size: l.size})
 	case l.kind == listedParked || l.isLarge():
-		s.releaseFinished(s.removeFinished(l.id))
+		r.releaseFinished(r.removeFinished(l.id), at)
 	default:
-		s.checkpoints.remove(l.id)
-		s.finished.observe().Removed(l.id, l.at)
-		s.rec.Delete(l.key())
+		r.checkpoints.remove(l.id)
+		r.observer.Removed(l.id, l.at)
+		r.rec.Delete(l.key())
 	}
 	return true
 }
 
 // expireJob removes the records of a finished job. It returns false if the next call must remove the rest.
-func (s *State) expireJob(id string) bool {
-	if !s.unfinished.removeExpired(id) {
+func (r *retentionStore) expireJob(id string, at moment) bool {
+	if !r.unfinished.removeExpired(id) {
 		return false
 	}
-	if s.blobs.files.bytes > 0 {
-		s.blobs.releaseJob(s.Job(id), s.Clock)
+	if r.blobs.files.bytes > 0 {
+		r.blobs.releaseJob(r.job(id), at.now)
 	}
-	s.deleteJob(id)
+	r.deleteJob(id, at)
 	return true
 }
 
 // deleteJob removes the record of a finished job that cannot be opened again.
-func (s *State) deleteJob(id string) {
-	s.rec.Delete("h/" + id)
-	if s.Level >= RetentionByOutcome {
-		s.rec.Delete(jobKeepPrefix + id)
+func (r *retentionStore) deleteJob(id string, at moment) {
+	r.rec.Delete("h/" + id)
+	if at.level >= RetentionByOutcome {
+		r.rec.Delete(jobKeepPrefix + id)
 	}
 }
 
@@ -156,47 +209,45 @@ const RetentionAfterJob = 3 * 24 * 3600 * second
 
 // keptForJob returns the time until which a finished task remains because of its job, or 0. If the job has not
 // ended, the caller must ask again at that time.
-func (s *State) keptForJob(task string) int64 {
-	if s.Level < WholeJobs {
+func (r *retentionStore) keptForJob(task string, at moment) int64 {
+	if at.level < WholeJobs {
 		return 0
 	}
-	t := mustTask(s.rec.Get("t/" + task))
+	t := mustTask(r.rec.Get("t/" + task))
 	if t.Job == "" || t.timing().Keep != 0 {
 		return 0
 	}
-	j := s.Job(t.Job)
+	j := r.job(t.Job)
 	if j == nil || j.Created > t.Submitted { // a later job can have the same ID
 		return 0
 	}
-	return cmp.Or(j.Finished, s.Clock) + RetentionAfterJob
+	return cmp.Or(j.Finished, at.now) + RetentionAfterJob
 }
 
 // expireKept removes the kept tasks whose time is over.
-func (s *State) expireKept() {
-	for n := 0; n < maxExpiredTasks && s.kept.byExpiry.Len() > 0 && s.kept.byExpiry.Min().until <= s.Clock; n++ {
-		k := s.kept.byExpiry.Min()
-		if until := s.keptForJob(k.id); until > s.Clock {
-			s.kept.extend(k, until)
+func (r *retentionStore) expireKept(at moment) {
+	for n := 0; n < maxExpiredTasks && r.kept.byExpiry.Len() > 0 && r.kept.byExpiry.Min().until <= at.now; n++ {
+		k := r.kept.byExpiry.Min()
+		if until := r.keptForJob(k.id, at); until > at.now {
+			r.kept.extend(k, until)
 			continue
 		}
-		s.expireSoonest()
+		r.expireSoonest(at)
 	}
 }
 
 // listExpiresByTime reports whether time alone removes entries of the list. Below the level RetentionByOutcome only the
 // end of a task lets older ones expire, unless the farm has files, which are too large to wait for that.
-func (s *State) listExpiresByTime() bool {
-	return s.Level >= RetentionByOutcome || s.blobs.files.bytes > 0
+func (r *retentionStore) listExpiresByTime(at moment) bool {
+	return at.level >= RetentionByOutcome || r.blobs.files.bytes > 0
 }
 
-// expireFinished removes the finished tasks and jobs that are due. It also removes the spares whose time is over, and
-// all of them if the disks are full.
-func (s *State) expireFinished() {
-	s.expireKept()
-	s.expireShelved(maxExpiredTasks)
-	for n := 0; s.listExpiresByTime() && n < maxExpiredTasks && s.expireOldest(); n++ {
+// expire removes the finished tasks and jobs that are due.
+func (r *retentionStore) expire(at moment) {
+	r.expireKept(at)
+	r.expireShelved(maxExpiredTasks, at)
+	for n := 0; r.listExpiresByTime(at) && n < maxExpiredTasks && r.expireOldest(at); n++ {
 	}
-	s.blobs.files.expireSpares(s.Clock, s.full != "")
 }
 
 // neededExtension is the extension of the retention period for a task that is still needed, in
@@ -205,62 +256,63 @@ const neededExtension = 60 * second
 
 // expireSoonest removes the task whose own retention period ends first, and returns true. If the
 // task is still needed, it extends the period and returns false.
-func (s *State) expireSoonest() bool {
-	k := s.kept.byExpiry.Min()
-	if s.needed(k.id) {
-		s.kept.extend(k, max(k.until, s.Clock)+neededExtension)
+func (r *retentionStore) expireSoonest(at moment) bool {
+	k := r.kept.byExpiry.Min()
+	if r.needed(k.id, at) {
+		r.kept.extend(k, max(k.until, at.now)+neededExtension)
 		return false
 	}
-	s.kept.remove(k)
-	s.releaseFinished(s.removeFinished(k.id))
+	r.kept.remove(k)
+	r.releaseFinished(r.removeFinished(k.id), at)
 	return true
 }
 
 // needed reports whether a finished task must be kept after its retention period: for the fold
 // of its job, or for a live task that depends on it.
-func (s *State) needed(task string) bool {
-	return s.awaitsFold(task) || s.Level >= KeptDependencies && s.dependencies.count[task] > 0
+func (r *retentionStore) needed(task string, at moment) bool {
+	awaitsFold := r.live.unfolded[task] || r.live.tasks[foldID(task)] != nil
+	return awaitsFold || (at.level >= KeptDependencies && r.live.dependents[task] > 0)
 }
 
 // removeFinished removes the record of a finished task, and returns the task. Unless a retry follows, the
 // caller must call releaseFinished.
-func (s *State) removeFinished(id string) *TaskRecord {
-	t := mustTask(s.rec.Get("t/" + id))
-	s.parked.add(t, -1)
-	s.deleteFinished(t)
+func (r *retentionStore) removeFinished(id string) *TaskRecord {
+	t := mustTask(r.rec.Get("t/" + id))
+	r.parked.add(t, -1)
+	r.deleteFinished(t)
 	return t
 }
 
 // releaseFinished removes the checkpoints, attachments and output files of a removed task.
-func (s *State) releaseFinished(t *TaskRecord) {
-	s.checkpoints.remove(t.ID)
-	s.blobs.releaseTask(t, s.Clock)
-	s.blobs.files.release(t.OutputFiles(), 0)
+func (r *retentionStore) releaseFinished(t *TaskRecord, at moment) {
+	r.checkpoints.remove(t.ID)
+	r.blobs.releaseTask(t, at.now)
+	r.blobs.files.release(t.OutputFiles(), 0)
 }
 
 // deleteFinished removes the record and the large result of a finished task.
-func (s *State) deleteFinished(t *TaskRecord) {
-	s.finished.observe().Removed(t.ID, t.Finished)
-	s.blobs.chunks.unpin(t.LargeResult)
-	reusableTasks{s.rec}.remove(t)
-	s.rec.Delete("t/" + t.ID)
+func (r *retentionStore) deleteFinished(t *TaskRecord) {
+	r.observer.Removed(t.ID, t.Finished)
+	r.blobs.chunks.unpin(t.LargeResult)
+	reusableTasks{r.rec}.remove(t)
+	r.rec.Delete("t/" + t.ID)
 }
 
 // removeRetained removes a finished task before its retention period ends.
-func (s *State) removeRetained(t *TaskRecord) {
-	if k := s.kept.byID[t.ID]; k != nil {
-		s.kept.remove(k)
-		s.removeFinished(t.ID)
+func (r *retentionStore) removeRetained(t *TaskRecord) {
+	if k := r.kept.byID[t.ID]; k != nil {
+		r.kept.remove(k)
+		r.removeFinished(t.ID)
 		return
 	}
-	s.parked.add(t, -1)
-	s.removeEntry(listedTask, t.ID, t.Finished)
-	s.deleteFinished(t)
+	r.parked.add(t, -1)
+	r.removeEntry(listedTask, t.ID, t.Finished)
+	r.deleteFinished(t)
 }
 
 // removeEntry removes a task or job from its shelf or from the list. kind is listedTask or listedJob.
-func (s *State) removeEntry(kind byte, id string, ended int64) {
-	if !s.shelves.take(kind, id, ended) {
-		s.finished.remove(kind, id, ended)
+func (r *retentionStore) removeEntry(kind byte, id string, ended int64) {
+	if !r.shelves.take(kind, id, ended) {
+		r.finished.remove(kind, id, ended)
 	}
 }

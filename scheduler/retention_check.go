@@ -9,39 +9,39 @@ import (
 // eachRecord calls check for the records with a prefix, until a check of this or an earlier call has failed.
 type eachRecord func(prefix string, check func(key string, b []byte) error)
 
-// checkRetention checks that the shelves agree with their totals, and with the finished tasks and jobs.
-func (s *State) checkRetention(each eachRecord) {
+// check checks that the shelves agree with their totals, and with the finished tasks and jobs.
+func (r *retentionStore) check(each eachRecord) {
 	found := map[string]amount{}
 	each(expiryPrefix, func(key string, b []byte) error {
 		e, err := decodeShelved(key, b)
 		switch {
 		case err != nil:
 			return err
-		case key != e.expiryKey() || !bytes.Equal(b, s.rec.Get(e.endKey())):
+		case key != e.expiryKey() || !bytes.Equal(b, r.rec.Get(e.endKey())):
 			return errors.New("the entry does not match its key, or its record in the order of ends")
-		case s.shelves.byName[e.shelf] == nil:
+		case r.shelves.byName[e.shelf] == nil:
 			return errors.New("the shelf of the entry has no record")
 		}
 		found[e.shelf] = found[e.shelf].plus(amount{1, e.size})
-		return s.checkEnd(&e.listed)
+		return r.checkEnd(&e.listed)
 	})
 	each(endPrefix, func(key string, b []byte) error {
 		e, err := decodeShelved(key, b)
 		if err != nil {
 			return err
 		}
-		if key != e.endKey() || !bytes.Equal(b, s.rec.Get(e.expiryKey())) {
+		if key != e.endKey() || !bytes.Equal(b, r.rec.Get(e.expiryKey())) {
 			return errors.New("the entry does not match its key, or its record in the order of expiry")
 		}
 		return nil
 	})
 	each(shelfPrefix, func(key string, _ []byte) error {
 		name := key[len(shelfPrefix):]
-		return checkAmount(s.shelves.total(name), found[name])
+		return checkAmount(r.shelves.total(name), found[name])
 	})
 	each(jobKeepPrefix, func(key string, b []byte) error {
 		job := key[len(jobKeepPrefix):]
-		if s.jobs[job] == nil && s.rec.Get("h/"+job) == nil {
+		if r.live.jobs[job] == nil && r.rec.Get("h/"+job) == nil {
 			return errors.New("the job does not exist")
 		}
 		_, err := readNumber(b)
@@ -49,13 +49,13 @@ func (s *State) checkRetention(each eachRecord) {
 	})
 	each(outcomesKey, func(string, []byte) error {
 		var results amount
-		list := lookup{from: &s.finished}
-		for n := s.finished.first; n < s.finished.next; n++ {
+		list := lookup{from: &r.finished}
+		for n := r.finished.first; n < r.finished.next; n++ {
 			if l := list.at(n); l.isResult() {
 				results.add(l.size, 1)
 			}
 		}
-		return checkAmount(s.finished.results, results)
+		return checkAmount(r.finished.results, results)
 	})
 }
 
@@ -67,15 +67,15 @@ func checkAmount(counted, found amount) error {
 }
 
 // checkEnd checks that the task or job of an entry exists, and has ended at its time. Their records must be readable.
-func (s *State) checkEnd(l *listed) error {
-	if s.rec.Get(l.key()) == nil {
+func (r *retentionStore) checkEnd(l *listed) error {
+	if r.rec.Get(l.key()) == nil {
 		return fmt.Errorf("record %q is missing", l.key())
 	}
 	var ended int64
 	if l.kind == listedJob {
-		ended = s.Job(l.id).Finished
+		ended = r.job(l.id).Finished
 	} else {
-		ended = s.Task(l.id).Finished
+		ended = r.task(l.id).Finished
 	}
 	if ended != l.at {
 		return fmt.Errorf("record %q has ended at another time", l.key())

@@ -26,8 +26,6 @@ type finishedList struct {
 	newest []byte   // incomplete last page, which gets the next entry; empty if the last page is full
 	dirty  bool     // newest has changes that are not in the records
 	oldest []listed // first entries of the list, as a cache
-
-	observer Observer // see State.Observe; can be nil
 }
 
 // listOutcomes is the part of the list that begins with the level RetentionByOutcome.

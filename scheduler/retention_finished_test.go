@@ -55,8 +55,8 @@ func TestFinishedList(t *testing.T) {
 					t.Fatalf("after %d commands: %v", i, err)
 				}
 			}
-			if s.finished.first <= pageEntries {
-				t.Errorf("no page was removed: the list is from %d to %d", s.finished.first, s.finished.next)
+			if s.retention.finished.first <= pageEntries {
+				t.Errorf("no page was removed: the list is from %d to %d", s.retention.finished.first, s.retention.finished.next)
 			}
 		})
 	}

@@ -46,16 +46,16 @@ func usualRetentionLimits() retentionLimits {
 	}
 }
 
-// beginRetentionByOutcome prepares the tasks that have ended at a lower level. It reads at most MaxKept of them.
-func (s *State) beginRetentionByOutcome() {
-	s.finished.beginOutcomes()
-	for _, k := range s.kept.byExpiry.Items() {
+// beginOutcomes prepares the tasks that have ended at a lower level. It reads at most MaxKept of them.
+func (r *retentionStore) beginOutcomes() {
+	r.finished.beginOutcomes()
+	for _, k := range r.kept.byExpiry.Items() {
 		if k.until-k.ended <= Retention {
 			continue
 		}
-		t := s.Task(k.id)
-		if j := s.Job(t.Job); j != nil && j.Created <= t.Submitted {
-			s.noteKeepOfJob(t)
+		t := r.task(k.id)
+		if j := r.job(t.Job); j != nil && j.Created <= t.Submitted {
+			r.noteKeepOfJob(t)
 		}
 	}
 }
@@ -68,11 +68,11 @@ const (
 )
 
 // roomToKeep refuses a submission with its own retention period if the farm cannot promise that period.
-func (s *State) roomToKeep(o *TaskOptions) Result {
+func (r *retentionStore) roomToKeep(o *TaskOptions) Result {
 	if o == nil || o.Keep == 0 {
 		return Result{Code: OK}
 	}
-	has, limit := s.shelves.total(keepShelf), s.limits.keep
+	has, limit := r.shelves.total(keepShelf), r.limits.keep
 	if o.Keep <= briefKeep {
 		limit = limit.plus(amount{limit.count / briefShare, limit.bytes / briefShare})
 	}
@@ -85,44 +85,44 @@ func (s *State) roomToKeep(o *TaskOptions) Result {
 }
 
 // retainByOutcome keeps a task that has just become final. l is its entry.
-func (s *State) retainByOutcome(t *TaskRecord, l listed) {
+func (r *retentionStore) retainByOutcome(t *TaskRecord, l listed, at moment) {
 	switch keep := t.timing().Keep; {
 	case keep != 0:
-		s.noteKeepOfJob(t)
-		s.shelves.add(shelved{l, l.at + keep, keepShelf})
+		r.noteKeepOfJob(t)
+		r.shelves.add(shelved{l, l.at + keep, keepShelf})
 	case t.parked():
-		s.shelveFailure(l, t.Options.queue())
+		r.shelveFailure(l, t.Options.queue(), at)
 	case t.Job == "":
-		s.retain(l.kind, l.id, l.size)
+		r.retain(l.kind, l.id, l.size, at)
 	case l.kind == listedLarge:
-		s.retain(listedLargeResult, l.id, l.size)
+		r.retain(listedLargeResult, l.id, l.size, at)
 	default:
-		s.retain(listedResult, l.id, l.size)
+		r.retain(listedResult, l.id, l.size, at)
 	}
 }
 
 // shelveFailure keeps a parked task, and displaces older ones if a limit requires it.
-func (s *State) shelveFailure(l listed, queue string) {
-	own := s.shelves.add(shelved{l, l.at + Retention, s.shelves.forFailures(queue)})
+func (r *retentionStore) shelveFailure(l listed, queue string, at moment) {
+	own := r.shelves.add(shelved{l, l.at + Retention, r.shelves.forFailures(queue)})
 	for range maxExpiredTasks {
-		h := s.crowdedFailures(own)
+		h := r.crowdedFailures(own)
 		if h == nil || h.count == 1 { // an empty shelf would forget its cut
 			return
 		}
 		h.cut = max(h.cut, h.head[0].at)
-		s.unshelve(h.head[0])
+		r.unshelve(h.head[0], at)
 	}
 }
 
 // crowdedFailures returns the shelf that must lose a failed task after own has got one, or nil.
-func (s *State) crowdedFailures(own *shelf) *shelf {
-	switch all := s.shelves.failures; {
-	case own.exceeds(s.limits.class):
+func (r *retentionStore) crowdedFailures(own *shelf) *shelf {
+	switch all := r.shelves.failures; {
+	case own.exceeds(r.limits.class):
 		return own
-	case all.count > s.limits.failures.count:
-		return s.shelves.mostFailures(func(a amount) uint64 { return a.count })
-	case all.bytes > s.limits.failures.bytes:
-		return s.shelves.mostFailures(func(a amount) uint64 { return a.bytes })
+	case all.count > r.limits.failures.count:
+		return r.shelves.mostFailures(func(a amount) uint64 { return a.count })
+	case all.bytes > r.limits.failures.bytes:
+		return r.shelves.mostFailures(func(a amount) uint64 { return a.bytes })
 	}
 	return nil
 }
@@ -131,8 +131,8 @@ func (s *State) crowdedFailures(own *shelf) *shelf {
 // it exceeds Retention have one.
 const jobKeepPrefix = "FJ/"
 
-func (s *State) keepOfJob(job string) int64 {
-	keep, err := readNumber(s.rec.Get(jobKeepPrefix + job))
+func (r *retentionStore) keepOfJob(job string) int64 {
+	keep, err := readNumber(r.rec.Get(jobKeepPrefix + job))
 	if err != nil {
 		panic("scheduler: retention period of a job: " + err.Error())
 	}
@@ -140,121 +140,123 @@ func (s *State) keepOfJob(job string) int64 {
 }
 
 // noteKeepOfJob makes the job of a finished task stay as long as the task, because results are read through their job.
-func (s *State) noteKeepOfJob(t *TaskRecord) {
-	if keep := t.timing().Keep; t.Job != "" && keep > Retention && keep > s.keepOfJob(t.Job) {
-		s.rec.Put(jobKeepPrefix+t.Job, wire.AppendUint([]byte{recordVersion}, uint64(keep)))
+func (r *retentionStore) noteKeepOfJob(t *TaskRecord) {
+	if keep := t.timing().Keep; t.Job != "" && keep > Retention && keep > r.keepOfJob(t.Job) {
+		r.rec.Put(jobKeepPrefix+t.Job, wire.AppendUint([]byte{recordVersion}, uint64(keep)))
 	}
 }
 
 // shelveJob keeps a finished job. size is that of its record.
-func (s *State) shelveJob(j *Job, size uint64) {
+func (r *retentionStore) shelveJob(j *Job, size uint64) {
 	l := listed{kind: listedJob, at: j.Finished, size: size, id: j.ID}
-	if keep := s.keepOfJob(j.ID); keep != 0 {
-		s.shelves.add(shelved{l, l.at + keep, keepShelf})
+	if keep := r.keepOfJob(j.ID); keep != 0 {
+		r.shelves.add(shelved{l, l.at + keep, keepShelf})
 		return
 	}
-	s.shelves.add(shelved{l, l.at + Retention, jobShelf})
+	r.shelves.add(shelved{l, l.at + Retention, jobShelf})
 }
 
 // shelveOldest moves the oldest entry of the list, which is due, to a shelf if it must stay. It reports whether it did.
-func (s *State) shelveOldest(aged bool) bool {
-	f := &s.finished
+func (r *retentionStore) shelveOldest(aged bool, at moment) bool {
+	f := &r.finished
 	l := *f.min()
 	result := l.isResult()
 	switch {
 	case l.kind == listedJob:
 		f.removeMin()
-		s.shelveJob(s.Job(l.id), l.size)
+		r.shelveJob(r.job(l.id), l.size)
 		return true
 	case aged || l.kind == listedNothing:
 		return false
 	case l.kind == listedParked:
 		f.removeMin()
-		s.shelveFailure(l, s.Task(l.id).Options.queue())
+		r.shelveFailure(l, r.task(l.id).Options.queue(), at)
 		return true
 	case f.first < f.outcomesFrom:
-		result = s.Task(l.id).Job != ""
+		result = r.task(l.id).Job != ""
 	}
 	switch {
 	case !result:
 		f.noteCut(&f.cutTasks, l.at)
-	case s.resultsCrowded() && s.shelves.byName[resultShelf] == nil: // it is the oldest of too many
+	case r.resultsCrowded() && r.shelves.byName[resultShelf] == nil: // it is the oldest of too many
 		f.noteCut(&f.cutResults, l.at)
 	default:
 		f.removeMin()
-		s.shelves.add(shelved{l, l.at + Retention, resultShelf})
+		r.shelves.add(shelved{l, l.at + Retention, resultShelf})
 		return true
 	}
 	return false
 }
 
 // results returns the amount of the tasks of jobs, in the list and on their shelf.
-func (s *State) results() amount { return s.finished.results.plus(s.shelves.total(resultShelf)) }
+func (r *retentionStore) results() amount {
+	return r.finished.results.plus(r.shelves.total(resultShelf))
+}
 
-func (s *State) resultsCrowded() bool { return s.results().exceeds(s.limits.class) }
+func (r *retentionStore) resultsCrowded() bool { return r.results().exceeds(r.limits.class) }
 
 // nextOffShelf returns an entry of a shelf that has expired or exceeds a limit of jobs, or nil.
-func (s *State) nextOffShelf() *shelved {
-	if e := s.shelves.first(); e == nil || e.until <= s.Clock {
+func (r *retentionStore) nextOffShelf(at moment) *shelved {
+	if e := r.shelves.first(); e == nil || e.until <= at.now {
 		return e
 	}
-	if h := s.shelves.byName[resultShelf]; h != nil && s.resultsCrowded() {
+	if h := r.shelves.byName[resultShelf]; h != nil && r.resultsCrowded() {
 		return &h.head[0]
 	}
-	if h := s.shelves.byName[jobShelf]; h != nil && h.exceeds(s.limits.class) {
+	if h := r.shelves.byName[jobShelf]; h != nil && h.exceeds(r.limits.class) {
 		return &h.head[0]
 	}
 	return nil
 }
 
 // expireShelved removes entries of the shelves that are due, but no more than most.
-func (s *State) expireShelved(most int) {
+func (r *retentionStore) expireShelved(most int, at moment) {
 	for range most {
-		e := s.nextOffShelf()
+		e := r.nextOffShelf(at)
 		if e == nil {
 			return
 		}
-		if e.until > s.Clock {
-			s.finished.noteCut(&s.finished.cutResults, e.at)
+		if e.until > at.now {
+			r.finished.noteCut(&r.finished.cutResults, e.at)
 		}
-		if !s.unshelve(*e) {
+		if !r.unshelve(*e, at) {
 			return
 		}
 	}
 }
 
 // unshelve removes an entry of a shelf with its task or job. It returns false if the next call must remove the rest.
-func (s *State) unshelve(e shelved) bool {
-	if !s.dismiss(&e.listed, e.until <= s.Clock) {
+func (r *retentionStore) unshelve(e shelved, at moment) bool {
+	if !r.dismiss(&e.listed, e.until <= at.now, at) {
 		return false
 	}
-	s.shelves.remove(e)
+	r.shelves.remove(e)
 	return true
 }
 
 // nextExpiry returns the log time at which a finished task or job must go, or 0. The list expires in steps of a
 // minute, so that it needs few log entries.
-func (s *State) nextExpiry() int64 {
+func (r *retentionStore) nextExpiry(at moment) int64 {
 	const minute = 60 * second
 	var times [3]int64
 	due := times[:0]
-	if f := &s.finished; s.listExpiresByTime() && f.first < f.next {
+	if f := &r.finished; r.listExpiresByTime(at) && f.first < f.next {
 		due = append(due, (f.min().at+Retention)/minute*minute+minute)
-		if s.Level >= RetentionByOutcome && s.listCrowded() {
-			return s.Clock
+		if at.level >= RetentionByOutcome && r.listCrowded() {
+			return at.now
 		}
 	}
-	if s.nextOffShelf() != nil {
-		return s.Clock
+	if r.nextOffShelf(at) != nil {
+		return at.now
 	}
-	if e := s.shelves.first(); e != nil {
+	if e := r.shelves.first(); e != nil {
 		due = append(due, e.until)
 	}
-	if s.kept.byExpiry.Len() > 0 {
-		due = append(due, s.kept.byExpiry.Min().until)
+	if r.kept.byExpiry.Len() > 0 {
+		due = append(due, r.kept.byExpiry.Min().until)
 	}
 	if len(due) == 0 {
 		return 0
 	}
-	return max(slices.Min(due), s.Clock)
+	return max(slices.Min(due), at.now)
 }

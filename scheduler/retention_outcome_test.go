@@ -46,7 +46,7 @@ func TestRetentionLimitsBytes(t *testing.T) {
 	body := make([]byte, size)
 	s := newScene(t, 1)
 	s.do(&RaiseLevel{NewestLevel})
-	s.limits.class.bytes, s.limits.failures.bytes, s.limits.keep.bytes = 7*size/2, 9*size/2, 3*size/2
+	s.retention.limits.class.bytes, s.retention.limits.failures.bytes, s.retention.limits.keep.bytes = 7*size/2, 9*size/2, 3*size/2
 	s.do(&OpenJob{ID: "j"})
 	for _, id := range []string{"a1", "a2", "a3", "a4", "b1", "b2"} {
 		s.finishTask(Submit{ID: id, Body: body, Options: &TaskOptions{Queue: id[:1]}}, Permanent)
@@ -95,13 +95,13 @@ func TestJobsDisplaceOnlyJobs(t *testing.T) {
 func TestQueuesShareTheLastShelf(t *testing.T) {
 	s := newScene(t, 1)
 	s.do(&RaiseLevel{NewestLevel})
-	s.limits.class.count = 2
+	s.retention.limits.class.count = 2
 	for i := range maxShelves + 3 {
 		s.finishTask(Submit{ID: fmt.Sprint("t", i), Options: &TaskOptions{Queue: fmt.Sprint("q", i)}}, Permanent)
 	}
 	want := []QueueRetention{{"", 2 * second}}
-	if got := s.RealRetention(s.now).Queues; len(s.shelves.byName) != maxShelves+1 || !slices.Equal(got, want) || s.Task("t0") == nil {
-		t.Errorf("%d shelves, short retention %v", len(s.shelves.byName), got)
+	if got := s.RealRetention(s.now).Queues; len(s.retention.shelves.byName) != maxShelves+1 || !slices.Equal(got, want) || s.Task("t0") == nil {
+		t.Errorf("%d shelves, short retention %v", len(s.retention.shelves.byName), got)
 	}
 }
 
@@ -205,22 +205,22 @@ func TestShelvesLikeSortedList(t *testing.T) {
 			case len(all) == 0 || rnd.IntN(10) < addsOfTen:
 				at := []int64{0, 5, rnd.Int64N(50), rnd.Int64N(Retention)}[rnd.IntN(4)]
 				e := shelved{listed{kind: listedTask, at: at, size: 1, id: fmt.Sprint(i)}, rnd.Int64N(100), keepShelf}
-				s.shelves.add(e)
+				s.retention.shelves.add(e)
 				all = append(all, e)
 				slices.SortFunc(all, compareExpiry)
 			default:
 				k := []int{0, rnd.IntN(len(all))}[rnd.IntN(2)]
-				s.shelves.take(listedTask, all[k].id, all[k].at)
+				s.retention.shelves.take(listedTask, all[k].id, all[k].at)
 				all = slices.Delete(all, k, k+1)
 			}
-			if first := s.shelves.first(); len(all) > 0 && *first != all[0] {
+			if first := s.retention.shelves.first(); len(all) > 0 && *first != all[0] {
 				t.Fatalf("seed %d, step %d: the first entry is %v, want %v", seed, i, first, all[0])
 			}
 			if i%100 != 99 {
 				continue
 			}
 			s = mustLoad(s.settled())
-			checkNewestFirst(t, &s.shelves, slices.Clone(all), 1+rnd.IntN(30))
+			checkNewestFirst(t, &s.retention.shelves, slices.Clone(all), 1+rnd.IntN(30))
 		}
 	}
 }

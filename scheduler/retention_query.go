@@ -38,8 +38,8 @@ func (s *State) RealRetention(now int64) *RealRetention {
 		}
 		return min(max(now, s.Clock)-cut, Retention)
 	}
-	r := &RealRetention{Tasks: since(s.finished.cutTasks), Jobs: since(s.finished.cutResults), Failed: Retention}
-	for _, h := range s.shelves.byExpiry.Items() {
+	r := &RealRetention{Tasks: since(s.retention.finished.cutTasks), Jobs: since(s.retention.finished.cutResults), Failed: Retention}
+	for _, h := range s.retention.shelves.byExpiry.Items() {
 		if stay := since(h.cut); stay < Retention {
 			r.Failed = min(r.Failed, stay)
 			r.Queues = append(r.Queues, QueueRetention{strings.TrimPrefix(h.name, failureShelf), stay})
@@ -49,28 +49,28 @@ func (s *State) RealRetention(now int64) *RealRetention {
 	return r
 }
 
-// retentionUsages returns the usage of the limits of finished tasks.
-func (s *State) retentionUsages() (list []LimitUsage) {
+// usages returns the usage of the limits of finished tasks.
+func (r *retentionStore) usages(at moment) (list []LimitUsage) {
 	add := func(name string, used, limit amount, expires bool) {
 		list = append(list,
 			LimitUsage{Name: name + "_tasks", Used: used.count, Max: limit.count, Expires: expires},
 			LimitUsage{Name: name + "_bytes", Used: used.bytes, Max: limit.bytes, Expires: expires})
 	}
-	add("finished", s.finished.total(), s.limits.class, true)
-	if s.Level < RetentionByOutcome {
-		add("kept", amount{uint64(len(s.kept.byID)), s.kept.bytes}, amount{MaxKept, MaxKeptBytes}, true)
+	add("finished", r.finished.total(), r.limits.class, true)
+	if at.level < RetentionByOutcome {
+		add("kept", amount{uint64(len(r.kept.byID)), r.kept.bytes}, amount{MaxKept, MaxKeptBytes}, true)
 		return list
 	}
-	add("kept", s.shelves.total(keepShelf), s.limits.keep, false)
-	add("result", s.results(), s.limits.class, true)
-	add("failed", s.shelves.failures, s.limits.failures, true)
+	add("kept", r.shelves.total(keepShelf), r.limits.keep, false)
+	add("result", r.results(), r.limits.class, true)
+	add("failed", r.shelves.failures, r.limits.failures, true)
 	var fullest amount
-	for _, h := range s.shelves.byExpiry.Items() {
+	for _, h := range r.shelves.byExpiry.Items() {
 		if h.hasFailures() {
 			fullest = amount{max(fullest.count, h.count), max(fullest.bytes, h.bytes)}
 		}
 	}
-	add("queue_failed", fullest, s.limits.class, true)
+	add("queue_failed", fullest, r.limits.class, true)
 	return list
 }
 
@@ -105,23 +105,23 @@ func parseListPosition(s string) (p listPosition, err error) {
 // fn returns false. from is a position that an earlier call returned, or "" for the newest
 // task. next is the position after the last task, or "" at the end. Error: ErrPlace.
 func (s *State) FinishedFrom(from string, look int, fn func(*TaskRecord) bool) (next string, err error) {
-	p := listPosition{below: s.finished.next, ended: s.Clock + 1}
+	p := listPosition{below: s.retention.finished.next, ended: s.Clock + 1}
 	if from != "" {
 		if p, err = parseListPosition(from); err != nil {
 			return "", err
 		}
-		p.below = min(p.below, s.finished.next)
+		p.below = min(p.below, s.retention.finished.next)
 	}
-	own := s.unlistedBehind(p, look)
-	list := lookup{from: &s.finished}
+	own := s.retention.unlistedBehind(p, look)
+	list := lookup{from: &s.retention.finished}
 	for ; look > 0; look-- {
 		var l listed
-		if p.below > s.finished.first {
+		if p.below > s.retention.finished.first {
 			l = *list.at(p.below - 1)
 		} else if len(own) == 0 {
 			return "", nil
 		}
-		if len(own) > 0 && (p.below <= s.finished.first || own[0].at > l.at) {
+		if len(own) > 0 && (p.below <= s.retention.finished.first || own[0].at > l.at) {
 			p.ended, p.id = own[0].at, own[0].id
 			l, own = own[0], own[1:]
 		} else {
@@ -131,7 +131,7 @@ func (s *State) FinishedFrom(from string, look int, fn func(*TaskRecord) bool) (
 			break
 		}
 	}
-	if p.below <= s.finished.first && len(own) == 0 {
+	if p.below <= s.retention.finished.first && len(own) == 0 {
 		return "", nil
 	}
 	return p.String(), nil
@@ -139,12 +139,12 @@ func (s *State) FinishedFrom(from string, look int, fn func(*TaskRecord) bool) (
 
 // unlistedBehind returns the tasks behind a position that are not in the list, the newest first. It returns all of
 // them, or more than look. Only the first look are sure to have no gaps.
-func (s *State) unlistedBehind(p listPosition, look int) (list []listed) {
+func (r *retentionStore) unlistedBehind(p listPosition, look int) (list []listed) {
 	order := func(a, b listed) int { return cmp.Or(cmp.Compare(b.at, a.at), strings.Compare(a.id, b.id)) }
-	for _, e := range s.shelves.tasksBehind(p.ended, p.id, min(look, math.MaxInt-1)+1) {
+	for _, e := range r.shelves.tasksBehind(p.ended, p.id, min(look, math.MaxInt-1)+1) {
 		list = append(list, e.listed)
 	}
-	for _, k := range s.kept.byExpiry.Items() {
+	for _, k := range r.kept.byExpiry.Items() {
 		if l := (listed{kind: listedTask, at: k.ended, id: k.id}); order(l, listed{at: p.ended, id: p.id}) > 0 {
 			list = append(list, l)
 		}

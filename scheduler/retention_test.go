@@ -24,8 +24,8 @@ func retainedSize(s *State, key string) uint64 {
 // checkRetained checks that the list of finished tasks and jobs contains each one once.
 func checkRetained(s *State) error {
 	size, listed, stored, gone := uint64(0), 0, 0, 0
-	look := lookup{from: &s.finished}
-	for n := s.finished.first; n < s.finished.next; n++ {
+	look := lookup{from: &s.retention.finished}
+	for n := s.retention.finished.first; n < s.retention.finished.next; n++ {
 		if l := look.at(n); l.kind != listedNothing {
 			listed++
 			size += retainedSize(s, l.key())
@@ -48,8 +48,8 @@ func checkRetained(s *State) error {
 	for _, prefix := range []string{"t/", "h/"} {
 		s.rec.Scan(prefix, "", func(string, []byte) bool { stored++; return true })
 	}
-	if listed+own != stored || uint64(listed+gone) != s.finished.next-s.finished.first || size != s.finished.bytes {
-		return fmt.Errorf("%d finished are stored, %d listed, %d counted, of %d bytes, counted %d", stored, listed, s.finished.next-s.finished.first, size, s.finished.bytes)
+	if listed+own != stored || uint64(listed+gone) != s.retention.finished.next-s.retention.finished.first || size != s.retention.finished.bytes {
+		return fmt.Errorf("%d finished are stored, %d listed, %d counted, of %d bytes, counted %d", stored, listed, s.retention.finished.next-s.retention.finished.first, size, s.retention.finished.bytes)
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func checkShelves(s *State) (n int, err error) {
 			return err == nil
 		})
 	}
-	s.checkRetention(each)
+	s.retention.check(each)
 	each(expiryPrefix, func(key string, b []byte) error {
 		n++
 		if e := mustShelved(key, b); e.size != retainedSize(s, e.key()) {
@@ -77,9 +77,9 @@ func checkShelves(s *State) (n int, err error) {
 func checkListRecords(s *State) error {
 	pages := uint64(0)
 	s.rec.Scan("F/", "", func(string, []byte) bool { pages++; return true })
-	full := s.finished.next/pageEntries - s.finished.first/pageEntries // without the last page, which may not be written yet
-	if pages < full || pages > full+min(s.finished.next%pageEntries, 1) {
-		return fmt.Errorf("%d pages are stored, of %d to %d", pages, s.finished.first, s.finished.next)
+	full := s.retention.finished.next/pageEntries - s.retention.finished.first/pageEntries // without the last page, which may not be written yet
+	if pages < full || pages > full+min(s.retention.finished.next%pageEntries, 1) {
+		return fmt.Errorf("%d pages are stored, of %d to %d", pages, s.retention.finished.first, s.retention.finished.next)
 	}
 	return nil
 }
@@ -95,12 +95,12 @@ func checkParked(s *State) error {
 		}
 		return true
 	})
-	if !maps.Equal(are, s.parked.byQueue) {
-		return fmt.Errorf("parked are %v, counted %v", are, s.parked.byQueue)
+	if !maps.Equal(are, s.retention.parked.byQueue) {
+		return fmt.Errorf("parked are %v, counted %v", are, s.retention.parked.byQueue)
 	}
 	again := mustLoad(s.settled())
-	if !maps.Equal(again.parked.byQueue, s.parked.byQueue) {
-		return fmt.Errorf("parked are %v, loaded %v", s.parked.byQueue, again.parked.byQueue)
+	if !maps.Equal(again.retention.parked.byQueue, s.retention.parked.byQueue) {
+		return fmt.Errorf("parked are %v, loaded %v", s.retention.parked.byQueue, again.retention.parked.byQueue)
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func checkKept(s *State) (n int, err error) {
 	s.rec.Scan("k/", "", func(key string, _ []byte) bool {
 		n++
 		id := strings.TrimPrefix(key, "k/")
-		k, t := s.kept.byID[id], s.Task(id)
+		k, t := s.retention.kept.byID[id], s.Task(id)
 		if k == nil || t == nil || !t.State.Final() || k.until < t.Finished+t.timing().Keep || k.until <= s.Clock {
 			err = fmt.Errorf("task %s is kept as %+v", id, k)
 			return false
@@ -119,8 +119,8 @@ func checkKept(s *State) (n int, err error) {
 		size += retainedSize(s, "t/"+id)
 		return true
 	})
-	if err == nil && (n != len(s.kept.byID) || n != s.kept.byExpiry.Len() || size != s.kept.bytes) {
-		err = fmt.Errorf("%d tasks of %d bytes are kept, %d of %d counted", n, size, len(s.kept.byID), s.kept.bytes)
+	if err == nil && (n != len(s.retention.kept.byID) || n != s.retention.kept.byExpiry.Len() || size != s.retention.kept.bytes) {
+		err = fmt.Errorf("%d tasks of %d bytes are kept, %d of %d counted", n, size, len(s.retention.kept.byID), s.retention.kept.bytes)
 	}
 	return n, err
 }
@@ -181,7 +181,7 @@ func TestKeptFully(t *testing.T) {
 	s := newScene(t, 1)
 	for i := range MaxKept {
 		id := fmt.Sprint("x", i)
-		s.kept.byID[id] = &kept{id: id}
+		s.retention.kept.byID[id] = &kept{id: id}
 	}
 	s.submit("a", "", Timing{Keep: second})
 	s.end("a", Success)
@@ -294,7 +294,7 @@ func TestLongJobKeepsItsResults(t *testing.T) {
 	}
 
 	s = longJob(t, WholeJobs)
-	s.kept.bytes += MaxKeptBytes / 10 * 9
+	s.retention.kept.bytes += MaxKeptBytes / 10 * 9
 	if s.has("first", Retention) {
 		t.Error("the task is kept beyond the limit")
 	}
@@ -315,13 +315,13 @@ func TestOpenJobKeepsItsFiles(t *testing.T) {
 		s.do(uploadOf("files"))
 		s.do(&Complete{Task: "a", Attempt: 1, Worker: "x", Incarnation: 1, Status: Success, Files: manifestOf("files")})
 		if full {
-			s.limits.class.bytes = 0
+			s.retention.limits.class.bytes = 0
 		} else {
 			s.wait(Retention)
 		}
 		s.wait(1)
-		if s.finished.first == 0 || s.Part(uploadOf("files").Hash) == nil {
-			t.Fatalf("full: %v; the list begins at %d, and the task is %+v", full, s.finished.first, s.Task("a"))
+		if s.retention.finished.first == 0 || s.Part(uploadOf("files").Hash) == nil {
+			t.Fatalf("full: %v; the list begins at %d, and the task is %+v", full, s.retention.finished.first, s.Task("a"))
 		}
 		s.do(&CancelJob{ID: "j"})
 		s.wait(RetentionAfterJob)

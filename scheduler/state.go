@@ -80,6 +80,7 @@ type State struct {
 	blobs      blobStore
 	namespaces namespaceStore
 	access     accessControl
+	retention  retentionStore
 
 	// Live tasks, and the places in which they wait.
 	tasks        map[string]*TaskRecord
@@ -106,13 +107,6 @@ type State struct {
 	unfolded   map[string]bool // finished tasks whose results wait to be folded in order
 	folding    map[string]bool // jobs that can create more fold tasks, or cancel more tasks, with the next entry
 
-	// Finished tasks and jobs.
-	finished finishedList
-	shelves  shelves
-	kept     keptTasks
-	parked   parkedTasks
-	limits   retentionLimits
-
 	workers     workerList
 	health      workerHealth
 	queues      queueList
@@ -127,6 +121,18 @@ type State struct {
 
 	dirtyTasks []*TaskRecord
 	dirtyJobs  []*Job
+}
+
+// moment is the part of the state that accessControl and retentionStore read besides their own.
+type moment struct {
+	level   uint64
+	now     int64 // log time
+	today   int64 // calendar time
+	cluster string
+}
+
+func (s *State) moment() moment {
+	return moment{level: s.Level, now: s.Clock, today: s.Today(), cluster: s.cluster}
 }
 
 // Load builds the state from its records. Errors: *VersionError or wire.ErrCorrupt, wrapped
@@ -163,7 +169,7 @@ func Load(rec Records) (*State, error) {
 	if err = s.access.load(); err != nil {
 		return nil, err
 	}
-	if err = s.finished.load(); err != nil {
+	if err = s.retention.finished.load(); err != nil {
 		return nil, fmt.Errorf("record %q: %w", outcomesKey, err)
 	}
 	each(heirPrefix, s.access.tokens.handOvers.load)
@@ -185,8 +191,8 @@ func Load(rec Records) (*State, error) {
 	each(removalPrefix, s.removals.load)
 	each("l/", s.blobs.chunks.load)
 	each(sparePrefix, s.blobs.files.loadSpare)
-	each("k/", s.kept.load)
-	each(shelfPrefix, s.shelves.load)
+	each("k/", s.retention.kept.load)
+	each(shelfPrefix, s.retention.shelves.load)
 	each(checkpointPrefix, s.checkpoints.load)
 	each("s/", s.schedules.load)
 	each("o/", s.loadFinishedSpan)
@@ -231,11 +237,6 @@ func emptyState(rec Records) *State {
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		dependencies: newDependencies(),
 		blocked:      blockedTasks{byNamespace: map[string][]*TaskRecord{}},
-		finished:     finishedList{rec: rec},
-		shelves:      shelves{rec: rec, byName: map[string]*shelf{}},
-		limits:       usualRetentionLimits(),
-		kept:         keptTasks{rec: rec, byID: map[string]*kept{}},
-		parked:       parkedTasks{rec: rec, byQueue: map[string]uint64{}},
 		unfinished:   unfinishedTasks{rec},
 		workers:      workerList{rec: rec, placement: p, orders: map[string]standingOrder{}},
 		health:       workerHealth{rec: rec, placement: p, byWorker: map[*Worker][]*doubt{}, streaks: map[*Worker][]*streak{}},
@@ -247,16 +248,18 @@ func emptyState(rec Records) *State {
 		folding:      map[string]bool{},
 	}
 	s.checkpoints.files = &s.blobs.files
+	live := liveWork{tasks: s.tasks, jobs: s.jobs, unfolded: s.unfolded, dependents: s.dependencies.count}
+	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.Level = FirstLevel
 	return s
 }
 
 // loadTotals loads the numbers of parked tasks and unique keys, the size of the files, and the first entries of the shelves.
 func (s *State) loadTotals() (err error) {
-	if err := s.shelves.loaded(); err != nil {
+	if err := s.retention.shelves.loaded(); err != nil {
 		return err
 	}
-	if err := s.parked.load(); err != nil {
+	if err := s.retention.parked.load(); err != nil {
 		return fmt.Errorf("record \"P\": %w", err)
 	}
 	if err := s.uniqueKeys.load(); err != nil {
@@ -346,7 +349,7 @@ func (s *State) loadCandidates(live []*TaskRecord) {
 
 // numbers returns the numbers in the record "m", in their order.
 func (s *State) numbers() []*uint64 {
-	c, f := &s.counters, &s.finished
+	c, f := &s.counters, &s.retention.finished
 	return []*uint64{&c.Level, &c.Order, &c.Seq, &c.Epoch, &f.first, &f.next, &f.bytes, &c.Succeeded, &c.Failed, &c.Cancelled}
 }
 
@@ -406,15 +409,14 @@ func (s *State) Settle() {
 		}
 	}
 	s.placement.Settle()
-	s.finished.settle()
-	s.shelves.settle()
+	s.retention.settle()
 	s.dirtyTasks, s.dirtyJobs = s.dirtyTasks[:0], s.dirtyJobs[:0]
 	s.rec.Put("m", s.encodeCounters())
 }
 
 // Unsettled returns the number of objects that the next Settle writes.
 func (s *State) Unsettled() int {
-	return len(s.dirtyTasks) + len(s.namespaces.dirty) + len(s.dirtyJobs) + len(s.workers.dirty) + len(s.shelves.dirty) + s.placement.Unsettled()
+	return len(s.dirtyTasks) + len(s.namespaces.dirty) + len(s.dirtyJobs) + len(s.workers.dirty) + len(s.retention.shelves.dirty) + s.placement.Unsettled()
 }
 
 func (s *State) touch(t *TaskRecord) {

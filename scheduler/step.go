@@ -94,7 +94,8 @@ func (s *State) Advance(now int64) {
 	s.workers.expireUnseen(s.Clock)
 	s.failOverdue()
 	s.removeMore()
-	s.expireFinished()
+	s.retention.expire(s.moment())
+	s.blobs.files.expireSpares(s.Clock, s.full != "")
 	s.blobs.chunks.expire(s.Clock)
 	s.foldMore()
 	s.assignReady()
@@ -140,7 +141,7 @@ func (s *State) NextDeadline() (at int64) {
 	if t := s.deadlines.first(); t != nil {
 		next(t.Deadline())
 	}
-	if due := s.nextExpiry(); due != 0 {
+	if due := s.retention.nextExpiry(s.moment()); due != 0 {
 		next(due)
 	}
 	if due := s.placement.NextDeadline(); due != 0 {

@@ -99,7 +99,7 @@ func (s *State) outputsAllowed(t *TaskRecord, c *Complete, rerun bool) (children
 
 // endAttempt finishes a task after its report was accepted, or lets it try again.
 func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
-	s.finished.observe().Reported(t, c)
+	s.retention.observer.Reported(t, c)
 	s.blocked.dropCondition(t)
 	s.tallyReport(t, c)
 	t.inputsDone = c.InputsDone

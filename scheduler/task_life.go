@@ -250,7 +250,7 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 // unless it is a transaction.
 func (s *State) unassign(t *TaskRecord) {
 	s.endRace(t)
-	s.finished.observe().Unassigned(t)
+	s.retention.observer.Unassigned(t)
 	served := uint64(0)
 	if s.Level >= FairKeys && t.placing.HasKey() || s.placement.TakesTurns(&t.placing) {
 		s.Order++
@@ -320,7 +320,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	}
 	rec := s.encoder.record(t)
 	s.rec.Put("t/"+t.ID, rec)
-	s.retainTask(t, t.retainedBytes(len(rec)))
+	s.retention.retainTask(t, t.retainedBytes(len(rec)), s.moment())
 	s.emit(Effect{Kind: TaskEnded, Task: t})
 	s.dependencies.end(t)
 	if t.Job != "" {

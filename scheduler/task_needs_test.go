@@ -11,7 +11,7 @@ import (
 func runTasks(s *State, n int) time.Duration {
 	began := time.Now()
 	for i := range n {
-		id := fmt.Sprintf("lap%d-%d", s.finished.next, i)
+		id := fmt.Sprintf("lap%d-%d", s.retention.finished.next, i)
 		s.Step(&Submit{ID: id, Kind: Run})
 		s.Step(&Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Status: Success, Duration: 1e6})
 		s.Effects()

@@ -58,7 +58,7 @@ func (s *State) retry(c *Retry) Result {
 	if r := s.retryAllowed(t); r.Code != OK {
 		return r
 	}
-	s.removeRetained(t)
+	s.retention.removeRetained(t)
 	s.reopenJobOf(t)
 	s.adoptIfOrphaned(t)
 	t.keepOutcome(t.Outcome, s.Level)
@@ -189,15 +189,15 @@ func (s *State) discard(c *RemoveTask) Result {
 	switch {
 	case t == nil:
 		return refuse(NotFound, "there is no task %s", c.ID)
-	case t.OutputFiles() != nil && (s.jobs[t.Job] != nil || s.needed(t.ID)):
+	case t.OutputFiles() != nil && (s.jobs[t.Job] != nil || s.retention.needed(t.ID, s.moment())):
 		return stillNeeded(t)
 	case t.State != Failed && t.State != Cancelled && t.OutputFiles() == nil:
 		return refuse(Conflict, "task %s is %s: only failed and cancelled tasks can be dropped", c.ID, t.State)
 	case s.unfolded[t.ID]:
 		return refuse(Conflict, "job %s has not folded the results of task %s yet", t.Job, c.ID)
 	}
-	s.removeRetained(t)
-	s.releaseFinished(t)
+	s.retention.removeRetained(t)
+	s.retention.releaseFinished(t, s.moment())
 	return Result{Code: OK, Order: t.Order}
 }
 
@@ -212,11 +212,11 @@ func (s *State) purge(c *PurgeTask) Result {
 		return refuse(Conflict, "task %s is %s: only finished tasks can be removed", c.ID, t.State)
 	case t.State != Succeeded:
 		return s.discard(&RemoveTask{ID: c.ID})
-	case s.jobs[t.Job] != nil || s.needed(t.ID):
+	case s.jobs[t.Job] != nil || s.retention.needed(t.ID, s.moment()):
 		return stillNeeded(t)
 	}
-	s.removeRetained(t)
-	s.releaseFinished(t)
+	s.retention.removeRetained(t)
+	s.retention.releaseFinished(t, s.moment())
 	return Result{Code: OK, Order: t.Order}
 }
 

@@ -187,7 +187,7 @@ func (s *State) endOneOfTwo(t *TaskRecord, number uint32, kind EffectKind, cause
 		t.addCauseOf(number, cause)
 	}
 	a.Causes, a.State = t.Causes, Cancelled
-	s.finished.observe().Unassigned(a)
+	s.retention.observer.Unassigned(a)
 	s.placement.Release(s.workers.detach(a, false, s.Level), 0)
 	s.placement.Leave(&a.placing)
 	s.secondAttempts--

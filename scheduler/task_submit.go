@@ -72,7 +72,7 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 	if r := firstRefusal(s.optionsAllowed(c), s.importsAllowed(c)); r.Code != OK {
 		return r
 	}
-	if r := firstRefusal(s.timesAllowed(c, b), s.roomToKeep(c.Options)); r.Code != OK {
+	if r := firstRefusal(s.timesAllowed(c, b), s.retention.roomToKeep(c.Options)); r.Code != OK {
 		return r
 	}
 	if c.Kind == PatchChunks {

@@ -54,7 +54,7 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 	} else {
 		condition.Closes = false
 	}
-	s.finished.observe().Reported(t, c)
+	s.retention.observer.Reported(t, c)
 	s.revokeFollowers(t)
 	if t.Cancelling {
 		s.finish(t, Cancelled, nil)

@@ -71,7 +71,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "hoard", what: "the farm keeps the files of a dropped task", promise: "resource usage", scenario: "files",
-		edits: []edit{{"scheduler/retention.go", "s.blobs.files.release(t.OutputFiles(), 0)", ""}},
+		edits: []edit{{"scheduler/retention.go", "r.blobs.files.release(t.OutputFiles(), 0)", ""}},
 	},
 	{
 		name: "dropped", what: "a new leader does not send earlier assignments", promise: "goes on", scenario: "upgrades",

@@ -412,11 +412,11 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`	s.blobs.chunks.pin(t.LargeResult)
 `,
 		``}, {"scheduler/retention.go",
-		`	s.blobs.chunks.unpin(t.LargeResult)
+		`	r.blobs.chunks.unpin(t.LargeResult)
 `,
 		``}}, []string{"chunks"}, "1"},
 	{"the large result of a removed task is never deleted", false, []edit{{"scheduler/retention.go",
-		`	s.blobs.chunks.unpin(t.LargeResult)
+		`	r.blobs.chunks.unpin(t.LargeResult)
 `,
 		``}}, []string{"chunks"}, "1"},
 	{"a worker does not repeat its reports to a new leader", false, []edit{{"internal/agent/attempts/tracker.go",
