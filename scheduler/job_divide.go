@@ -89,8 +89,7 @@ func (s *State) divides(t *TaskRecord, status Status, parts []Part) bool {
 func (s *State) divide(t *TaskRecord, c *Complete, parts []Part) {
 	s.retention.observer.Reported(t, &Complete{Status: Incomplete, Duration: c.Duration})
 	s.blocked.dropCondition(t)
-	if t.Cancelling {
-		s.finish(t, Cancelled, nil)
+	if s.endIfCancelling(t) {
 		return
 	}
 	s.checkpoints.remove(t.ID) // they would give the inputs an attempt more than a task of their own has

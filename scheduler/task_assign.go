@@ -101,7 +101,7 @@ func (s *State) followUp() bool {
 	switch {
 	case len(s.cancelled) > 0:
 		if t := takeFirst(&s.cancelled); t.State == Queued {
-			s.finish(t, Cancelled, nil)
+			s.endIfCancelling(t)
 		}
 	case len(s.stopping) > 0:
 		s.sweep(takeFirst(&s.stopping))

@@ -190,8 +190,7 @@ func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
 
 // snooze queues a running private task again after a wait in nanoseconds.
 func (s *State) snooze(t *TaskRecord, wait int64) {
-	if t.Cancelling {
-		s.finish(t, Cancelled, nil)
+	if s.endIfCancelling(t) {
 		return
 	}
 	s.requeue(t)
@@ -216,10 +215,11 @@ func (s *State) returnAttempts(c *Return) Result {
 		case t == nil:
 		case s.hasRival(t):
 			s.endOneOfTwo(s.tasks[t.ID], a.Number, Revoked, "")
-		case t.Cancelling:
-			s.revokeFollowers(t)
-			s.finish(t, Cancelled, nil)
 		default:
+			s.revokeFollowers(t)
+			if s.endIfCancelling(t) {
+				continue
+			}
 			s.countReturn(w, t)
 			s.requeueWithSuccessors(t)
 		}
@@ -253,6 +253,16 @@ func (s *State) cancelTask(t *TaskRecord) {
 		s.touch(t)
 		s.emit(Effect{Kind: StopTask, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt})
 	}
+}
+
+// endIfCancelling ends a task that was cancelled while it ran, and reports whether it did. Each rule that ends an
+// attempt without a success or failure must call it before the task waits again.
+func (s *State) endIfCancelling(t *TaskRecord) bool {
+	if !t.Cancelling {
+		return false
+	}
+	s.finish(t, Cancelled, nil)
+	return true
 }
 
 // requeueWithSuccessors queues a running task again. It also revokes the later tasks of the same

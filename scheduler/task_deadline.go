@@ -91,8 +91,7 @@ func (s *State) failAtDeadline(t *TaskRecord) {
 		was = "it ran"
 		s.revokeWithSuccessors(t)
 	}
-	if t.Cancelling {
-		s.finish(t, Cancelled, nil)
+	if s.endIfCancelling(t) {
 		return
 	}
 	t.addCause(expired + ": its deadline came while " + was)

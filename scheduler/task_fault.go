@@ -95,9 +95,8 @@ func (s *State) hasFitWorker(t *TaskRecord) bool {
 
 // returnFaulted queues a running task again after a fault of its worker.
 func (s *State) returnFaulted(t *TaskRecord, c *Complete) {
-	if t.Cancelling {
-		s.revokeFollowers(t)
-		s.finish(t, Cancelled, nil)
+	s.revokeFollowers(t)
+	if s.endIfCancelling(t) {
 		return
 	}
 	cause := c.Cause // that of Unfit names the worker

@@ -35,7 +35,7 @@ import (
 //
 // Running means assigned: the worker may not have received the task yet, or may hold it behind others.
 // A Cancel therefore only marks a running task as Cancelling and asks its worker to stop. The attempt
-// can still succeed. If it is revoked first, the task ends in followUp.
+// can still succeed or fail. If it ends in a way that would let the task wait again, endIfCancelling ends the task.
 //
 // A queued task waits for one thing after the other, and each wait has its own place:
 //

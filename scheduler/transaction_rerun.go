@@ -56,8 +56,7 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 	}
 	s.retention.observer.Reported(t, c)
 	s.revokeFollowers(t)
-	if t.Cancelling {
-		s.finish(t, Cancelled, nil)
+	if s.endIfCancelling(t) {
 		return
 	}
 	if n := s.namespaces.get(t.Home()); n != nil && c.Status == Incomplete { // the task stays first

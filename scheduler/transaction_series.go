@@ -145,8 +145,7 @@ func (s *State) revokeFollowers(t *TaskRecord) {
 // revokeTransaction takes a transaction back from its worker, and returns it to its lines.
 func (s *State) revokeTransaction(t *TaskRecord) {
 	s.revoke(t)
-	if t.Cancelling {
-		s.finish(t, Cancelled, nil)
+	if s.endIfCancelling(t) {
 		return
 	}
 	s.enqueue(t)

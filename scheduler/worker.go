@@ -198,10 +198,10 @@ func (s *State) requeueLost(tasks []*TaskRecord) {
 		if t.Home() == "" {
 			s.requeueWithSuccessors(t)
 		}
-		switch {
-		case t.Cancelling:
-			s.finish(t, Cancelled, nil)
-		case t.settleLoss(tasks):
+		if s.endIfCancelling(t) {
+			continue
+		}
+		if t.settleLoss(tasks) {
 			s.finish(t, Failed, nil)
 		}
 	}
