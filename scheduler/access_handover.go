@@ -17,10 +17,6 @@ import (
 // A token can have millions of tasks, so the hand-over of a token changes no task and no job. These keep the ID of the
 // revoked token, and handOvers leads from that ID to the heir, whose rights they have from then on.
 
-// InheritedWork is the level from which the work of a token can pass to another one. Below it, that holds only for
-// single schedules.
-const InheritedWork = 5
-
 // MaxPredecessors limits the tokens whose work one token has inherited. At the limit, a hand-over forgets the oldest
 // ones that have no unfinished work.
 const MaxPredecessors = 1000

@@ -6,9 +6,6 @@ import "farm/internal/work/kinds"
 // token retries it, and the tasks of a schedule or of a handler have the token of their origin. Such a task records that
 // an outsider has had a part in it, and its worker then does not take it for the work of its token alone.
 
-// NotedOutsiders is the level from which tasks and schedules record that another token has started or chosen their work.
-const NotedOutsiders = 5
-
 // optOutsiders is the tag of TaskOptions.outsiders.
 const optOutsiders = 190
 

@@ -10,9 +10,6 @@ import (
 // A worker without feature.FileAttributes cannot read a bundle with attributes. So such a bundle can have a plain twin, which has the
 // same files without their attributes, and shares most chunks with it. The leader gives that twin to those workers.
 
-// PlainBundles is the level from which bundles can have plain twins.
-const PlainBundles = 5
-
 // ErrPlainBundles is the error for a plain twin below the level PlainBundles.
 var ErrPlainBundles = errors.New("files for workers of several releases need feature level 5: upgrade all nodes")
 

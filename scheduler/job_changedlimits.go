@@ -9,10 +9,6 @@ import (
 // A retry can give the inputs of a job more time, also those whose cancelled task runs again as it is. The job records the
 // limits that its retries have changed, because its first tasks still have the old ones.
 
-// RaisedLimits is the level from which Replace.Timeout applies to a cancelled task that runs again, and from which a job
-// records its ChangedLimits.
-const RaisedLimits = 5
-
 // changedLimitsVersion is the mark before the rest of the record of a job with ChangedLimits.
 const changedLimitsVersion = 63
 

@@ -20,9 +20,6 @@ import (
 //
 // TaskRecord.seq orders the changes, because the tasks of a namespace commit in the order of their assignments.
 
-// GuardedFolds is the level from which a job notices that another one has disturbed its fold.
-const GuardedFolds = 5
-
 // maxLearnedVariables is the number of variables up to which a job adds those that its fold changes to FoldGuard.variables.
 const maxLearnedVariables = 256
 

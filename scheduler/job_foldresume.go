@@ -13,9 +13,6 @@ import (
 // So a job that has stopped at a failure folds in the order of its inputs. If the fold had already taken results beyond a
 // failed input, that order is lost, and the job records the fact.
 
-// ResumedFolds is the level from which retried inputs keep their position in an ordered fold.
-const ResumedFolds = 5
-
 // foldProgressVersion is the mark before the rest of the record of a job with a FoldProgress.
 const foldProgressVersion = 62
 

@@ -2,9 +2,6 @@ package scheduler
 
 import "farm/internal/wire"
 
-// RaisedRetries is the level from which the tasks of an existing job can get more retries.
-const RaisedRetries = 5
-
 // raisedVersion is the mark before the rest of the record of a job with LeastRetries.
 const raisedVersion = 70
 

@@ -10,8 +10,8 @@ import "farm/internal/wire"
 // Levels 1 to 5 are released, and therefore closed: never add, change or remove one of their rules,
 // commands or records. New ones start at level 6, which stays open until a release has it.
 //
-// To change a rule of Step, give it a constant with the open level, and add the new rule beside the
-// old one:
+// To change a rule of Step, add a constant with the open level to the end of this list, and write
+// the new rule beside the old one:
 //
 //	if s.Level >= OrderedFolds { … }
 //
@@ -55,10 +55,6 @@ const (
 	// LargeResults is the level from which a finished task refers to the chunks of a result
 	// that is too large for its outcome.
 	LargeResults = 2
-	// ChunkFiles is the level from which large chunks are stored as files beside the log, see blob_chunkfiles.go.
-	ChunkFiles = 5
-	// LargeFiles is the level from which shared, input and output files can have 16 GiB, see blob_files.go.
-	LargeFiles = 5
 	// FullDisks is the level from which the farm takes no new work while too few nodes have
 	// free disk space (see full.go).
 	FullDisks = 2
@@ -70,6 +66,10 @@ const (
 	// Transactions is the level from which tasks can import namespaces and wait for conditions, see
 	// transaction.go and transaction_blocked.go.
 	Transactions = 2
+	// RestoredFarms is the lowest feature level of a farm that was created from a backup. See refound.go.
+	RestoredFarms = 2
+	// Traces is the level from which a task keeps the trace of its submitter. See task_trace.go.
+	Traces = 2
 
 	// WideIDs is the level from which the IDs of tasks and jobs can contain ':' and '@'.
 	WideIDs = 3
@@ -149,6 +149,49 @@ const (
 	// ClientFolders is the level from which commands can run in the folder of their client, see worker_folder.go.
 	ClientFolders = 4
 
+	// InheritedWork is the level from which the work of a token can pass to another one. Below it, that holds only for
+	// single schedules. See access_handover.go.
+	InheritedWork = 5
+	// NotedOutsiders is the level from which tasks and schedules record that another token has started or chosen their
+	// work. See access_outsiders.go.
+	NotedOutsiders = 5
+	// PlainBundles is the level from which bundles can have plain twins. See blob_plain.go.
+	PlainBundles = 5
+	// RaisedLimits is the level from which Replace.Timeout applies to a cancelled task that runs again, and from which a
+	// job records its ChangedLimits. See job_changedlimits.go.
+	RaisedLimits = 5
+	// GuardedFolds is the level from which a job notices that another one has disturbed its fold. See job_foldguard.go.
+	GuardedFolds = 5
+	// ResumedFolds is the level from which retried inputs keep their position in an ordered fold. See job_foldresume.go.
+	ResumedFolds = 5
+	// RaisedRetries is the level from which the tasks of an existing job can get more retries. See job_raise.go.
+	RaisedRetries = 5
+	// ChunkFiles is the level from which large chunks are stored as files beside the log, see blob_chunkfiles.go.
+	ChunkFiles = 5
+	// LargeFiles is the level from which shared, input and output files can have 16 GiB, see blob_files.go.
+	LargeFiles = 5
+	// Receipts is the level from which the state keeps receipts. See receipt.go.
+	Receipts = 5
+	// RetentionByOutcome is the level from which a success displaces neither a failed task nor the results of a job, from
+	// which a retention period of a task's own always holds, and from which tasks expire on an idle farm. See
+	// retention_outcome.go.
+	RetentionByOutcome = 5
+	// revokedCancellations is the level from which a task that is being cancelled ends when it is revoked. Otherwise it
+	// waits for its turn and for a worker, which may never come. See task_attempt.go.
+	revokedCancellations = 5
+	// notedDuplicates is the level from which a task records its submissions that created no task because of a unique
+	// key. See task_duplicates.go.
+	notedDuplicates = 5
+	// EndedBackoffs is the level from which a Retry lets a task in its backoff start now. See task_retry.go.
+	EndedBackoffs = 5
+	// separateRuns is the level from which no two inputs of a job get their result from the same run. See task_reuse.go.
+	separateRuns = 5
+	// NamedFiles is the level from which fingerprints have ReuseTerms, and from which each task that must run ends the
+	// reuse of the earlier ones with the same work. See task_reuse.go.
+	NamedFiles = 5
+	// RestingWorkers is the level from which a job records what each worker has done, and from which a worker rests when
+	// the inputs of a job keep failing there. See worker_streak.go.
+	RestingWorkers = 5
 	// HeldJobs is the level from which a job has an Attendance, see job_attend.go.
 	HeldJobs = 5
 	// Speculation is the level from which a job records its typical duration, and from which a straggler can get a second

@@ -14,9 +14,6 @@ import (
 //	rq/n/<slot>          the key of the record in that slot of the ring
 //	rq                   the number of receipts so far
 
-// Receipts is the level from which the state keeps receipts.
-const Receipts = 5
-
 // Limits of receipts.
 const (
 	MaxReceipts     = 100_000

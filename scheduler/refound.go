@@ -9,9 +9,6 @@ import (
 	"farm/internal/wire"
 )
 
-// RestoredFarms is the lowest feature level of a farm that was created from a backup.
-const RestoredFarms = 2
-
 const (
 	// backupKey is the key of the record with the date of the backup from which the farm was created.
 	backupKey = "B"

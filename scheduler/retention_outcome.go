@@ -19,10 +19,6 @@ import (
 // too, and move to their shelf only if the list displaces them. So do the tasks and jobs that have ended at a lower level.
 // Tasks that got their own retention period at a lower level stay in keptTasks, from which nothing is displaced any more.
 
-// RetentionByOutcome is the level from which a success displaces neither a failed task nor the results of a job, from which a
-// retention period of a task's own always holds, and from which tasks expire on an idle farm.
-const RetentionByOutcome = 5
-
 // Limits of finished tasks from the level RetentionByOutcome on. MaxFinished and MaxFinishedBytes apply separately to the
 // list of finished tasks, to the tasks of jobs, to jobs, and to the failed tasks of each queue.
 const (

@@ -2,7 +2,9 @@ package scheduler
 
 import (
 	"go/ast"
+	"go/token"
 	"go/types"
+	"regexp"
 	"slices"
 	"testing"
 )
@@ -36,4 +38,59 @@ func mentionsState(part ast.Node) bool {
 		}
 	}
 	return false
+}
+
+// TestAllRulesAreListed checks that level.go declares each constant that is compared with a feature level, or is
+// described as one. The second check finds the rules that only other packages apply.
+func TestAllRulesAreListed(t *testing.T) {
+	others := parse(t, ".", func(name string) bool { return isSource(name) && name != "level.go" })
+	unlisted := constantNames(others.files)
+	describesRule := regexp.MustCompile(`^// \w+ is the (feature )?level from which`)
+	for _, f := range parse(t, ".", isSource).files {
+		for node := range ast.Preorder(f) {
+			for _, x := range comparedWithLevel(node) {
+				_, isNumber := x.(*ast.BasicLit)
+				if name := types.ExprString(x); isNumber || unlisted[name] {
+					t.Errorf("%s: the level %s needs a constant in level.go", fileSet.Position(x.Pos()), name)
+				}
+			}
+			c, isComment := node.(*ast.Comment)
+			if isComment && describesRule.MatchString(c.Text) && fileSet.File(c.Pos()).Name() != "level.go" {
+				t.Errorf("%s: this rule belongs in level.go", fileSet.Position(c.Pos()))
+			}
+		}
+	}
+}
+
+func constantNames(files []*ast.File) map[string]bool {
+	names := map[string]bool{}
+	for _, f := range files {
+		for node := range ast.Preorder(f) {
+			d, ok := node.(*ast.GenDecl)
+			if !ok || d.Tok != token.CONST {
+				continue
+			}
+			for _, spec := range d.Specs {
+				for _, name := range spec.(*ast.ValueSpec).Names {
+					names[name.Name] = true
+				}
+			}
+		}
+	}
+	return names
+}
+
+var levelOperand = regexp.MustCompile(`^(\w+\.)*[lL]evel$`)
+
+// comparedWithLevel returns the operands of a binary expression if one of them is a feature level.
+func comparedWithLevel(node ast.Node) []ast.Expr {
+	x, ok := node.(*ast.BinaryExpr)
+	if !ok {
+		return nil
+	}
+	operands := []ast.Expr{x.X, x.Y}
+	if !slices.ContainsFunc(operands, func(o ast.Expr) bool { return levelOperand.MatchString(types.ExprString(o)) }) {
+		return nil
+	}
+	return operands
 }

@@ -288,10 +288,6 @@ func (s *State) requeueWithSuccessors(t *TaskRecord) {
 	s.enqueueNamespace(n)
 }
 
-// revokedCancellations is the level from which a task that is being cancelled ends when it is revoked. Otherwise it
-// waits for its turn and for a worker, which may never come.
-const revokedCancellations = 5
-
 // revoke takes a running task back from its worker, and tells the worker.
 func (s *State) revoke(t *TaskRecord) {
 	s.revokeFollowers(t) // first, or the worker would return them

@@ -2,9 +2,6 @@ package scheduler
 
 import "slices"
 
-// notedDuplicates is the level from which a task records its submissions that created no task because of a unique key.
-const notedDuplicates = 5
-
 // noteDuplicates records which submissions of a successful report create no task, because another task holds their
 // unique key. children are the submissions that do create one. Call it before these exist.
 func (s *State) noteDuplicates(t *TaskRecord, submits, children []*Submit) {

@@ -21,9 +21,6 @@ type RemoveTask struct{ ID string }
 // PurgeTask is like RemoveTask, but also removes a task that has succeeded. It needs the level RetentionByOutcome.
 type PurgeTask struct{ ID string }
 
-// EndedBackoffs is the level from which a Retry lets a task in its backoff start now.
-const EndedBackoffs = 5
-
 // AppendTo implements Command.
 func (c *PurgeTask) AppendTo(b []byte) []byte {
 	return wire.AppendString(append(b, cmdPurgeTask), c.ID)

@@ -23,14 +23,6 @@ import (
 // A run that has changed files outside the farm serves only while these files are as it has left them. Its worker reports
 // their state, and the client of the later task states the present one.
 
-const (
-	// separateRuns is the level from which no two inputs of a job get their result from the same run.
-	separateRuns = 5
-	// NamedFiles is the level from which fingerprints have ReuseTerms, and from which each task that must run ends the
-	// reuse of the earlier ones with the same work.
-	NamedFiles = 5
-)
-
 // WorkFingerprint identifies the work of a task. Tasks share it, so it never changes. It needs the level ReusedResults.
 type WorkFingerprint struct {
 	// Sum is a hash. In a command it covers all that the scheduler cannot read: the bodies of the task and of its job. In a

@@ -1,11 +1,7 @@
 package scheduler
 
-const (
-	// Traces is the level from which a task keeps the trace of its submitter.
-	Traces = 2
-	// MaxTraceBytes limits TaskOptions.Trace. It is the size of a W3C traceparent.
-	MaxTraceBytes = 55
-)
+// MaxTraceBytes limits TaskOptions.Trace. It is the size of a W3C traceparent.
+const MaxTraceBytes = 55
 
 // SetTrace adds the trace of the submitter to a command that has not been proposed yet. It does
 // nothing below the level Traces, because older nodes could not decode the command.

@@ -23,10 +23,6 @@ import (
 // The inputs can be bad instead of the worker. So the first pause is short, and all rests of a job end when no worker is
 // left that does better.
 
-// RestingWorkers is the level from which a job records what each worker has done, and from which a worker
-// rests when the inputs of a job keep failing there.
-const RestingWorkers = 5
-
 const (
 	firstRest  = 3 * second
 	restGrowth = 10 // from one pause to the next, up to longestPause
