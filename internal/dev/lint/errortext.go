@@ -60,16 +60,16 @@ var textExceptions = map[string]string{
 
 // noErrorText is the rule that product code does not match the text of an error or a failure. Such
 // code changes its behaviour when somebody rewords a message.
-func noErrorText(name string, file *ast.File) []finding {
-	folder := path.Dir(name)
+func noErrorText(file sourceFile) []finding {
+	folder := path.Dir(file.path)
 	supports := func(root string) bool { return folder == root || strings.HasPrefix(folder, root+"/") }
-	if strings.HasSuffix(name, "_test.go") || folder == wordingPackage || slices.ContainsFunc(testSupport, supports) {
+	if strings.HasSuffix(file.path, "_test.go") || folder == wordingPackage || slices.ContainsFunc(testSupport, supports) {
 		return nil
 	}
 	var found []finding
-	for _, m := range textMatches(file) {
+	for _, m := range textMatches(file.syntax) {
 		if textExceptions[folder+"."+m.function] == "" {
-			found = append(found, finding{m.pos, "this code matches the text of an error; give the error a code, a field or a type, or see " + wordingPackage})
+			found = append(found, finding{m.pos, m.pos, "this code matches the text of an error; give the error a code, a field or a type, or see " + wordingPackage})
 		}
 	}
 	return found

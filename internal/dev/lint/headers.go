@@ -65,11 +65,11 @@ func (h header) testsVerdict(target ast.Expr) bool {
 }
 
 // plainHeaders is the rule that no header hides a statement.
-func plainHeaders(_ string, file *ast.File) []finding {
+func plainHeaders(file sourceFile) []finding {
 	var found []finding
-	for node := range ast.Preorder(file) {
+	for node := range ast.Preorder(file.syntax) {
 		if h, ok := headerOf(node); ok && h.hidesStatement() {
-			found = append(found, finding{h.init.Pos(), "this header hides a statement; give the statement a line of its own"})
+			found = append(found, finding{h.init.Pos(), h.init.End(), "this header hides a statement; give the statement a line of its own"})
 		}
 	}
 	return found

@@ -7,10 +7,8 @@ import (
 	"testing"
 )
 
-// checkFiles writes files into a new folder, and returns what check says about it.
-func checkFiles(t *testing.T, files map[string]string) []string {
+func writeFiles(t *testing.T, root string, files map[string]string) {
 	t.Helper()
-	root := t.TempDir()
 	for name, text := range files {
 		path := filepath.Join(root, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
@@ -20,7 +18,14 @@ func checkFiles(t *testing.T, files map[string]string) []string {
 			t.Fatal(err)
 		}
 	}
-	lines, err := check(root)
+}
+
+// checkFiles writes files into a new folder, and returns what check says about it if all lines are new.
+func checkFiles(t *testing.T, files map[string]string) []string {
+	t.Helper()
+	root := t.TempDir()
+	writeFiles(t, root, files)
+	lines, err := check(root, func(string, int, int) bool { return true })
 	if err != nil {
 		t.Fatal(err)
 	}
