@@ -21,6 +21,8 @@ func TestTypesPrintWhatCompiledGoPrints(t *testing.T) { checkPrinted(t, "testdat
 
 func TestLibraryPrintsWhatCompiledGoPrints(t *testing.T) { checkPrinted(t, "testdata/library.txt") }
 
+func TestUpgradeOfYaegiKeepsResults(t *testing.T) { checkPrinted(t, "testdata/upgrade.txt") }
+
 // checkPrinted runs the paragraphs of a file on each engine. The file describes its format.
 func checkPrinted(t *testing.T, path string) {
 	data, err := os.ReadFile(path)
