@@ -336,11 +336,10 @@ func (u use) depends(t types.Type) bool {
 	case keyUse:
 		return true
 	case printUse:
-		hidesMethods := someType(t, func(s *types.Struct, i int) bool { return !s.Field(i).Exported() }, hasFormatMethod)
+		hidesMethods := somePrinted(t, hasFormatMethod)
 		return !keepsName(t) && (hidesMethods || hasUnexportedText(t))
 	case fieldNamesUse:
-		hidesNames := func(t types.Type) bool { return someField(t, isUnexported) }
-		return printUse.depends(t) || (!keepsName(t) && someType(t, func(*types.Struct, int) bool { return false }, hidesNames))
+		return printUse.depends(t) || (!keepsName(t) && hasRenamedField(t))
 	case goSyntaxUse:
 		_, isBasic := t.Underlying().(*types.Basic)
 		return !keepsName(t) && !isBasic

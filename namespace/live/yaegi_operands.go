@@ -20,6 +20,11 @@ func (h *interpreterHost) printed(v any, find methodFinder) any {
 		if t == nil && b.tag != nil && b.tag.hasText {
 			h.refuse("formatting a value of type "+b.tag.name+" in an interface", "the engine yaegi hides its methods: declare the type at top level")
 		}
+		// doubtBoxes warns of the other unknown types, but runs only if the code declares a type.
+		isUnnamed := t == nil && !strings.Contains(h.nameOf(b), "main.")
+		if isUnnamed && hasRenamedField(h.anyTypeOf(b)) {
+			t = h.anyTypeOf(b)
+		}
 		if basic, ok := h.withoutBorrowedText(b); ok {
 			return basic
 		}
@@ -179,13 +184,26 @@ func (p printedBox) refuseHidden(withNames bool) {
 	if isHollow(p.box.value) {
 		return
 	}
-	unexported := func(s *types.Struct, i int) bool { return !s.Field(i).Exported() }
-	if someType(p.typ, unexported, hasFormatMethod) {
+	if somePrinted(p.typ, hasFormatMethod) {
 		p.host.refuseBox("formatting", p.typ, "hides the methods of nested values: format the parts")
 	}
-	if withNames && someType(p.typ, unexported, func(t types.Type) bool { return someField(t, isUnexported) }) {
+	if withNames && hasRenamedField(p.typ) {
 		p.host.refuseBox("%+v of", p.typ, "does not keep the names of unexported fields")
 	}
+}
+
+// somePrinted is someType for the exported fields, the elements and the map keys, whose methods package fmt calls.
+func somePrinted(t types.Type, test func(types.Type) bool) bool {
+	unexported := func(s *types.Struct, i int) bool { return !s.Field(i).Exported() }
+	return someType(t, unexported, func(part types.Type) bool {
+		m, isMap := part.Underlying().(*types.Map)
+		return test(part) || (isMap && someType(m.Key(), unexported, test))
+	})
+}
+
+// hasRenamedField reports whether t contains an unexported field, to which yaegi gives another name.
+func hasRenamedField(t types.Type) bool {
+	return somePrinted(t, func(part types.Type) bool { return someField(part, isUnexported) })
 }
 
 // isHollow reports whether v is a nil pointer, or a slice or map without elements.
@@ -273,9 +291,25 @@ func isMisread(t types.Type, encodes bool, methods ...string) bool {
 	misread := func(t types.Type) bool {
 		hidesMethod := slices.ContainsFunc(methods, func(m string) bool { return hasMethod(types.NewPointer(t), m) })
 		s, isStruct := t.Underlying().(*types.Struct)
-		return hidesMethod || (isStruct && hasMisreadField(s, encodes))
+		return hidesMethod || hasTextKeys(t, encodes) || (isStruct && hasMisreadField(s, encodes))
 	}
 	return someType(t, omitted, misread)
+}
+
+// hasTextKeys reports whether t is a map whose keys package json converts with a method of the namespace.
+func hasTextKeys(t types.Type, encodes bool) bool {
+	m, isMap := t.Underlying().(*types.Map)
+	if !isMap {
+		return false
+	}
+	key, isNamed := types.Unalias(m.Key()).(*types.Named)
+	if !isNamed || key.NumMethods() == 0 || key.Obj().Pkg().Path() != "main" {
+		return false
+	}
+	if encodes {
+		return key.Underlying() != types.Typ[types.String] && hasMethod(key, "MarshalText")
+	}
+	return hasMethod(types.NewPointer(key), "UnmarshalText")
 }
 
 // hasMisreadField reports whether package json would treat a field differently than in Go. Yaegi exports all fields

@@ -43,7 +43,7 @@ func (l *lowerer) openBoxes(x ast.Expr, use string, texts ...string) ast.Expr {
 }
 
 // hasDoubtfulField reports whether t contains a field that the host must examine for a use. Package fmt would call the methods
-// of an unexported field, and package json would miss the method IsZero.
+// of an unexported field, and package json would miss the method IsZero, and the methods of map keys.
 func (l *lowerer) hasDoubtfulField(t types.Type, use string, seen map[types.Type]bool) bool {
 	isDoubtful := func(s *types.Struct, i int) bool {
 		field := s.Field(i)
@@ -51,6 +51,12 @@ func (l *lowerer) hasDoubtfulField(t types.Type, use string, seen map[types.Type
 			return strings.Contains(s.Tag(i), "omitzero") && hasMethod(types.NewPointer(withoutPointer(field.Type())), "IsZero")
 		}
 		return use == "Printed" && !field.Exported() && l.mayHaveCompiledText(field.Type(), map[types.Type]bool{})
+	}
+	isJSON := use == "Encoded" || use == "Decoded"
+	if m, ok := t.Underlying().(*types.Map); ok && isJSON && l.needsTag(m.Key()) {
+		if key := types.NewPointer(m.Key()); hasMethod(key, "MarshalText") || hasMethod(key, "UnmarshalText") {
+			return true
+		}
 	}
 	if s, ok := t.Underlying().(*types.Struct); ok {
 		for i := range s.NumFields() {

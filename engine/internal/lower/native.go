@@ -538,7 +538,7 @@ func isErrorType(t types.Type) bool {
 // lowerOperand lowers one operand of a formatting function. edit is the verb to use instead of the
 // original one, or 0.
 func (l *lowerer) lowerOperand(a ast.Expr, t types.Type, v verb) (x ast.Expr, edit byte) {
-	ofCell := l.mentionsCellType(t, map[types.Type]bool{})
+	_, isUnnamedInterface := types.Unalias(t).(*types.Interface) // the host examines its value
 	switch {
 	case v.char == 'T' && types.IsInterface(t):
 		if isEmpty(t) {
@@ -551,9 +551,9 @@ func (l *lowerer) lowerOperand(a ast.Expr, t types.Type, v verb) (x ast.Expr, ed
 		name, h := helperName("named", l.typeName(t))
 		l.addHelper(name, h, fmt.Sprintf("func %s(_ interface{}) string { return %q }", name, l.typeName(t)))
 		return callFunc(name, a, a.Pos()), 's'
-	case v.char == 'v' && v.sharp && ofCell:
+	case v.char == 'v' && v.sharp && l.losesName(t) && !isUnnamedInterface:
 		l.refuse(a.Pos(), "%#v of this type", "the engine yaegi does not keep the type's name")
-	case v.char == 'v' && v.plus && ofCell && l.hasUnexportedField(t, map[types.Type]bool{}) && !l.hasFormatMethod(t):
+	case v.char == 'v' && v.plus && l.printsRenamedField(t) && !l.hasFormatMethod(t):
 		l.refuse(a.Pos(), "%+v of this type", "the engine yaegi does not keep the names of unexported fields")
 	case l.hasFormatMethod(t) && isFormatter(t): // the method gets each verb
 	case l.hasFormatMethod(t) && strings.IndexByte("vsqxXw", v.char) < 0:
@@ -600,50 +600,29 @@ func (l *lowerer) formatElements(a ast.Expr, t types.Type, v verb) ast.Expr {
 	return callFunc(fn, a, a.Pos())
 }
 
-// mentionsCellType reports whether t refers to a type that the cell's namespace declares.
-func (l *lowerer) mentionsCellType(t types.Type, seen map[types.Type]bool) bool {
-	if seen[t] {
-		return false
-	}
-	seen[t] = true
-	if n, ok := types.Unalias(t).(*types.Named); ok {
-		return n.Obj().Pkg() == l.pkg
-	}
-	switch u := t.(type) {
-	case *types.Pointer:
-		return l.mentionsCellType(u.Elem(), seen)
-	case *types.Slice:
-		return l.mentionsCellType(u.Elem(), seen)
-	case *types.Array:
-		return l.mentionsCellType(u.Elem(), seen)
-	case *types.Map:
-		return l.mentionsCellType(u.Elem(), seen) || l.mentionsCellType(u.Key(), seen)
-	}
-	return false
-}
-
-func (l *lowerer) hasUnexportedField(t types.Type, seen map[types.Type]bool) bool {
-	if seen[t] {
-		return false
-	}
-	seen[t] = true
-	switch u := t.Underlying().(type) {
-	case *types.Pointer:
-		return l.hasUnexportedField(u.Elem(), seen)
-	case *types.Slice:
-		return l.hasUnexportedField(u.Elem(), seen)
-	case *types.Array:
-		return l.hasUnexportedField(u.Elem(), seen)
-	case *types.Map:
-		return l.hasUnexportedField(u.Elem(), seen)
-	case *types.Struct:
-		for f := range u.Fields() {
-			if !f.Exported() || l.hasUnexportedField(f.Type(), seen) {
-				return true
+// printsRenamedField reports whether package fmt can reach an unexported field of the cell in a value of type t. Yaegi
+// gives such a field another name.
+func (l *lowerer) printsRenamedField(t types.Type) bool {
+	seen := map[types.Type]bool{}
+	var search func(types.Type) bool
+	search = func(t types.Type) bool {
+		if seen[t] || !l.needsTag(t) {
+			return false
+		}
+		seen[t] = true
+		switch u := t.Underlying().(type) {
+		case *types.Pointer, *types.Chan: // only the address appears
+			return false
+		case *types.Struct:
+			for f := range u.Fields() {
+				if !f.Exported() {
+					return true
+				}
 			}
 		}
+		return slices.ContainsFunc(partTypes(t), search)
 	}
-	return false
+	return search(withoutPointer(t))
 }
 
 // verb is a formatting verb such as %+v.
