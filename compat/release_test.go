@@ -7,6 +7,9 @@ import (
 	"farm/internal/dev/released"
 )
 
+// olderReleases lists the releases before the last one.
+var olderReleases = released.All[:len(released.All)-1]
+
 // releaseBinary returns the path of the farm command of a release. If the Git history is
 // incomplete, it skips the test.
 func releaseBinary(t *testing.T, r released.Release) string {

@@ -63,7 +63,11 @@ func TestUpgradeKeepsWork(t *testing.T) {
 // This test fails if this version schedules differently from the release. Such a change
 // must take effect only when all nodes support it.
 func TestMixedVersions(t *testing.T) {
-	for _, r := range released.All {
+	upgradeUnderLoad(t, released.Last)
+}
+
+func TestMixedVersionsOfOlderReleases(t *testing.T) {
+	for _, r := range olderReleases {
 		t.Run(r.Version, func(t *testing.T) { upgradeUnderLoad(t, r) })
 	}
 }

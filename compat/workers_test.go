@@ -59,7 +59,12 @@ type side struct {
 // combination. A program contains a part of the farm that has compiled it, so it has the version of its client.
 func TestMixedWorkers(t *testing.T) {
 	needConfinement(t)
-	for _, r := range released.All {
+	mixWorkers(t, released.Last)
+}
+
+func TestMixedWorkersOfOlderReleases(t *testing.T) {
+	needConfinement(t)
+	for _, r := range olderReleases {
 		if r.Level >= scheduler.WorkerMachines {
 			t.Run(r.Version, func(t *testing.T) { mixWorkers(t, r) })
 		}

@@ -286,6 +286,7 @@ func TestLateCommitIsRefused(t *testing.T) {
 	})
 }
 
+//farm:long
 func TestChunksSurviveTheReplacementOfAllNodes(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		c := startFakeSecured(t)

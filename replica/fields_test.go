@@ -163,6 +163,8 @@ func TestEveryFieldOfCalls(t *testing.T) {
 }
 
 // A report with an extreme value in any field leaves the worker's stream open and its task readable.
+//
+//farm:long
 func TestEveryFieldOfReports(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
 		n := startFakeNode(t, t.TempDir())

@@ -29,6 +29,8 @@ const sortedMark = "// sorted below"
 const maximaMark = "// only maxima"
 
 // TestPurity checks that the package and those below it are pure functions of the log.
+//
+//farm:long
 func TestPurity(t *testing.T) {
 	dirs := []string{"."}
 	err := filepath.WalkDir("internal", func(path string, _ fs.DirEntry, err error) error {
@@ -48,6 +50,8 @@ func TestPurity(t *testing.T) {
 }
 
 // TestPurityFindsAll checks that TestPurity finds each forbidden construct.
+//
+//farm:long
 func TestPurityFindsAll(t *testing.T) {
 	got := strings.Join(parse(t, "testdata/impure", func(string) bool { return true }).impurities(t), "\n")
 	for _, want := range []string{

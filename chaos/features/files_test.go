@@ -26,8 +26,6 @@ type programFarm struct {
 }
 
 // TestProgramsAndCommands uses them through the library, on one farm and with one build.
-//
-//farm:short
 func TestProgramsAndCommands(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()

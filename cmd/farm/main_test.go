@@ -1,10 +1,7 @@
 package main
 
 import (
-	"flag"
 	"os"
-	"runtime"
-	"strconv"
 	"testing"
 
 	"farm/internal/credential"
@@ -30,7 +27,5 @@ func TestMain(m *testing.M) {
 	}
 	defer os.RemoveAll(config)
 	os.Setenv(credential.ConfigVariable, config)
-	// The tests with real nodes mostly wait, so more of them run at once than a small machine has cores.
-	flag.Set("test.parallel", strconv.Itoa(max(4, runtime.GOMAXPROCS(0))))
 	m.Run()
 }

@@ -222,6 +222,8 @@ func TestCallAfterADeclaration(t *testing.T) {
 }
 
 // TestGeneratedDeclarations compares generated sequences of cells with compiled Go.
+//
+//farm:long
 func TestGeneratedDeclarations(t *testing.T) {
 	onEngines(t, func(t *testing.T, engine string) {
 		for _, c := range cases.Redeclarations(engine) {

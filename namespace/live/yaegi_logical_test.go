@@ -28,6 +28,7 @@ func randomCondition(r *rand.Rand, depth int) string {
 	return fmt.Sprintf(forms[r.IntN(len(forms))], randomCondition(r, r.IntN(depth)), randomCondition(r, r.IntN(depth)))
 }
 
+//farm:long
 func TestLogicalOperatorsAgreeWithVM(t *testing.T) {
 	const setup = `type P struct{ X int }
 type B bool`

@@ -1,14 +1,16 @@
 // Suite runs one part of the tests, for the Makefile, and prints a line for each package as it ends.
 //
-//	go run ./internal/dev/suite short|long|search [flags of go test]
-//	go run ./internal/dev/suite list short|long|search
+//	go run ./internal/dev/suite short|long|gate|rest|search [flags of go test]
+//	go run ./internal/dev/suite list short|long|gate|rest|search
 //
 // One rule divides the tests, by the calls that they and their helpers in test files make:
 //
 //   - A test is long if it starts real nodes, the go command or a browser, unless it runs under
 //     testing/synctest. All other tests are short.
-//   - A test that calls testing.Short, or gets cases from rapid or package seeds, is scaled. The part short
-//     runs it with the flag -short, and the parts long and search run it in full.
+//   - A test that calls testing.Short, or gets cases from rapid or package seeds, is scaled. The parts short and
+//     gate run it with the flag -short, and the other parts run it in full.
+//   - The parts gate and rest together run what the part long runs. The tables in gate.go divide these
+//     tests, and add the short tests of some packages to them.
 //
 // The last line of a doc comment can make an exception:
 //
@@ -29,12 +31,15 @@ import (
 	"sync"
 )
 
-const usage = `usage: go run ./internal/dev/suite short|long|search [flags of go test]
-       go run ./internal/dev/suite list short|long|search`
+const usage = `usage: go run ./internal/dev/suite short|long|gate|rest|search [flags of go test]
+       go run ./internal/dev/suite list short|long|gate|rest|search`
 
 // lastPackage starts hundreds of workers at once. Beside the fault tests, which come first, it can
 // starve their nodes and its own.
 const lastPackage = "farm/bench"
+
+// farmsPerProcessor limits the long tests that run at once, because starved nodes lose their leader.
+const farmsPerProcessor = 2
 
 // execVerb is the first argument with which "go test" calls this program for each test binary.
 const execVerb = "exec"
@@ -60,7 +65,7 @@ func main() {
 }
 
 func isPart(name string) bool {
-	return slices.Contains([]part{short, long, search}, part(name))
+	return slices.Contains([]part{short, long, gate, rest, search}, part(name))
 }
 
 // list prints the tests of a part.
@@ -96,16 +101,22 @@ func run(out io.Writer, p part, flags []string) error {
 	// The go command must not reuse results, because it does not know the source of the programs that
 	// tests start. Vet is a part of "make lint".
 	args := []string{"-count=1", "-vet=off", "-timeout=30m", fmt.Sprintf("-exec='%s' %s '%s'", self, execVerb, planFile)}
-	if p == short {
-		// One more package than processors fills the time in which a test waits.
-		args = append(args, "-short", fmt.Sprint("-p=", runtime.GOMAXPROCS(0)+1))
-	}
+	args = append(args, p.flags(runtime.GOMAXPROCS(0))...)
 	// The farms of tests announce their tokens in this folder, and must not find the logins of the user.
 	config := "FARM_CONFIG_DIR=" + filepath.Join(dir, "config")
 	if err := goTest(newReport(out), config, slices.Concat(args, flags, inOrder(tests))); err != nil {
 		return fmt.Errorf("go test: %w", err)
 	}
 	return nil
+}
+
+// flags returns the flags of "go test" for a part.
+func (p part) flags(processors int) []string {
+	if p == short {
+		// One more package than processors fills the time in which a test waits.
+		return []string{"-short", fmt.Sprint("-p=", processors+1)}
+	}
+	return []string{fmt.Sprint("-short=", p == gate), fmt.Sprint("-p=", farmsPerProcessor), fmt.Sprint("-parallel=", processors)}
 }
 
 // inOrder returns the import paths of a plan, in the order in which their tests start.

@@ -65,6 +65,8 @@ func TestEachPartRunsItsTests(t *testing.T) {
 	for p, want := range map[part][]string{
 		short:  {"p.TestA", "p.TestB", "p.TestScaled-true", "q.TestB", "q.TestScaled-true"},
 		long:   {"p.TestScaled-false", "q.TestA", "q.TestScaled-false"},
+		gate:   {"q.TestA"},
+		rest:   {"p.TestScaled-false", "q.TestScaled-false"},
 		search: {"p.TestScaled-false", "q.TestScaled-false"},
 	} {
 		os.Remove("ran")
@@ -76,7 +78,7 @@ func TestEachPartRunsItsTests(t *testing.T) {
 		if got := slices.Sorted(strings.FieldsSeq(string(ran))); !slices.Equal(got, want) {
 			t.Errorf("%s ran %q, want %q", p, got, want)
 		}
-		if text := out.String(); !strings.Contains(text, "ok  \tsample/p\t") || !strings.Contains(text, " passed, 0 failed") || strings.Contains(text, "needless") {
+		if text := out.String(); !strings.Contains(text, "ok  \tsample/q\t") || !strings.Contains(text, " passed, 0 failed") || strings.Contains(text, "needless") {
 			t.Errorf("%s prints\n%s", p, text)
 		}
 	}

@@ -11,6 +11,8 @@ type part string
 const (
 	short  part = "short"  // "make test"
 	long   part = "long"   // "make test-long"
+	gate   part = "gate"   // "make test-gate"
+	rest   part = "rest"   // "make test-rest"
 	search part = "search" // "make test-search"
 )
 
@@ -27,7 +29,13 @@ var starters = []string{
 }
 
 // scaled do less work under the flag -short.
-var scaled = []string{"testing.Short", "pgregory.net/rapid.Check", "farm/internal/dev/seeds.Count", "farm/internal/dev/seeds.Range"}
+var scaled = []string{
+	"testing.Short",
+	"pgregory.net/rapid.Check",
+	"farm/internal/dev/damage.Copies",
+	"farm/internal/dev/seeds.Count",
+	"farm/internal/dev/seeds.Range",
+}
 
 // chosenSeed returns another seed in the part search.
 const chosenSeed = "farm/internal/dev/seeds.Chosen"
@@ -56,22 +64,27 @@ func (s *source) partsOf(test string) ([]part, error) {
 	reachesAny := func(names []string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return reached[name] })
 	}
-	isLong := reachesAny(starters) || s.hasLongHelper(reached)
-	var parts []part
-	switch directive := s.decls[test].directive; {
-	case directive == "short":
-		parts = []part{short}
-	case directive == "long":
-		parts = []part{long}
-	case directive != "":
+	var isLong bool
+	switch directive := s.decls[test].directive; directive {
+	case "short", "long":
+		isLong = directive == "long"
+	case "":
+		isSlow := reachesAny(starters) || s.hasLongHelper(reached)
+		isLong = isSlow && !reachesAny(fakeTime)
+	default:
 		return nil, fmt.Errorf("%s: %s has the directive //farm:%s; use short or long", s.pkg, test, directive)
-	case isLong && !reachesAny(fakeTime):
-		parts = []part{long}
+	}
+	var parts []part
+	switch {
+	case isLong && !gateChoices[s.pkg].has(test):
+		parts = []part{long, rest}
+	case isLong || slices.Contains(costlyPackages, s.pkg):
+		parts = []part{long, gate}
 	default:
 		parts = []part{short}
 	}
 	if reachesAny(scaled) {
-		parts = append(parts, long, search) // it must run at its full size somewhere
+		parts = append(parts, long, rest, search) // it must run at its full size somewhere
 	}
 	if reached[chosenSeed] {
 		parts = append(parts, search)

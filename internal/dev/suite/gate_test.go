@@ -1,0 +1,45 @@
+package main
+
+import (
+	"slices"
+	"testing"
+)
+
+// testsByPackage returns farm's own tests of a part.
+func testsByPackage(t *testing.T, p part) map[string][]string {
+	t.Helper()
+	packages, err := newPlan(p)
+	if err != nil {
+		t.Fatal(err)
+	}
+	tests := map[string][]string{}
+	for _, pkg := range packages {
+		tests[pkg.ImportPath] = pkg.Tests
+	}
+	return tests
+}
+
+// A renamed test or package must not leave or enter the gate unnoticed.
+//
+//farm:long
+func TestTablesNameExistingTests(t *testing.T) {
+	t.Chdir("../../..")
+	inGate, inRest := testsByPackage(t, gate), testsByPackage(t, rest)
+	for _, pkg := range costlyPackages {
+		if len(inGate[pkg]) == 0 {
+			t.Errorf("the gate has no test of %s", pkg)
+		}
+	}
+	for pkg, c := range gateChoices {
+		for _, test := range c.only {
+			if !slices.Contains(inGate[pkg], test) {
+				t.Errorf("the gate lacks %s of %s", test, pkg)
+			}
+		}
+		for _, test := range c.except {
+			if slices.Contains(inGate[pkg], test) || !slices.Contains(inRest[pkg], test) {
+				t.Errorf("%s of %s is not left to the part rest", test, pkg)
+			}
+		}
+	}
+}
