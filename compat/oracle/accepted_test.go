@@ -69,12 +69,6 @@ func (a *acceptance) extend(mark, rest string) {
 	a.lines = strings.TrimPrefix(a.lines+"\n"+mark+" "+rest, "\n")
 }
 
-// mismatches returns the complaints about the differences of a case from one release, whatever the other releases do.
-func mismatches(name, release string, found []difference, accepted []acceptance) []string {
-	own := slices.DeleteFunc(slices.Clone(accepted), func(entry acceptance) bool { return entry.release != release })
-	return verdict(name, map[string][]difference{release: found}, own, func(string, string) bool { return true })
-}
-
 // verdict returns the complaints about a case. found has its differences from each release. disputed
 // reports whether another release differs from a release in a step.
 func verdict(name string, found map[string][]difference, accepted []acceptance, disputed func(release, step string) bool) []string {

@@ -15,8 +15,7 @@
 // a line in the report of "farm status" or of a verb "show", and a sentence in the help of a flag. Standard
 // error is for people, so a case that depends on a message prints it to standard output.
 //
-// The output of a release can depend on timing. So after a difference the release runs the case again, at most
-// twice, and one of its runs must match as a whole. This version never gets a second run.
+// No case runs again after a difference, so a script must wait for each event that its output shows.
 //
 // A new release needs nothing here. Its line in farm/internal/dev/released adds it to the comparison.
 package oracle

@@ -115,38 +115,6 @@ func TestEntryAcceptsOnlyItsDifference(t *testing.T) {
 	}
 }
 
-func TestOnlyAWholeRunOfTheReleaseExcusesADifference(t *testing.T) {
-	s, err := parseCase("look\ncount\n")
-	check(t, err)
-	accepted, err := parseAccepted("the release was wrong: It lost one.\n@ old,other case\n$ count\n- |1\n+ |2\n")
-	check(t, err)
-	recordsOf := func(outputs string) []record {
-		look, count, _ := strings.Cut(outputs, " ")
-		return slices.Repeat([]record{{Stdout: look}, {Stdout: count}}, rounds)
-	}
-	objections := func(old []record) []string {
-		return mismatches("case", "old", compareRecords(s, old, recordsOf("full 2")), accepted)
-	}
-	for _, c := range []struct {
-		runs []string // all that the release gets
-		want string
-	}{
-		{[]string{"full 1"}, "full 1"},
-		{[]string{"none 1", "full 1"}, "full 1"},
-		{[]string{"full 2", "none 1", "full 1"}, "full 1"},
-		{[]string{"none 1", "full 3", "full 2"}, "none 1"},
-	} {
-		used := 1
-		got := baseline(recordsOf(c.runs[0]), objections, func([]string) []record {
-			used++
-			return recordsOf(c.runs[used-1])
-		})
-		if encode(got) != encode(recordsOf(c.want)) || used != len(c.runs) {
-			t.Errorf("%q: got %+v after %d runs", c.runs, got, used)
-		}
-	}
-}
-
 func TestEntryNeedsAReasonAndADifference(t *testing.T) {
 	const entry = "@ old case\n$ count\n- 1\n"
 	for _, text := range []string{

@@ -70,7 +70,7 @@ func newLab(t *testing.T) *lab {
 	check(t, os.Symlink(self, filepath.Join(l.tools, notebookCommand)))
 
 	for _, r := range released.All {
-		if r.Level < firstLevel {
+		if r.Level < firstLevel || (*onlyLast && r != released.Last) {
 			continue
 		}
 		binary, err := r.Binary(t.Context())

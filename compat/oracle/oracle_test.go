@@ -13,6 +13,7 @@ import (
 
 var (
 	enabled    = flag.Bool("releases", false, "compare this version with the releases")
+	onlyLast   = flag.Bool("last", false, "leave out the releases before the last one")
 	substitute = flag.String("farm", "", "absolute path of a farm command, or version of a release, that takes the place of this version")
 	recordsDir = flag.String("records", "", "folder that keeps what each farm command did, so that a later test does not run it again")
 )
@@ -36,6 +37,9 @@ func TestReleases(t *testing.T) {
 	lab := newLab(t)
 	accepted, err := parseAccepted(readFile(t, acceptedFile))
 	check(t, err)
+	if *onlyLast {
+		accepted = slices.DeleteFunc(accepted, func(entry acceptance) bool { return entry.release != lab.releases[0].name })
+	}
 	cases := lab.cases(t)
 	for _, entry := range accepted {
 		if cases[entry.caseName] == nil && entry.caseName != flagsCase {
@@ -96,7 +100,6 @@ func (l *lab) testCase(t *testing.T, name string, scripts map[*version]script, a
 		return records[key]
 	}
 	var releases []*version
-	baselines := map[*version][]record{}
 	for _, release := range l.releases {
 		s, ok := scripts[release]
 		if !ok {
@@ -105,47 +108,16 @@ func (l *lab) testCase(t *testing.T, name string, scripts map[*version]script, a
 		if s.Root && os.Getuid() != 0 {
 			t.Skip("only root can become a member of another group")
 		}
-		current := run(s, l.current, release)
-		objections := func(old []record) []string {
-			if err := s.checkRelease(old); err != nil {
-				return []string{err.Error()}
-			}
-			return mismatches(name, release.name, compareRecords(s, old, current), accepted)
-		}
-		baselines[release] = baseline(run(s, release, release), objections, func(previous []string) []record {
-			t.Logf("%s runs again, because of:\n%s", release.name, strings.Join(previous, "\n"))
-			return l.run(t, s, release, release)
-		})
-		if err := s.checkRelease(baselines[release]); err != nil {
+		if err := s.checkRelease(run(s, release, release)); err != nil {
 			t.Errorf("the case says nothing about %s: %v", release.name, err)
 		}
 		releases = append(releases, release)
 	}
 	compare := func(old, other *version) []difference {
 		s := scripts[old]
-		return compareRecords(s, baselines[old], run(s, other, old))
+		return compareRecords(s, run(s, old, old), run(s, other, old))
 	}
 	judge(t, name, accepted, releases, compare, l.current)
-}
-
-// releaseRuns limits the runs of a release for one case.
-const releaseRuns = 3
-
-// baseline returns a run of a release against which there are no objections, or else its first run. Nobody can mend
-// a release whose output depends on timing, so it gets further runs. This version gets none, and so a result
-// that is only sometimes wrong still fails the test, unless a release gives it too.
-func baseline(first []record, objections func([]record) []string, runAgain func(objections []string) []record) []record {
-	latest := first
-	for runs := 1; ; runs++ {
-		found := objections(latest)
-		if len(found) == 0 {
-			return latest
-		}
-		if runs == releaseRuns {
-			return first
-		}
-		latest = runAgain(found)
-	}
 }
 
 // judge reports the differences of a case that the list does not accept, and the entries that are not true.
@@ -156,6 +128,9 @@ func judge(t *testing.T, name string, accepted []acceptance, releases []*version
 		found[release.name] = compare(release, current)
 	}
 	disputed := func(release, step string) bool {
+		if *onlyLast {
+			return true // only the comparison with all releases can tell
+		}
 		old := releases[slices.IndexFunc(releases, func(v *version) bool { return v.name == release })]
 		return slices.ContainsFunc(old.peers, func(peer *version) bool {
 			return slices.ContainsFunc(compare(old, peer), func(d difference) bool { return d.overlaps(step) })
