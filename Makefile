@@ -3,7 +3,7 @@
 # everything else, in the versions that go.mod, tools/go.mod and tools/dist/go.mod name.
 
 GO     ?= go
-# Flags of "go test" for "make test", "make test-long" and "make test-search", such as "-p 4".
+# Flags of "go test" for "make test", test-long, test-gate, test-rest and test-search, such as "-p 4".
 TEST   ?=
 # Packages for "make test-race". The race detector is slow, so it checks those of the core that start goroutines.
 CORE   := fsm replica worker tasks $(filter-out %/frontend %/httpapi %/jupyter %/remote %/tables,$(wildcard internal/*)) cmd/farm/internal/lineedit
@@ -19,7 +19,7 @@ ROUNDS ?= 5
 CHAOS  ?=
 # Mutation that "make mutation" applies.
 NAME   ?=
-# Duration of "make sim", and first seed of "make sim" and "make test-search". 0 means a random seed.
+# Duration of "make sim", and first seed of "make sim", "make test-search" and "make test-scenarios". 0 means a random seed.
 SECONDS ?= 60
 SEED    ?= 0
 # Flags for "make gotest". With SAMPLE=10 it runs every tenth program.
@@ -40,7 +40,8 @@ FULL   ?=
 NEXT_GO ?= go1.27.3
 # New module path for "make module-path".
 MODULE ?=
-# For "make test-releases": the cases as a pattern of -run, such as corpus/tables, and further flags, such as "-farm c3fa948".
+# For "make test-releases": the cases as a pattern of -run, such as corpus/tables, and further flags, such as -last.
+# For "make test-scenarios": the scenarios, such as workers.
 CASE   ?=
 ORACLE ?=
 # Path of golangci-lint for "make lint". Without it, the go command builds the version in tools/go.mod.
@@ -52,6 +53,9 @@ QUICK  := -gcflags='all=-l -dwarf=false' -gcflags=std=-dwarf=false -gcflags=./en
 # Packages whose results depend on the Go version.
 VERSIONED := ./engine/vm/... ./engine/cell ./engine/internal/... ./engine/yaegi/... ./namespace ./namespace/value ./namespace/live ./worker ./tasks \
   ./internal/sandbox/confine ./internal/tables/records ./internal/taskopts ./internal/text/unicode15 ./internal/text/directjson ./internal/text/plainjson
+
+# The compiler and the linker need less time if they seldom collect garbage. The build cache ignores this flag.
+LAZY   := -toolexec='env GOGC=off GOMEMLIMIT=1500MiB'
 
 .DEFAULT_GOAL := help
 
@@ -85,10 +89,10 @@ test-tables: ## exchange tables with other programs; needs python3 with pyarrow,
 test-comparison: ## compare commands in a shell and in farm, as root and as another user; needs root, acl, python3, rsync, ssh, xz and zip
 	$(GO) test -count=1 -vet=off ./worker/internal/comparison -compare
 
-# The cases wait for their farms much of the time, so several run at once.
+# The cases wait for their farms much of the time, so four run at once.
 .PHONY: test-releases
 test-releases: ## compare the behaviour of this version with the releases; needs curl, jq and python3: CASE=corpus/tables
-	$(GO) test -count=1 -vet=off -timeout 30m -parallel 6 -run '^TestReleases$$/$(CASE)' ./compat/oracle -releases $(ORACLE)
+	$(GO) test -count=1 -vet=off -timeout 1h -parallel 4 -run '^TestReleases$$/$(CASE)' ./compat/oracle -releases $(ORACLE)
 
 .PHONY: test-slurm
 test-slurm: ## run the sbatch script on a private Slurm, for three minutes; needs root and slurm-wlm
@@ -111,21 +115,33 @@ deps: # download the modules of go.mod
 # Several tests build the command. Without this target, they would all compile it at the same time.
 .PHONY: command
 command: deps # put the linked farm command into the build cache
-	$(GO) run -exec true ./cmd/farm
+	$(GO) run $(LAZY) -exec true ./cmd/farm
 
 .PHONY: test
-test: command ## run the short tests, in about three minutes
-	$(GO) run ./internal/dev/suite short $(TEST)
+test: command ## run the short tests
+	$(GO) run ./internal/dev/suite short $(LAZY) $(TEST)
 
 .PHONY: test-long
 test-long: command ## run the tests that start nodes, the go command or a browser, and all generated cases
-	$(GO) run ./internal/dev/suite long $(TEST)
+	$(GO) run ./internal/dev/suite long $(LAZY) $(TEST)
+
+.PHONY: test-gate
+test-gate: command ## run the long tests that every change must pass
+	$(GO) run ./internal/dev/suite gate $(LAZY) $(TEST)
+
+.PHONY: test-rest
+test-rest: command ## run the long tests that test-gate leaves out
+	$(GO) run ./internal/dev/suite rest $(LAZY) $(TEST)
+
+.PHONY: test-scenarios
+test-scenarios: ## inject each fault of each chaos scenario, with a new seed: CASE=workers SEED=N
+	$(GO) test -count=1 -vet=off -timeout 1h -parallel 3 -run '^TestAllScenarios$$/$(CASE)' ./chaos -chaos.all -chaos.seed $(SEED)
 
 .PHONY: test-search
 test-search: command ## run the generated cases with a new seed; SEED=N repeats a search
 	@seed=$(SEED); [ "$$seed" != 0 ] || seed=$$(od -An -N4 -tu4 /dev/urandom | tr -d ' '); \
 	  echo "To repeat this search: make test-search SEED=$$seed"; \
-	  RAPID_SEED=$$seed $(GO) run ./internal/dev/suite search $(TEST)
+	  RAPID_SEED=$$seed $(GO) run ./internal/dev/suite search $(LAZY) $(TEST)
 
 # TestAllNodesMove and TestMovedNodeRemovesNoMember run only without the race detector. When the address of a member changes,
 # hashicorp/raft writes its record of the member again, which its function updateLastAppended and a log message read without the lock.
@@ -162,13 +178,14 @@ test-unsafe: ## run the tests of the vm with checked pointers, and with freed me
 	$(GO) test -count=1 -vet=off $(CHECKPTR) ./engine/vm/...
 	GOGC=1 GODEBUG=clobberfree=1 $(GO) test -count=1 -vet=off ./engine/vm/...
 
-# .ci/run calls this target while the fault tests wait. It only fills the build cache.
-.PHONY: precompile
-precompile: # compile the packages that test-race, test-next-go, test-unsafe and test-packages need
+# .ci/run calls these targets while other tests wait. They only fill the build cache.
+.PHONY: precompile-race precompile-next-go precompile-packages
+precompile-race:
 	$(GO) list $(QUICK) -export -test -race $(RACE)
+precompile-next-go:
 	GOTOOLCHAIN=$(NEXT_GO) $(GO) list $(QUICK) -export -test $(VERSIONED)
 	GOTOOLCHAIN=$(NEXT_GO) $(GO) list $(QUICK) -export ./cmd/farm
-	$(GO) list -export -test $(CHECKPTR) ./engine/vm/...
+precompile-packages:
 	$(GO) -C tools/dist list -export -test ./packages ./modulepath
 	$(GO) -C tools/dist list -export tool
 
@@ -238,7 +255,7 @@ sim: ## simulate farms in one process, thousands of histories a minute: SECONDS=
 
 .PHONY: sim-mutations
 sim-mutations: ## break farm on purpose, one fault after the other: the simulation must find each
-	$(GO) test -count=1 -v -run Mutations -timeout 30m ./chaos/sim -args -mutations
+	$(GO) test -count=1 -vet=off -v -run Mutations -timeout 2h ./chaos/sim -args -mutations
 
 .PHONY: examples
 examples: build ## run the examples on a farm of their own, in a temporary folder

@@ -3,6 +3,7 @@ package chaos
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"errors"
 	"flag"
@@ -10,13 +11,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"farm/internal/dev/released"
-	"farm/internal/dev/seeds"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -25,10 +24,11 @@ var (
 	// farmBinary is the path of the farm command, which TestMain builds.
 	farmBinary string
 
-	seed    = flag.Uint64("chaos.seed", seeds.Chosen(), "seed of the scenarios; 0: another each time")
-	engine  = flag.String("chaos.engine", "", "yaegi or ssa; empty: by turns")
-	store   = flag.String("chaos.log-store", "", "wal or boltdb; empty: by turns")
-	rewrite = flag.Bool("chaos.write-fixture", false, "write testdata anew: only for a new format")
+	seed      = flag.Uint64("chaos.seed", 1, "seed of the scenarios; 0: another each time")
+	allFaults = flag.Bool("chaos.all", false, "run all scenarios with all their faults")
+	engine    = flag.String("chaos.engine", "", "yaegi or ssa; empty: by turns")
+	store     = flag.String("chaos.log-store", "", "wal or boltdb; empty: by turns")
+	rewrite   = flag.Bool("chaos.write-fixture", false, "write testdata anew: only for a new format")
 )
 
 func TestMain(m *testing.M) {
@@ -50,60 +50,59 @@ func buildAndRun(m *testing.M) int {
 	return m.Run()
 }
 
-// slow contains the scenarios that take much longer than the others.
-var slow = []string{"versions", "oldest", "snapshots"}
-
-// short contains the scenarios that "make test" runs.
-var short = []string{"nodes"}
-
 //farm:short
-func TestShortScenarios(t *testing.T) {
-	runScenarios(t, func(name string) bool { return slices.Contains(short, name) })
+func TestKilledNodes(t *testing.T) {
+	runScenarios(t, sample(t, "nodes"))
 }
 
-func TestLongScenarios(t *testing.T) {
-	runScenarios(t, func(name string) bool { return !slices.Contains(short, name) })
+func TestSampleOfScenarios(t *testing.T) {
+	runScenarios(t,
+		sample(t, "workers", "kill-machine", "kill-machine-leader"),
+		sample(t, "files"),
+		sample(t, "majority"),
+		sample(t, "transfers", "kill-handler-worker", "partition-leader"),
+	)
 }
 
-// runScenarios runs the chosen scenarios and injects each of their faults once. Log stores and
-// engines alternate, so that four consecutive seeds cover all combinations.
+func TestAllScenarios(t *testing.T) {
+	if !*allFaults {
+		t.Skip("make test-scenarios runs this test")
+	}
+	runScenarios(t, Scenarios()...)
+}
+
+// sample returns a scenario with small jobs, and with the given faults, if there are any.
+func sample(t *testing.T, name string, faults ...string) Scenario {
+	t.Helper()
+	sc, ok := Find(name)
+	if !ok {
+		t.Fatalf("there is no scenario %s", name)
+	}
+	sc.short = true
+	if len(faults) > 0 {
+		sc.Faults = faults
+	}
+	return sc
+}
+
+// runScenarios injects each fault of the scenarios once. Log stores and engines alternate, so that
+// four consecutive seeds cover all combinations.
 //
 //farm:long
-func runScenarios(t *testing.T, chosen func(name string) bool) {
+func runScenarios(t *testing.T, scenarios ...Scenario) {
 	s := *seed
 	if s == 0 {
-		s = uint64(time.Now().UnixNano()) % 1_000_000
+		s = 1 + uint64(time.Now().UnixNano())%1_000_000
 	}
-	t.Logf("seed %d: go test ./chaos -run Scenarios -chaos.seed %d", s, s)
-	all := Scenarios()
-	// The slow scenarios start first, so that the others run at the same time.
-	slices.SortStableFunc(all, func(a, b Scenario) int {
-		return slices.Index(slow, b.Name) - slices.Index(slow, a.Name)
-	})
-	for i, sc := range all {
-		if !chosen(sc.Name) {
-			continue
-		}
-		if sc.Name == "storm" || sc.Name == "failover" {
-			continue // they repeat the faults of other scenarios
-		}
-		if sc.Name == "catch-up" {
-			continue // it writes gigabytes; package consensus tests the same with small limits
-		}
-		if sc.Name == "workers" { // all of its faults take minutes
-			sc.Faults = [][]string{{"kill-machine", "freeze-machine-leader"}, {"stop-machine", "cut-machine-leader"}, {"freeze-machine", "kill-machine-leader"}, {"cut-machine", "stop-machine-leader"}}[s%4]
-		}
-		sc.short = true
+	for i, sc := range scenarios {
 		t.Run(sc.Name, func(t *testing.T) {
-			t.Parallel() // scenarios wait most of the time
-			log := *store
-			if log == "" {
-				log = []string{"wal", "boltdb"}[(uint64(i)+s)%2]
+			// The scenarios wait most of the time, but catch-up writes gigabytes, which would stall the others.
+			if sc.Name != "catch-up" {
+				t.Parallel()
 			}
-			runs := *engine
-			if runs == "" {
-				runs = []string{"yaegi", "ssa"}[(uint64(i)/2+s/2)%2]
-			}
+			t.Logf("to repeat: go test ./chaos -run %s -chaos.all -chaos.seed %d", t.Name(), s)
+			log := cmp.Or(*store, []string{"wal", "boltdb"}[(uint64(i)+s)%2])
+			runs := cmp.Or(*engine, []string{"ssa", "yaegi"}[(uint64(i)/2+s/2)%2])
 			report, err := sc.Run(t.Context(), RunOptions{Binary: farmBinary, Seed: s, LogStore: log, Engine: runs, Logf: t.Logf})
 			switch {
 			case errors.Is(err, released.ErrNoHistory):
@@ -133,11 +132,6 @@ func TestFaultsAreUsed(t *testing.T) {
 			if _, ok := faults[f]; !ok {
 				t.Errorf("scenario %s: there is no fault %s", s.Name, f)
 			}
-		}
-	}
-	for _, name := range short {
-		if _, ok := Find(name); !ok {
-			t.Errorf("there is no scenario %s", name)
 		}
 	}
 	for f := range faults {

@@ -18,11 +18,15 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // tries is the maximum number of seeds for a mutation. Some faults cause a violation only
 // sometimes.
 const tries = 4
+
+// maxAtOnce is the number of mutations that are under way together. One compiles while the farm of the other waits.
+const maxAtOnce = 2
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {
@@ -42,17 +46,26 @@ func run(args []string) error {
 		}
 		return nil
 	}
-	var errs []error
-	known := false
+	var chosen []mutation
 	for _, m := range mutations {
 		if args[0] == m.name || args[0] == "all" {
-			known = true
-			errs = append(errs, m.try(args[1:]))
+			chosen = append(chosen, m)
 		}
 	}
-	if !known {
+	if len(chosen) == 0 {
 		return fmt.Errorf("there is no mutation %q", args[0])
 	}
+	errs := make([]error, len(chosen))
+	places := make(chan struct{}, maxAtOnce)
+	var running sync.WaitGroup
+	for i, m := range chosen {
+		places <- struct{}{}
+		running.Go(func() {
+			errs[i] = m.try(args[1:])
+			<-places
+		})
+	}
+	running.Wait()
 	return errors.Join(errs...)
 }
 
@@ -64,7 +77,7 @@ func (m mutation) try(args []string) error {
 	}
 	defer os.RemoveAll(dir)
 	if m.test != "" {
-		err := m.build(dir, "test", "-count=1", "-run", m.test, m.pkg)
+		err := m.build(dir, "test", "-count=1", "-vet=off", "-run", m.test, m.pkg)
 		if err == nil {
 			return fmt.Errorf("%s: %s did not find the mutation", m.name, m.test)
 		}
@@ -75,7 +88,7 @@ func (m mutation) try(args []string) error {
 		return nil
 	}
 	farm := filepath.Join(dir, "farm")
-	if err := m.build(dir, "build", "-o", farm, "./cmd/farm"); err != nil {
+	if err := m.build(dir, "build", "-ldflags=-s -w", "-o", farm, "./cmd/farm"); err != nil {
 		return err
 	}
 	if m.minutes > 0 {

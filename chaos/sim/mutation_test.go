@@ -577,6 +577,7 @@ func TestMutations(t *testing.T) {
 			if !m.quick && !*allMutations {
 				t.Skip("only with -mutations")
 			}
+			t.Parallel()
 			out := m.simulate(t)
 			found := regexp.MustCompile(`(?m)^(?:#|[0-9]\S*s) +([a-z]+): .*`).FindAllStringSubmatch(out, -1)
 			last := func(x []string) bool { return slices.Contains(m.checks, x[1]) }
