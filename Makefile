@@ -91,7 +91,7 @@ test-comparison: ## compare commands in a shell and in farm, as root and as anot
 
 # The cases wait for their farms much of the time, so four run at once.
 .PHONY: test-releases
-test-releases: ## compare the behaviour of this version with the releases; needs curl, jq and python3: CASE=corpus/tables
+test-releases: program-runtime ## compare the behaviour of this version with the releases; needs curl, jq and python3: CASE=corpus/tables
 	$(GO) test -count=1 -vet=off -timeout 1h -parallel 4 -run '^TestReleases$$/$(CASE)' ./compat/oracle -releases $(ORACLE)
 
 .PHONY: test-slurm
@@ -117,28 +117,33 @@ deps: # download the modules of go.mod
 command: deps # put the linked farm command into the build cache
 	$(GO) run $(LAZY) -exec true ./cmd/farm
 
+# Programs need the standard library with other flags. Tests would compile it at the same time, and within their time limits.
+.PHONY: program-runtime
+program-runtime: deps # put the packages that every program imports into the build cache
+	CGO_ENABLED=0 $(GO) build $(LAZY) -trimpath ./internal/program/host
+
 .PHONY: test
 test: command ## run the short tests
 	$(GO) run ./internal/dev/suite short $(LAZY) $(TEST)
 
 .PHONY: test-long
-test-long: command ## run the tests that start nodes, the go command or a browser, and all generated cases
+test-long: command program-runtime ## run the tests that start nodes, the go command or a browser, and all generated cases
 	$(GO) run ./internal/dev/suite long $(LAZY) $(TEST)
 
 .PHONY: test-gate
-test-gate: command ## run the long tests that every change must pass
+test-gate: command program-runtime ## run the long tests that every change must pass
 	$(GO) run ./internal/dev/suite gate $(LAZY) $(TEST)
 
 .PHONY: test-rest
-test-rest: command ## run the long tests that test-gate leaves out
+test-rest: command program-runtime ## run the long tests that test-gate leaves out
 	$(GO) run ./internal/dev/suite rest $(LAZY) $(TEST)
 
 .PHONY: test-scenarios
-test-scenarios: ## inject each fault of each chaos scenario, with a new seed: CASE=workers SEED=N
+test-scenarios: program-runtime ## inject each fault of each chaos scenario, with a new seed: CASE=workers SEED=N
 	$(GO) test -count=1 -vet=off -timeout 1h -parallel 3 -run '^TestAllScenarios$$/$(CASE)' ./chaos -chaos.all -chaos.seed $(SEED)
 
 .PHONY: test-search
-test-search: command ## run the generated cases with a new seed; SEED=N repeats a search
+test-search: command program-runtime ## run the generated cases with a new seed; SEED=N repeats a search
 	@seed=$(SEED); [ "$$seed" != 0 ] || seed=$$(od -An -N4 -tu4 /dev/urandom | tr -d ' '); \
 	  echo "To repeat this search: make test-search SEED=$$seed"; \
 	  RAPID_SEED=$$seed $(GO) run ./internal/dev/suite search $(LAZY) $(TEST)
@@ -205,7 +210,7 @@ generate: ## update the generated files: protobuf, type data, example texts
 check-generate: ## fail when "make generate" changes anything
 	@state() { git diff --binary; git ls-files -o --exclude-standard | while IFS= read -r f; do echo "$$f $$(git hash-object "$$f")"; done; }; \
 	  before=$$(state | git hash-object --stdin); \
-	  $(MAKE) generate; \
+	  $(MAKE) generate || exit; \
 	  after=$$(state | git hash-object --stdin); \
 	  if [ "$$before" != "$$after" ]; then git status --short; echo "generated files are stale: run make generate and commit"; exit 1; fi
 
