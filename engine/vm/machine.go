@@ -13,6 +13,7 @@ import (
 	"golang.org/x/tools/go/ssa"
 
 	"farm/engine/vm/rtype"
+	"farm/internal/wire/changes"
 )
 
 // Symbols finds the exported members of the native packages that a program may import.
@@ -66,6 +67,7 @@ type Machine struct {
 	symbols Symbols
 	prog    *ssa.Program
 	types   typeTable
+	journal changes.Journal
 
 	mu        sync.Mutex
 	funcCodes map[*ssa.Function]*funcCode

@@ -16,7 +16,7 @@ import (
 const maxStringTime = 3 * time.Second
 
 // displayTexts lets the methods String of a cell's value write its display. It runs after the commit, and makes
-// the next run decode the variables again, so the methods cannot change the namespace. If one of them fails,
+// the next run decode changed variables again, so the methods cannot change the namespace. If one of them fails,
 // the display stays as it is.
 func (t *tx) displayTexts(ctx context.Context, u *unit, res *ns.RunResult) {
 	hasString := func(v cell.Var) bool { return value.HasString(t.inst.vars[v.Name].v) }
@@ -29,7 +29,7 @@ func (t *tx) displayTexts(ctx context.Context, u *unit, res *ns.RunResult) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	defer t.invalidateVars()
+	defer t.invalidateChanged()
 	list := make([]json.RawMessage, len(u.Out))
 	err := t.inst.eng.CallCompiled(ctx, func() error {
 		for i, v := range u.Out {

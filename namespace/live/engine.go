@@ -84,6 +84,8 @@ type instance struct {
 	vars  map[string]*engineVar
 	units map[int]bool
 
+	tracker value.Tracker // finds the changes of large variables
+
 	guests     map[string]*instance // imported namespaces, by their main alias
 	mainAlias  map[string]string    // as in guestList, for all runs so far
 	guestLoads int                  // units that the guests have loaded
@@ -119,6 +121,9 @@ func newInstance(name string, comp *cell.Compiler, opt LoadOptions) (*instance, 
 	}
 	if err != nil {
 		return nil, err
+	}
+	if m, ok := inst.eng.(*vmEngine); ok {
+		inst.tracker.Journal = m.parts.Journal()
 	}
 	return inst, nil
 }

@@ -194,6 +194,7 @@ func (g *guestList) clearVars() {
 	for _, x := range g.used {
 		for name := range x.tx.touched {
 			x.tx.inst.vars[name].clear()
+			x.tx.inst.tracker.Forget(name)
 		}
 	}
 }

@@ -16,6 +16,9 @@
 // engine does not hold its current value. So a switch to another namespace changes a few
 // pointers. If the two namespaces give one name different meanings, another engine instance
 // is used.
+//
+// After a run, a value.Tracker encodes the variables that the code could reach, but of a large variable
+// only the parts that may have changed.
 package live
 
 import (
@@ -292,8 +295,10 @@ func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 		t.displayTexts(ctx, main, &res)
 	}
 	l.guests.clearVars()
-	if err != nil || r.Discard || len(l.guests.used) > 0 {
+	if r.Discard || len(l.guests.used) > 0 {
 		t.invalidateVars()
+	} else if err != nil {
+		t.invalidateChanged()
 	}
 	if err != nil && t.broken || t.inst.eng.Broken() {
 		l.closeInstance(t.inst)

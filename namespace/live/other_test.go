@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/gob"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"farm/internal/wire/changes"
 	ns "farm/namespace"
 )
 
@@ -20,6 +22,10 @@ import (
 const otherEnv = "FARM_LIVE_TEST_OTHER"
 
 func TestMain(m *testing.M) {
+	flag.Parse()
+	if flag.Lookup("test.bench").Value.String() == "" {
+		changes.Verify()
+	}
 	if os.Getenv(otherEnv) != "" {
 		if err := serveCells(os.Stdin, os.Stdout); err != nil {
 			os.Exit(1)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"farm/engine/cell"
+	"farm/internal/wire/changes"
 	ns "farm/namespace"
 	"farm/namespace/internal/item"
 	"farm/namespace/value"
@@ -159,6 +160,7 @@ func (t *tx) loadVars(u *unit) error {
 		}
 		t.touched[v.Name] = v
 		if u.newVars[v.Name] {
+			t.inst.tracker.Forget(v.Name)
 			s.clear()
 			if !needed[v.Name] {
 				continue
@@ -201,6 +203,7 @@ func (t *tx) decode(name string, u *unit) error {
 			return bug("variable %s is not loaded", n)
 		}
 		s.clear()
+		t.inst.tracker.Forget(n)
 		roots[i] = value.Root{Name: n, Type: v.Type, Value: s.v}
 	}
 	codec := t.codec(u.Env, t.live.lim.Value)
@@ -237,48 +240,61 @@ func (t *tx) rootOf(name string) value.Root {
 	return value.Root{Name: name, Type: t.touched[name].Type, Value: place}
 }
 
-// encodeChanges encodes all variables that the run can have changed, and adds those that
-// differ to the delta.
-func (t *tx) encodeChanges() error {
+// touchedRoots returns the variables that the run can have changed, sorted by name.
+func (t *tx) touchedRoots() []value.Root {
 	roots := make([]value.Root, 0, len(t.touched))
 	for n := range t.touched {
 		if _, still := t.env.Vars[n]; still {
 			roots = append(roots, t.rootOf(n))
 		}
 	}
+	slices.SortFunc(roots, func(a, b value.Root) int { return strings.Compare(a.Name, b.Name) })
+	return roots
+}
+
+// encodeChanges adds the variables that the run has changed to the delta.
+func (t *tx) encodeChanges() error {
+	roots := t.touchedRoots()
 	if len(roots) == 0 {
 		return nil
 	}
-	slices.SortFunc(roots, func(a, b value.Root) int { return strings.Compare(a.Name, b.Name) })
 	t.inst.eng.Aliased()
-	units, err := t.codec(t.env, t.live.lim.Value).Encode(roots)
-	if err != nil {
+	if err := t.inst.tracker.Encode(t.codec(t.env, t.live.lim.Value), roots, t.storeUnit); err != nil {
 		return limitError("value of a variable", err)
-	}
-	for _, u := range units {
-		t.addRecaptured(u.Decls)
-		for i, n := range u.Names {
-			v := item.Var{Type: t.touched[n].Expr}
-			if i == 0 {
-				v.Shares, v.Data, v.Funcs = u.Names[1:], u.Data, u.Decls
-			} else {
-				v.Owner = u.Names[0]
-			}
-			key := item.VarPrefix + n
-			if old := t.live.items[key]; v.EncodesTo(old) {
-				t.inst.vars[n].item = old
-				continue
-			}
-			b := v.Encode()
-			t.put(key, b)
-			t.inst.vars[n].item = b
-		}
 	}
 	t.addLiterals()
 	if t.inst.eng.Aliased() || t.moved { // memory differs from the encoded value, so decode it before the next use
 		t.invalidateVars()
 	}
 	return nil
+}
+
+// storeUnit stores the variables of a unit, and returns the item with their data. See value.Tracker.Encode.
+func (t *tx) storeUnit(u value.Unit, patch changes.Patch) []byte {
+	t.addRecaptured(u.Decls)
+	owner, shares := u.Names[0], u.Names[1:]
+	for _, n := range shares {
+		t.storeVar(n, item.Var{Owner: owner}, nil)
+	}
+	return t.storeVar(owner, item.Var{Shares: shares, Data: u.Data, Funcs: u.Decls}, patch)
+}
+
+// storeVar returns the item of a variable with a patch applied to its data. It adds a changed item to the delta.
+func (t *tx) storeVar(name string, v item.Var, patch changes.Patch) []byte {
+	v.Type = t.touched[name].Expr
+	key := item.VarPrefix + name
+	b := t.live.items[key]
+	if !v.EncodesTo(b) {
+		b = v.Encode()
+		t.put(key, b)
+	}
+	if len(patch) > 0 {
+		patch.Shift(len(b) - len(v.Data))
+		b = patch.Apply(b)
+		t.put(key, b)
+	}
+	t.inst.vars[name].item = b
+	return b
 }
 
 // addLiterals adds declarations for the function literals that variables now hold.
@@ -396,7 +412,26 @@ func (t *tx) commit(units ...*unit) error {
 // invalidateVars makes the next run decode all variables that this run can have changed.
 func (t *tx) invalidateVars() {
 	for n := range t.touched {
-		t.inst.vars[n].item = nil
+		t.invalidate(n)
+	}
+}
+
+func (t *tx) invalidate(name string) {
+	t.inst.vars[name].item = nil
+	t.inst.tracker.Forget(name)
+}
+
+// invalidateChanged is like invalidateVars, but spares the large variables that certainly equal their items.
+func (t *tx) invalidateChanged() {
+	var unchanged []string
+	mayStillRun := t.broken || t.live.spent || t.inst.eng.Broken()
+	if !mayStillRun && !t.moved {
+		unchanged = t.inst.tracker.Unchanged(t.codec(t.env, t.live.lim.Value), t.touchedRoots())
+	}
+	for n := range t.touched {
+		if !slices.Contains(unchanged, n) || !sameItem(t.inst.vars[n].item, t.live.items[item.VarPrefix+n]) {
+			t.invalidate(n)
+		}
 	}
 }
 

@@ -74,23 +74,32 @@ func (c Codec) Encode(roots []Root) ([]Unit, error) {
 	if units, ok := encodeWithoutRefs(roots, c.Limits.withDefaults()); ok {
 		return units, nil
 	}
+	var units []Unit
+	err = c.walkRoots(roots, func(g *graph) (err error) {
+		units, err = g.units()
+		return err
+	})
+	return units, err
+}
+
+// walkRoots passes the graph of sorted roots to encode, perhaps several times.
+func (c Codec) walkRoots(roots []Root, encode func(*graph) error) error {
 	// Roots use extendedTypes only if they need them, so that old releases can read the others.
 	// Start without these types, and add them for each refused root.
 	extended := make([]bool, len(roots))
 	for {
 		g := newGraph(c, roots, extended)
-		var units []Unit
 		err := g.walk()
 		if err == nil {
-			units, err = g.units()
+			err = encode(g)
 		}
 		refused, ok := errors.AsType[*UnserializableError](err)
 		if !ok {
-			return units, err
+			return err
 		}
 		i := slices.Index(g.names, refused.Variable)
 		if i < 0 || extended[i] {
-			return nil, err
+			return err
 		}
 		extended[i] = true
 	}
@@ -120,7 +129,7 @@ func encodeWithoutRefs(roots []Root, lim CodecLimits) ([]Unit, bool) {
 	units := make([]Unit, len(roots))
 	for i := range roots {
 		pl := planOf(roots[i].Type, roots[i].Value.Type())
-		if pl.refs {
+		if pl.refs || pl.minSize > lim.MaxBytes {
 			return nil, false
 		}
 		header := pl.singleTable().header
@@ -138,31 +147,40 @@ func encodeWithoutRefs(roots []Root, lim CodecLimits) ([]Unit, bool) {
 // units encodes each group of roots that share memory as one unit.
 func (g *graph) units() ([]Unit, error) {
 	var units []Unit
-	members := map[int][]*region{}
-	var order []int
-	for i, r := range g.roots {
-		k := g.groupOf(i)
-		if members[k] == nil {
-			order = append(order, k)
-		}
-		members[k] = append(members[k], r)
-	}
-	for _, k := range order {
-		u := Unit{}
-		for _, r := range members[k] {
-			u.Names = append(u.Names, g.names[r.root])
-		}
+	for _, roots := range g.rootGroups() {
 		w := writer{g: g, lim: g.lim, out: *getBuffer()}
-		data, err := w.unit(members[k])
+		u, err := w.namedUnit(roots)
 		if err != nil {
-			return nil, g.explain(err)
+			return nil, err
 		}
 		putBuffer(w.out)
-		u.Data, u.Decls = data, w.decls
-		slices.Sort(u.Decls)
 		units = append(units, u)
 	}
 	return units, nil
+}
+
+// rootGroups returns the groups of roots that share memory, in the order of their first roots.
+func (g *graph) rootGroups() [][]*region {
+	groups := make([][]*region, len(g.roots))
+	for i, r := range g.roots {
+		first := g.groupOf(i)
+		groups[first] = append(groups[first], r)
+	}
+	return slices.DeleteFunc(groups, func(roots []*region) bool { return roots == nil })
+}
+
+// namedUnit encodes a group of roots.
+func (w *writer) namedUnit(roots []*region) (Unit, error) {
+	data, err := w.unit(roots)
+	if err != nil {
+		return Unit{}, w.g.explain(err)
+	}
+	slices.Sort(w.decls)
+	u := Unit{Data: data, Decls: w.decls}
+	for _, r := range roots {
+		u.Names = append(u.Names, w.g.names[r.root])
+	}
+	return u, nil
 }
 
 // maxPooledBytes is the capacity up to which a buffer is reused.
@@ -190,6 +208,7 @@ type writer struct {
 	out          []byte          // bodies of the objects
 	trialNumbers map[*region]int // object numbers during a trial encoding, see keyorder.go; nil otherwise
 	decls        []string        // names of the declarations that functions need
+	rec          *recorder       // nil unless the unit can get an outline
 }
 
 // unit encodes the given roots, which must be sorted by name. It numbers objects in the order of
@@ -218,6 +237,9 @@ func (w *writer) unit(roots []*region) ([]byte, error) {
 		i, _ := w.dynamic.lookup(r.plan)
 		data = append(data, byte(r.form))
 		data = binary.AppendUvarint(data, uint64(i))
+		if r.form == formMap && w.rec != nil {
+			w.rec.countsAt = append(w.rec.countsAt, len(data))
+		}
 		if r.form != formSingle {
 			data = binary.AppendUvarint(data, uint64(r.count))
 		}
@@ -242,6 +264,7 @@ func (w *writer) objectBodies() error {
 		} else {
 			next++
 			if w.objs[i].keyRefs {
+				w.rec = nil // the order of these keys depends on the contents of other objects
 				if bodies == nil {
 					// The first element has all bodies so far. Object 0 is a variable, never a map.
 					bodies = append([][]byte{w.out}, make([][]byte, i-1)...)
@@ -271,6 +294,9 @@ func (w *writer) objectBodies() error {
 
 // objectBody encodes the content of an object.
 func (w *writer) objectBody(r *region) error {
+	if w.rec != nil {
+		return w.recordBody(r)
+	}
 	if r.form == formMap {
 		return w.mapEntries(r)
 	}
@@ -283,6 +309,11 @@ func (w *writer) objectBody(r *region) error {
 
 func (w *writer) uint(n uint64) { w.out = binary.AppendUvarint(w.out, n) }
 func (w *writer) int(n int64)   { w.out = binary.AppendVarint(w.out, n) }
+
+func (w *writer) string(s string) {
+	w.rec.noteImmutable(unsafe.Pointer(unsafe.StringData(s)))
+	w.out = appendString(w.out, s)
+}
 
 // elements encodes n consecutive values in memory.
 func (w *writer) elements(pl *plan, p unsafe.Pointer, n int, depth int) error {
@@ -306,7 +337,7 @@ func (w *writer) elements(pl *plan, p unsafe.Pointer, n int, depth int) error {
 		return nil
 	case kString:
 		for _, v := range unsafe.Slice((*string)(p), n) {
-			w.out = appendString(w.out, v)
+			w.string(v)
 		}
 		return nil
 	}
@@ -377,7 +408,7 @@ func (w *writer) value(pl *plan, p unsafe.Pointer, depth int) error {
 		if len(s) > w.lim.MaxBytes {
 			return &LimitError{"MaxBytes", w.lim.MaxBytes, len(s)}
 		}
-		w.out = appendString(w.out, s)
+		w.string(s)
 	default:
 		return w.composite(pl, p, depth)
 	}
@@ -397,6 +428,7 @@ func (w *writer) composite(pl *plan, p unsafe.Pointer, depth int) error {
 			}
 		}
 	case kOpaque:
+		w.rec.noteOpaque(pl, p)
 		b, err := pl.opaque.encode(p)
 		if err != nil {
 			return w.refuse("a %s, which cannot be encoded: %v", shortID(pl), err)
@@ -408,13 +440,7 @@ func (w *writer) composite(pl *plan, p unsafe.Pointer, depth int) error {
 	case kSlice:
 		return w.slice(pl, w.g.sliceAt(p))
 	case kMap:
-		m := *(*unsafe.Pointer)(p)
-		if m == nil {
-			w.out = append(w.out, tagNil)
-			return nil
-		}
-		w.out = append(w.out, tagWhole)
-		w.objectNumber(w.g.byKey[regionKey{m, "", formMap}])
+		return w.mapReference(pl, *(*unsafe.Pointer)(p))
 	case kInterface:
 		return w.interfaceValue(pl, p, depth)
 	case kFunc:
@@ -469,6 +495,7 @@ func (w *writer) findObject(p unsafe.Pointer, target *plan, n int) (r *region, p
 	if r == nil {
 		return nil, nil, false, w.refuse("a reference into memory of unknown type")
 	}
+	w.noteTarget(p, target, n)
 	want := formSingle
 	if n > 0 {
 		want = formArray
@@ -497,6 +524,7 @@ func (w *writer) pointer(pl *plan, q unsafe.Pointer) error {
 	case q == nil:
 		w.out = append(w.out, tagNil)
 	case w.g.pointerName(pl, q) != "":
+		w.rec.noteVolatile()
 		w.out = append(w.out, tagStd)
 		w.out = appendString(w.out, w.g.pointerName(pl, q))
 	case pl.elem.size == 0:
@@ -514,6 +542,21 @@ func (w *writer) pointer(pl *plan, q unsafe.Pointer) error {
 		w.out = append(w.out, tagInterior)
 		w.interior(r, path)
 	}
+	return nil
+}
+
+func (w *writer) mapReference(pl *plan, m unsafe.Pointer) error {
+	if m == nil {
+		w.out = append(w.out, tagNil)
+		return nil
+	}
+	r := w.g.byKey[regionKey{m, "", formMap}]
+	if r == nil {
+		return w.refuse("a reference to an unknown map")
+	}
+	w.noteTarget(m, pl, 0)
+	w.out = append(w.out, tagWhole)
+	w.objectNumber(r)
 	return nil
 }
 
@@ -548,6 +591,9 @@ func (w *writer) sliceExtent(tag byte, s sliceLayout) {
 }
 
 func (w *writer) interfaceValue(pl *plan, p unsafe.Pointer, depth int) error {
+	if _, onYaegi := w.g.engine.(*Boxer); onYaegi && w.rec != nil {
+		w.rec.unfit = true // yaegi changes the values in its interfaces
+	}
 	h, err := w.g.interfaceContent(pl, p)
 	if err != nil {
 		return err
@@ -561,7 +607,9 @@ func (w *writer) interfaceValue(pl *plan, p unsafe.Pointer, depth int) error {
 	default:
 		w.out = append(w.out, tagWhole)
 	}
-	w.uint(uint64(w.dynamic.add(h.plan)))
+	number := w.dynamic.add(h.plan)
+	w.rec.noteInterface(p, number)
+	w.uint(uint64(number))
 	if err := w.value(h.plan, h.addr, depth+1); err != nil {
 		return prependPath(err, ".("+shortID(h.plan)+")")
 	}
@@ -613,6 +661,7 @@ func (w *writer) mapEntries(r *region) error {
 	slices.SortFunc(es, func(a, b entry) int { return bytes.Compare(a.sort, b.sort) })
 	elem := reflect.New(ep.rt).Elem()
 	for i := range es {
+		w.beginEntry()
 		if es[i].key.IsValid() {
 			if i > 0 && bytes.Equal(es[i].sort, es[i-1].sort) {
 				return w.refuse("a map with keys that would be equal when stored, such as values that differ only in the name of their type")
@@ -646,19 +695,19 @@ func (w *writer) commonMap(pl *plan, m reflect.Value) bool {
 	p := m.Addr().UnsafePointer()
 	switch m.Type() {
 	case reflect.TypeFor[map[string]int]():
-		sortedEntries(*(*map[string]int)(p), func(k string, v int) {
+		sortedEntries(w, *(*map[string]int)(p), func(k string, v int) {
 			w.out = binary.AppendVarint(appendString(w.out, k), int64(v))
 		})
 	case reflect.TypeFor[map[string]string]():
-		sortedEntries(*(*map[string]string)(p), func(k, v string) {
+		sortedEntries(w, *(*map[string]string)(p), func(k, v string) {
 			w.out = appendString(appendString(w.out, k), v)
 		})
 	case reflect.TypeFor[map[string]float64]():
-		sortedEntries(*(*map[string]float64)(p), func(k string, v float64) {
+		sortedEntries(w, *(*map[string]float64)(p), func(k string, v float64) {
 			w.out = binary.LittleEndian.AppendUint64(appendString(w.out, k), math.Float64bits(v))
 		})
 	case reflect.TypeFor[map[string]bool]():
-		sortedEntries(*(*map[string]bool)(p), func(k string, v bool) {
+		sortedEntries(w, *(*map[string]bool)(p), func(k string, v bool) {
 			w.out = appendBool(appendString(w.out, k), v)
 		})
 	default:
@@ -668,13 +717,14 @@ func (w *writer) commonMap(pl *plan, m reflect.Value) bool {
 }
 
 // sortedEntries calls put for each entry, in the order of the encoded keys.
-func sortedEntries[V any](m map[string]V, put func(string, V)) {
+func sortedEntries[V any](w *writer, m map[string]V, put func(string, V)) {
 	keys := make([]string, 0, len(m))
 	for k := range m {
 		keys = append(keys, k)
 	}
 	slices.SortFunc(keys, compareStrings)
 	for _, k := range keys {
+		w.beginEntry()
 		put(k, m[k])
 	}
 }

@@ -109,6 +109,7 @@ func (w *writer) function(p unsafe.Pointer, depth int) error {
 	if err != nil {
 		return err
 	}
+	w.rec.noteFunc(f)
 	for _, n := range f.Decls {
 		if !slices.Contains(w.decls, n) {
 			w.decls = append(w.decls, n)
@@ -122,7 +123,9 @@ func (w *writer) function(p unsafe.Pointer, depth int) error {
 		if len(pl.id) > maxTypeID {
 			return w.refuse("a function with the captured variable %s, whose type has more than %d bytes of text", c.Name, maxTypeID)
 		}
-		w.uint(uint64(w.dynamic.add(pl)))
+		number := w.dynamic.add(pl)
+		w.rec.noteReference(mention{number: number})
+		w.uint(uint64(number))
 		if err := w.value(pl, c.Value.Addr().UnsafePointer(), depth+1); err != nil {
 			return prependPath(err, "{"+c.Name+"}")
 		}

@@ -22,6 +22,7 @@ type region struct {
 	owner  int     // index of a root that refers to the region, directly or not
 	parent *region // region with the first reference to this one, for error messages
 	id     int     // number of the object in its unit; -1 before it is mentioned
+	nodes  int     // for a root: the values that its walk has visited
 
 	keyRefs bool // a map whose keys contain references
 }
@@ -105,6 +106,7 @@ func (g *graph) plan(t types.Type, rt reflect.Type) *plan {
 // memory.
 func (g *graph) walk() error {
 	for _, r := range g.roots {
+		before := g.nodes
 		g.work = append(g.work[:0], walkItem{r, 0, 1})
 		for len(g.work) > 0 {
 			t := g.work[len(g.work)-1]
@@ -113,6 +115,7 @@ func (g *graph) walk() error {
 				return g.explain(err)
 			}
 		}
+		r.nodes = g.nodes - before
 		if r.plan.size > 0 {
 			g.memory = append(g.memory, r)
 		}
@@ -315,10 +318,15 @@ func mapValue(pl *plan, m unsafe.Pointer) reflect.Value {
 	return reflect.NewAt(pl.rt, unsafe.Pointer(&m)).Elem()
 }
 
+// maxEntries returns the greatest length of a map of the given type.
+func (g *graph) maxEntries(pl *plan) int {
+	return g.lim.MaxBytes / (pl.key.minSize + pl.elem.minSize + 1)
+}
+
 func (g *graph) walkMap(r *region) error {
 	m := mapValue(r.plan, r.addr)
 	kp, ep := r.plan.key, r.plan.elem
-	if n := m.Len(); n > g.lim.MaxBytes/(kp.minSize+ep.minSize+1) {
+	if n := m.Len(); n > g.maxEntries(r.plan) {
 		return &LimitError{"MaxBytes", g.lim.MaxBytes, n * (kp.minSize + ep.minSize)}
 	}
 	if !kp.refs && !ep.refs && !mayBeNaN(kp) {

@@ -1,0 +1,241 @@
+package value
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/internal/wire/changes"
+)
+
+// An outline needs about 130 bytes for each object, and several times as much for a map. maxWeight limits the objects
+// in all outlines of a tracker. Further units are encoded completely each time.
+const (
+	maxWeight = 3 << 19
+	mapWeight = 4
+)
+
+// Tracker encodes the same variables repeatedly, and of large variables only the parts that may have changed.
+// It serves farm's engines; package internal/wire/changes explains it. The zero value is ready for use. It is
+// not safe for concurrent use.
+type Tracker struct {
+	// Journal must get all writes to the maps of the variables. Without it, maps are always encoded.
+	Journal *changes.Journal
+
+	outlines map[string]*outline // by each of their names
+	weight   int
+}
+
+// revision is the present value of a unit: its Data with the patch applied.
+type revision struct {
+	Unit
+	patch   changes.Patch
+	outline *outline // can be nil
+}
+
+// Encode is like c.Encode, but passes each unit to store. If the patch is not empty, the unit has its earlier
+// Data, to which store must apply the patch. store returns bytes that end with the present data and never change.
+// The roots must include all variables that code could reach since the last call. c must not clip slices.
+func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) []byte) error {
+	if units, ok := t.encodeSmall(c, roots); ok {
+		t.takeDoubt()
+		for _, u := range units {
+			store(u, nil)
+		}
+		return nil
+	}
+	roots, err := sortRoots(roots)
+	if err != nil {
+		return err
+	}
+	list, err := t.addOthers(c, roots, t.updateOutlines(c, roots))
+	if err != nil {
+		for _, r := range roots {
+			t.Forget(r.Name)
+		}
+		_, exact := c.Encode(roots)
+		return cmp.Or(exact, err)
+	}
+	if changes.Verifying {
+		verifyRevisions(c, roots, list)
+	}
+	for _, r := range list {
+		size := len(r.Data) + r.patch.Growth()
+		stored := store(r.Unit, r.patch)
+		if r.outline != nil {
+			r.outline.Data = stored[len(stored)-size:]
+			t.keep(r.outline)
+		}
+	}
+	return nil
+}
+
+// encodeSmall is a fast path for variables that are too small for an outline.
+func (t *Tracker) encodeSmall(c Codec, roots []Root) ([]Unit, bool) {
+	if slices.ContainsFunc(roots, func(r Root) bool { return t.outlines[r.Name] != nil }) {
+		return nil, false
+	}
+	c.Limits = c.Limits.withDefaults()
+	c.Limits.MaxBytes = min(c.Limits.MaxBytes, changes.BlockBytes)
+	c.Limits.MaxNodes = min(c.Limits.MaxNodes, changes.BlockBytes)
+	units, err := c.Encode(roots)
+	return units, err == nil
+}
+
+// Unchanged returns the names of those roots that certainly have the values of the last Encode, and forgets the
+// others. The roots are as for Encode. The caller must not use the values of the others again.
+func (t *Tracker) Unchanged(c Codec, roots []Root) (names []string) {
+	roots, err := sortRoots(roots)
+	if err != nil {
+		return nil
+	}
+	for _, r := range t.updateOutlines(c, roots) {
+		if len(r.patch) > 0 {
+			t.Forget(r.Names[0])
+			continue
+		}
+		if changes.Verifying {
+			verifyRevisions(c, r.outline.rootsAmong(roots), []revision{r})
+		}
+		names = append(names, r.Names...)
+	}
+	return names
+}
+
+// Forget releases what the tracker knows about a variable, and about those that share its memory.
+func (t *Tracker) Forget(name string) {
+	o := t.outlines[name]
+	if o == nil {
+		return
+	}
+	t.weight -= o.weight
+	for _, n := range o.Names {
+		delete(t.outlines, n)
+	}
+	for _, s := range o.sections {
+		if s.watched != nil && t.Journal != nil {
+			t.Journal.Unwatch(s.watched.addr, &s.watched.log)
+		}
+	}
+}
+
+// keep adds an outline if it is new and there is room.
+func (t *Tracker) keep(o *outline) {
+	if t.outlines[o.Names[0]] == o || t.weight+o.weight > maxWeight {
+		return
+	}
+	if t.outlines == nil {
+		t.outlines = map[string]*outline{}
+	}
+	t.weight += o.weight
+	for _, n := range o.Names {
+		t.outlines[n] = o
+	}
+	for _, s := range o.sections {
+		if s.watched != nil && t.Journal != nil {
+			s.limitLog()
+			t.Journal.Watch(s.watched.addr, &s.watched.log)
+		}
+	}
+}
+
+func (t *Tracker) takeDoubt() bool { return t.Journal == nil || t.Journal.TakeDoubt() }
+
+// updateOutlines returns the revisions of the sorted roots whose outlines still fit, and forgets the other roots.
+func (t *Tracker) updateOutlines(c Codec, roots []Root) (list []revision) {
+	doubt := t.takeDoubt()
+	updated := map[*outline]bool{}
+	for _, r := range roots {
+		o := t.outlines[r.Name]
+		if o == nil || updated[o] {
+			continue
+		}
+		updated[o] = true
+		if len(o.rootsAmong(roots)) < len(o.Names) {
+			t.Forget(r.Name)
+		} else if patch, ok := o.update(c, doubt); ok {
+			list = append(list, revision{o.Unit, patch, o})
+		} else {
+			t.Forget(r.Name)
+		}
+	}
+	return list
+}
+
+// rootsAmong returns those of the sorted roots that are variables of the outline, at the same place in memory.
+func (o *outline) rootsAmong(roots []Root) (own []Root) {
+	for n, name := range o.Names {
+		i, found := slices.BinarySearchFunc(roots, name, func(r Root, name string) int { return strings.Compare(r.Name, name) })
+		if found && roots[i].Value.Addr().UnsafePointer() == o.graph.roots[n].addr {
+			own = append(own, roots[i])
+		}
+	}
+	return own
+}
+
+// addOthers encodes the roots that have no outline, and adds their revisions to those of the outlines. If these roots
+// now share memory with an outline, its roots join them.
+func (t *Tracker) addOthers(c Codec, roots []Root, list []revision) ([]revision, error) {
+	for {
+		others := slices.DeleteFunc(slices.Clone(roots), func(r Root) bool { return t.outlines[r.Name] != nil })
+		var fresh []revision
+		outlined := len(list)
+		err := c.walkRoots(others, func(g *graph) (err error) {
+			list = t.keepApart(g, list)
+			if len(list) == outlined {
+				fresh, err = g.revisions()
+			}
+			return err
+		})
+		if err != nil || len(list) == outlined {
+			return append(list, fresh...), err
+		}
+	}
+}
+
+// keepApart returns the revisions that are valid beside a graph of other variables, and forgets the rest.
+func (t *Tracker) keepApart(g *graph, list []revision) (apart []revision) {
+	nodes := g.nodes
+	for _, r := range list {
+		nodes += r.outline.graph.nodes
+	}
+	for _, r := range list {
+		if nodes > g.lim.MaxNodes || r.outline.overlaps(g) {
+			t.Forget(r.Names[0])
+		} else {
+			apart = append(apart, r)
+		}
+	}
+	return apart
+}
+
+// revisions is like units, but also records outlines.
+func (g *graph) revisions() (list []revision, err error) {
+	for _, roots := range g.rootGroups() {
+		w := writer{g: g, lim: g.lim, out: *getBuffer(), rec: &recorder{sections: make([]section, 1)}}
+		u, err := w.namedUnit(roots)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, revision{Unit: u, outline: w.outline(u)})
+		putBuffer(w.out)
+	}
+	return list, nil
+}
+
+// verifyRevisions panics unless the revisions equal the complete encoding of the roots.
+func verifyRevisions(c Codec, roots []Root, list []revision) {
+	units, err := c.Encode(roots)
+	if err != nil || len(units) != len(list) {
+		panic(fmt.Sprintf("value: the tracker has %d units, but a complete encoding has %d, and the error %v", len(list), len(units), err))
+	}
+	slices.SortFunc(list, func(a, b revision) int { return strings.Compare(a.Names[0], b.Names[0]) })
+	for i, u := range units {
+		r := list[i]
+		if !slices.Equal(r.Names, u.Names) || !slices.Equal(r.Decls, u.Decls) || !bytes.Equal(r.patch.Apply(r.Data), u.Data) {
+			panic(fmt.Sprintf("value: the tracker has missed a change of %v", u.Names))
+		}
+	}
+}
