@@ -132,6 +132,11 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 			return exitStatus(f.err)
 		case f.t == frameCancel || f.t == frameCheckpointReply:
 			continue // the frame arrived after the response
+		case f.t == frameItem:
+			if err := c.readLargeItem(f.body); err != nil {
+				return exitStatus(err)
+			}
+			continue
 		case f.t != frameRequest:
 			return exitProtocol
 		}
@@ -139,6 +144,8 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 		if err != nil {
 			return exitProtocol
 		}
+		req.addLargeItems(c.large)
+		c.large = nil
 		limits.apply(req.allotment)
 		ctx, cancel := context.WithCancel(context.Background())
 		c.lastInput = time.Now()
@@ -215,6 +222,8 @@ func brokenChild(err error) *response {
 type connection struct {
 	in  *bufio.Reader // requests; only one goroutine reads at a time
 	out *os.File      // responses and progress
+
+	large map[string][]byte // items of the next request
 
 	lastYield time.Time // time of the last call of the Go scheduler
 	lastInput time.Time // time of the request, or of the last frameNextInput

@@ -43,14 +43,14 @@ const maxPlainDelta = 1 << 20
 // chunkLargeItems replaces the large items of a report with manifests, and returns their
 // chunks. smallBytes is the total size of the items in the namespace that are not in
 // chunks.
-func chunkLargeItems(items []*api.Item, smallBytes int64) (chunks []chunk.Chunk) {
+func chunkLargeItems(items []*api.Item, smallBytes int64, memo chunkMemo) (chunks []chunk.Chunk) {
 	sizes := make([]int, len(items))
 	for i, it := range items {
 		sizes[i] = len(it.Value)
 	}
 	for i, large := range chunk.SelectChunked(sizes, uint64(max(smallBytes, 0))) {
 		if large {
-			m, p := chunk.Split(items[i].Value)
+			m, p := memo.split(items[i].Key, items[i].Value)
 			items[i].Value, items[i].Parts = nil, transfer.EncodeManifest(&m)
 			chunks = append(chunks, p...)
 		}

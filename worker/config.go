@@ -27,6 +27,10 @@ const (
 	DefaultStartTimeout   = 30 * time.Second
 )
 
+// memoryPerCachedByte raises the default of Limits.CacheBytes on a worker with much memory. A warm namespace has its
+// items in the worker, and its items and values in a child, and garbage can double all three.
+const memoryPerCachedByte = 6
+
 // Limits limits the resources of attempts. A field that is zero has its default value.
 type Limits struct {
 	// MemoryBytes is the memory of a child process while it runs a task that does not ask for memory, in
@@ -38,7 +42,7 @@ type Limits struct {
 	Grace        time.Duration // time between the request to stop an attempt and the death of its child
 	ReturnAfter  time.Duration // time that an attempt waits for a slot before the worker returns it
 	DrainTimeout time.Duration // time that running attempts have after the end of Run's context
-	CacheBytes   int64         // memory for namespaces, in bytes; if it is full, unused ones are removed
+	CacheBytes   int64         // memory for namespaces, in bytes; if it is full, unused ones are removed; the default grows with Setup.Memory
 	RecycleBytes int64         // a child with more resident memory is replaced, in bytes
 	StartTimeout time.Duration // time that a child has to start
 	Patience     time.Duration // longest wait of the farm for an attempt while the worker is silent; 0: five minutes
@@ -152,6 +156,7 @@ func (c Setup) withDefaults() (Setup, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
+	setDefault(&c.Limits.CacheBytes, max(c.Memory/memoryPerCachedByte, DefaultCacheBytes))
 	c.Limits = c.Limits.withDefaults()
 	if c.Memory > 0 {
 		c.Limits.memoryCeiling = memoryCeiling(c.Memory)

@@ -58,6 +58,9 @@ func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 		if c.namespace != nil && c.namespace.Items == nil {
 			c.namespace = nil // the worker has removed the namespace
 		}
+		if c.room > 0 && c.loadMode(a.Namespace) == loadAll {
+			continue
+		}
 		rank := c.rank(a, hash)
 		better := rank < bestRank || rank == bestRank && c.lastUse < best.lastUse
 		if better && (c.lastUse == 0 || c.process.meter.Suits(a.Assign.GetResources().GetMemory())) {
@@ -122,13 +125,17 @@ func (c *child) Start(a *attempts.Attempt) {
 	}
 	e.occupy(c)
 	grant := c.attempt.Grant
-	req.allotment, req.units = allotment{int(grant.CPUs), grant.Memory}, grant.Units
+	req.allotment, req.units = allotment{int(grant.CPUs), grant.Memory, c.room}, grant.Units
 	c.limit = c.process.sizeLimit(req.allotment, e.cfg.Limits)
 	e.freeBookedMemory()
 	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), limit: c.limit, cpuBefore: c.process.meter.CPU()}
 	c.attempt.Watch(c, c.process.output, cr.cpuBefore)
-	if a.Namespace != nil {
-		cr.namespaceBytes = a.Namespace.ItemBytes
+	if ns := a.Namespace; ns != nil {
+		cr.namespaceBytes = ns.ItemBytes
+		if ns.ItemBytes > ns.SmallBytes {
+			cr.bases, req.mayPatch = largeItems(ns.Items), true
+			req.separateLargeItems()
+		}
 	}
 	c.requests <- cr
 }
@@ -142,16 +149,19 @@ func (c *child) Discard() { c.process.link.Interrupt(subprocess.Discarded) }
 // loadInto chooses the cheapest way to load a namespace into a child, adds it to the
 // request, and assigns the child to the namespace.
 func (e *cellExecutor) loadInto(req *request, ns *attempts.CachedNamespace, c *child) {
-	switch {
-	case c.namespace == ns && c.contentID == ns.Content:
-		req.mode = loadNothing
+	req.mode = c.loadMode(ns)
+	switch req.mode {
+	case loadNothing:
 		e.stats.Kept++
-	case c.namespace == ns && ns.LastUpdate != nil && ns.LastUpdate.From == c.contentID:
-		req.mode, req.delta = loadDelta, delta(ns.LastUpdate.Delta)
+	case loadDelta:
+		req.delta = delta(ns.LastUpdate.Delta)
 		e.stats.Updated++
-	default:
-		req.mode, req.items = loadAll, maps.Clone(ns.Items)
+	case loadAll:
+		req.items = maps.Clone(ns.Items)
 		e.stats.Restored++
+		if limit := e.cfg.Limits.CacheBytes; ns.ItemBytes > limit {
+			e.Log.Warn("a namespace is too large to stay on this worker between cells; divide it, or give the worker more memory", "namespace", ns.Name, "bytes", ns.ItemBytes, "limit", limit)
+		}
 	}
 	for _, other := range e.children {
 		if other.namespace == ns {
@@ -160,6 +170,7 @@ func (e *cellExecutor) loadInto(req *request, ns *attempts.CachedNamespace, c *c
 	}
 	c.namespace = ns
 	c.contentID, c.declarationsHash = ns.Content, ns.DeclarationsHash
+	c.growRoom()
 }
 
 // putItem adds an item to a map, which can be nil, and returns the map.

@@ -118,8 +118,11 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 		e.loadedFold = req.source
 	}
 	resp := successResponse(req, res)
+	if req.mayPatch {
+		resp.usePatches(e.namespace.Patches())
+	}
 	resp.condition = e.namespace.Condition()
-	resp.retireChild = e.namespace.Spent() // after a failed call, a run that keeps nothing can succeed and still spoil the engine
+	resp.retireChild = resp.retireChild || e.namespace.Spent() // after a failed call, a run that keeps nothing can succeed and still spoil the engine
 	if n := resp.results.Size(); n > outcome.MaxLargeResults {
 		return &response{retireChild: true, failure: outcome.TooManyResults(n, outcome.MaxLargeResults)}
 	}
@@ -176,7 +179,8 @@ func successResponse(req *request, res namespace.RunResult) *response {
 			}
 		}
 		if err != nil {
-			return &response{failure: &outcome.Failure{Kind: outcome.Invalid, Message: fmt.Sprintf("submission %d, task %s: %v", i+1, x.ID, err), Permanent: true}}
+			f := &outcome.Failure{Kind: outcome.Invalid, Message: fmt.Sprintf("submission %d, task %s: %v", i+1, x.ID, err), Permanent: true}
+			return &response{failure: f, retireChild: !res.Delta.Empty()} // the child has already applied the delta
 		}
 		resp.submitted = append(resp.submitted, b)
 	}

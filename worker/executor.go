@@ -56,6 +56,7 @@ func (e *cellExecutor) Tick(now time.Time) {
 			c.Sample()
 		}
 	}
+	e.retireVacated()
 	e.Agent.Unlock()
 	e.Base.Tick(now)
 }

@@ -9,6 +9,7 @@ import (
 
 	"farm/internal/sandbox/confine"
 	"farm/internal/sys/gcpace"
+	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
 )
@@ -27,6 +28,7 @@ import (
 type allotment struct {
 	cpus   int
 	memory int64
+	room   int64 // is added to the default memory, see largenamespace.go
 }
 
 const (
@@ -44,7 +46,7 @@ func (a allotment) processors(usual int) int { return cmp.Or(min(a.cpus, runtime
 
 // kernelLimit returns the bytes that the kernel lets the child map during an attempt.
 func (p *process) kernelLimit(a allotment, l Limits) int64 {
-	memory := l.MemoryBytes
+	memory := l.MemoryBytes + a.room
 	if a.memory > 0 {
 		memory = p.meter.Fresh.Mapped + subprocess.Mappable(a.memory)
 	}
@@ -53,7 +55,7 @@ func (p *process) kernelLimit(a allotment, l Limits) int64 {
 
 // sizeLimit returns the size of the child beyond which the worker lets an attempt fail. The engine does not count.
 func (p *process) sizeLimit(a allotment, l Limits) subprocess.Size {
-	return p.meter.SizeLimit(a.memory, l.MemoryBytes, p.kernelLimit(a, l))
+	return p.meter.SizeLimit(a.memory, l.MemoryBytes+a.room, p.kernelLimit(a, l))
 }
 
 // limit sets the kernel's limit for the next attempt of a child, in bytes.
@@ -68,10 +70,17 @@ func (p *process) limit(mapped int64) *outcome.Failure {
 	return nil
 }
 
+// footprint returns the memory of a child that its namespace can explain after an attempt. Replacing the child would not
+// free that memory for long.
+func (e *cellExecutor) footprint(cr *childRequest, resp *response) int64 {
+	const decoded = 64 // many small objects can need this many times the size of their item, with garbage
+	size := max(cr.namespaceBytes, int64(namespace.Delta(resp.delta).Size()))
+	return min(decoded*size, e.cfg.Limits.MemoryBytes/2+cr.request.allotment.room)
+}
+
 // bloated reports whether the attempt that has just ended leaves so much behind that the next one could lack memory.
-func (p *process) bloated(cr *childRequest) bool {
-	const decoded = 8 // a loaded namespace can need this many times the size of its items
-	return p.meter.Bloated(p.mappable, DefaultRecycleBytes+decoded*cr.namespaceBytes) || !p.meter.Suits(cr.request.allotment.memory)
+func (p *process) bloated(cr *childRequest, footprint int64) bool {
+	return p.meter.Bloated(p.mappable, DefaultRecycleBytes+footprint) || !p.meter.Suits(cr.request.allotment.memory)
 }
 
 // runtimeLimits are the limits of the Go runtime in a child.
@@ -90,7 +99,7 @@ func (r *runtimeLimits) apply(a allotment) {
 	if a.memory > 0 {
 		debug.SetMemoryLimit(engineHeap + gcpace.HeapGoal(a.memory))
 	} else {
-		debug.SetMemoryLimit(gcpace.HeapGoal(r.usualMemory))
+		debug.SetMemoryLimit(gcpace.HeapGoal(r.usualMemory + a.room))
 	}
 	if n := a.processors(r.usualProcessors); n != runtime.GOMAXPROCS(0) {
 		debug.SetMaxThreads(maxThreads(runtime.NumCPU() + r.usualProcessors)) // threads outlast their attempt

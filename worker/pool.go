@@ -30,6 +30,7 @@ type child struct {
 	namespace        *attempts.CachedNamespace // the namespace that it holds, nil if none
 	contentID        uint64
 	limit            subprocess.Size // of its running attempt
+	room             int64           // further memory for a large namespace, in bytes
 }
 
 const (
@@ -188,10 +189,10 @@ func (e *cellExecutor) inspect(c *child, cr *childRequest, res *result) *api.Usa
 	c.attempts++
 	switch {
 	case res.death != nil || res.response == nil:
-	case res.exceeded || p.bloated(cr):
+	case res.exceeded || p.bloated(cr, e.footprint(cr, res.response)):
 		res.response.retireChild = true
 		p.kill() // its memory must be free before the next attempt books it
-	case c.attempts%memoryCheckInterval == 0 && p.meter.Size().Resident > e.cfg.Limits.RecycleBytes:
+	case c.attempts%memoryCheckInterval == 0 && p.meter.Size().Resident > e.cfg.Limits.RecycleBytes+e.footprint(cr, res.response):
 		res.response.retireChild = true
 	}
 	return usage
@@ -228,7 +229,11 @@ func (e *cellExecutor) runAttempt(p *process, cr *childRequest) result {
 	case a.Shared != nil:
 		return e.runShared(p, cr, exchange)
 	}
-	return exchange()
+	res := exchange()
+	if succeededInChild(res) {
+		e.applyPatches(p, res.response, cr.bases)
+	}
+	return res
 }
 
 // retire removes a child from the pool. The goroutine of serveChild then ends the process.

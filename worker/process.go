@@ -43,6 +43,7 @@ type process struct {
 	killsBefore    uint64          // result of memoryKills at the start
 	buf            []byte
 	checkpoints    subprocess.Relay
+	chunks         chunkMemo
 }
 
 // memoryKills is a variable, so that tests can count a kill.
@@ -51,7 +52,7 @@ var memoryKills = confine.MemoryKills
 // startProcess starts a child. The calling thread must live as long as the child. The child
 // would inherit the descriptors up to last, so they are closed in it.
 func startProcess(command []string, l Limits, last int) (*process, error) {
-	p := &process{grace: l.Grace, maxResponse: uint32(maxResponse + l.DeltaBytes)}
+	p := &process{grace: l.Grace, maxResponse: uint32(maxResponse + l.DeltaBytes), chunks: chunkMemo{}}
 	p.processors = runtime.GOMAXPROCS(0)
 	p.mappable = p.kernelLimit(allotment{}, l)
 	p.cmd = exec.Command(command[0], command[1:]...)
@@ -169,7 +170,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 	if r := p.link.Begin(req.timeLimit(timeout)); r != subprocess.NotInterrupted {
 		return result{interruption: r}
 	}
-	if n, err := p.link.Write(b); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+	if n, err := p.writeRequest(req.large, b); err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		return result{death: p.connectionLost(err), unsent: n == 0, interruption: p.link.End()}
 	}
 	defer func() {

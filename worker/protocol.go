@@ -23,6 +23,7 @@ const (
 	frameRequest         = 1
 	frameCancel          = 2
 	frameCheckpointReply = 3
+	frameItem            = 4 // see largenamespace.go
 )
 
 // Types of frames from a child.
@@ -75,6 +76,9 @@ type request struct {
 	mode  loadMode
 	items map[string][]byte
 	delta delta
+	large map[string][]byte // further items of items or delta, which precede the frame
+
+	mayPatch bool // the worker has the large items of the namespace, see patches.go
 
 	imports namespace.Imports
 	omitted []namespace.ItemName // large variables of which items and imports have only the beginning
@@ -144,6 +148,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendBool(wire.AppendBool(b, req.forFold), req.strict)
 	b = wire.AppendString(frame.AppendBlobs(b, req.encoded), req.inputType)
 	b = wire.AppendInt(wire.AppendInt(b, int64(req.allotment.cpus)), req.allotment.memory)
+	b = wire.AppendBool(wire.AppendInt(b, req.allotment.room), req.mayPatch)
 	b = frame.AppendMap(b, req.units, frame.AppendStrings)
 	b = frame.AppendMap(b, req.resultTypes, wire.AppendString)
 	return frame.AppendItems(frame.AppendItems(b, req.results), req.missing)
@@ -168,7 +173,8 @@ func readRequest(body []byte) (*request, error) {
 	req.engine, req.check, req.jobCode = r.String(), r.Bool(), r.Bytes()
 	req.forFold, req.strict = r.Bool(), r.Bool()
 	req.encoded, req.inputType = frame.ReadBlobs(r), r.String()
-	req.allotment = allotment{int(r.Int()), r.Int()}
+	req.allotment = allotment{int(r.Int()), r.Int(), r.Int()}
+	req.mayPatch = r.Bool()
 	req.units = frame.ReadMap(r, func() []string { return frame.ReadStrings(r) })
 	req.resultTypes = frame.ReadMap(r, r.String)
 	req.results, req.missing = frame.ReadItems(r), frame.ReadItems(r)
@@ -192,6 +198,7 @@ type response struct {
 	valueType    string
 	results      outcome.Results // of the calls
 	delta        delta
+	patches      map[string]itemPatch       // further changed items
 	imported     map[string]namespace.Delta // changes of imported namespaces
 	submitted    [][]byte                   // submitted tasks, as encoded api.Submit messages
 
@@ -221,7 +228,7 @@ func (resp *response) append(b []byte) []byte {
 	for name, d := range resp.imported {
 		b = delta(d).append(wire.AppendString(b, name))
 	}
-	return b
+	return frame.AppendMap(b, resp.patches, appendItemPatch)
 }
 
 func readResponse(body []byte) (*response, error) {
@@ -237,6 +244,7 @@ func readResponse(body []byte) (*response, error) {
 		resp.valueMissing, resp.valueShown, resp.results.Missing = r.String(), r.Bytes(), readInputErrors(r)
 		resp.results.Encoded, resp.results.Type, resp.delta = frame.ReadBlobs(r), r.String(), readDelta(r)
 		resp.imported = frame.ReadMap(r, func() namespace.Delta { return namespace.Delta(readDelta(r)) })
+		resp.patches = readItemPatches(r)
 	}
 	return resp, r.Done()
 }

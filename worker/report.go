@@ -35,7 +35,7 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	if err := e.checkSignals(a, res); err != nil {
 		report = a.ReportError(e.runContext, err, nil)
 	} else {
-		report = e.buildReport(a, res)
+		report = e.buildReport(a, res, c.process.chunks)
 	}
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
@@ -76,13 +76,14 @@ func (e *cellExecutor) report(c *child, a *runner.Attempt, r attempts.Report, re
 	a.End(r)
 	if ns := a.Namespace; succeeded && ns != nil && c.namespace == ns {
 		c.contentID, c.declarationsHash = ns.Content, ns.DeclarationsHash
+		c.growRoom()
 	}
 }
 
 func succeededInChild(res result) bool { return res.response != nil && res.response.failure == nil }
 
 // buildReport returns the report of an attempt. It must be called without the lock.
-func (e *cellExecutor) buildReport(a *runner.Attempt, res result) attempts.Report {
+func (e *cellExecutor) buildReport(a *runner.Attempt, res result, memo chunkMemo) attempts.Report {
 	r := a.NewReport()
 	f := e.failureOf(a, res)
 	switch {
@@ -106,7 +107,7 @@ func (e *cellExecutor) buildReport(a *runner.Attempt, res result) attempts.Repor
 			e.Agent.Lock()
 			smallBytes := a.Namespace.SmallBytes
 			e.Agent.Unlock()
-			report.Chunks = append(report.Chunks, chunkLargeItems(r.Put, smallBytes)...)
+			report.Chunks = append(report.Chunks, chunkLargeItems(r.Put, smallBytes, memo)...)
 		}
 	}
 	return report
@@ -202,6 +203,7 @@ type childRequest struct {
 	timeout time.Duration
 	limit   subprocess.Size
 
-	cpuBefore      time.Duration // processor time of the child before the attempt
-	namespaceBytes int64         // size of the namespace's items before the attempt
+	cpuBefore      time.Duration     // processor time of the child before the attempt
+	namespaceBytes int64             // size of the namespace's items before the attempt
+	bases          map[string][]byte // its large items at that time
 }

@@ -258,3 +258,31 @@ func BenchmarkMeasure(b *testing.B) {
 		p.measure(&cr)
 	}
 }
+
+// The child can hold a namespace beyond its usual memory. It stays for that namespace, and serves nobody else.
+func TestLargeNamespaceKeepsItsChild(t *testing.T) {
+	s := newMemoryParts()
+	l := startOffering(t, func(c *Setup) {
+		c.Parts, c.Slots, c.MaxChildren = s, 1, 1
+		c.Limits.MemoryBytes, c.Limits.RecycleBytes = 192*mib, 1
+	})
+	load, item := loadOf(1, 0), s.inChunks("", make([]byte, 10*mib))
+	for i := range 27 {
+		load.Items = append(load.Items, &api.Item{Key: fmt.Sprint("v/x", i), Parts: item.Parts})
+	}
+	for i := range memoryCheckInterval + 1 {
+		task := fmt.Sprint("t", i)
+		l.send(l.inNamespace("s", 1, task, "append y 1", load))
+		wantLimit(t, l.report(task, 1), "")
+		l.awaitStats("the answer", func(s Stats) bool { return s.Unsettled == 0 })
+		load = nil
+	}
+	if stats := l.w.Stats(); stats.Restored != 1 {
+		t.Errorf("the namespace was loaded %d times", stats.Restored)
+	}
+	l.send(l.inPrivate("other", "value 1"))
+	wantLimit(t, l.report("other", 1), "")
+	if stats := l.w.Stats(); stats.Died != 1 {
+		t.Errorf("%d children have ended, want 1", stats.Died)
+	}
+}

@@ -174,7 +174,7 @@ func (e *cellExecutor) addAccess(r *api.Complete, shared *api.Shared, resp *resp
 	if e.cfg.Parts == nil {
 		return nil
 	}
-	return chunkLargeItems(changed, smallBytes)
+	return chunkLargeItems(changed, smallBytes, nil)
 }
 
 // addCondition adds to a report for what the attempt waits, and how it has used channels.

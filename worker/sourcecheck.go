@@ -75,6 +75,7 @@ func (e *cellExecutor) startCheck(req *request, check *sourceCheck) (started boo
 		return false, nil
 	}
 	e.occupy(c)
+	req.allotment.room = c.room
 	c.checking, c.limit = true, c.process.sizeLimit(req.allotment, e.cfg.Limits)
 	// Only the context limits the time.
 	c.requests <- &childRequest{check: check, request: req, timeout: taskopts.MaxAhead, limit: c.limit, cpuBefore: c.process.meter.CPU()}

@@ -33,6 +33,7 @@ import (
 	"farm/engine/cell"
 	"farm/engine/vm"
 	"farm/internal/nsimport"
+	"farm/internal/wire/changes"
 	"farm/internal/work/subtask"
 	ns "farm/namespace"
 	"farm/namespace/value"
@@ -83,10 +84,11 @@ type Loaded struct {
 	items       ns.Items
 	fingerprint fingerprint // identifies the declarations in items
 	env         *cell.Env
-	spent       bool               // see Spent
-	sources     subtask.Sources    // checks the source of submitted tasks
-	guests      guestList          // namespaces that the current run imports
-	condition   nsimport.Condition // of the last run
+	spent       bool                     // see Spent
+	sources     subtask.Sources          // checks the source of submitted tasks
+	guests      guestList                // namespaces that the current run imports
+	condition   nsimport.Condition       // of the last run
+	patches     map[string]changes.Patch // see Patches
 
 	methods map[cell.Hash]map[string]bool // see jsonMethodsOf
 
@@ -221,6 +223,10 @@ func (l *Loaded) Rollback() error {
 // can modify it.
 func (l *Loaded) Items() ns.Items { return l.items }
 
+// Patches returns, for some keys in the delta of a Run that has just succeeded, the patch that turns the item
+// before the run into the new item. It serves farm's worker.
+func (l *Loaded) Patches() map[string]changes.Patch { return l.patches }
+
 // Spent reports whether code of a failed run may still be running and cannot be stopped.
 // That code cannot change the namespace, but it uses CPU time and memory. Replace the
 // process soon.
@@ -265,7 +271,7 @@ func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 
 // runOnce is Run without the removal of values that do not fit.
 func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
-	l.condition = nsimport.Condition{}
+	l.condition, l.patches = nsimport.Condition{}, nil
 	if err := l.checkRun(r); err != nil {
 		return ns.RunResult{}, err
 	}

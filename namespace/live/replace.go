@@ -55,6 +55,7 @@ func (l *Loaded) runReplacing(ctx context.Context, r ns.Run, asked []string) (ns
 			}
 		}
 		res.Delta = ns.Diff(before, l.items)
+		l.patches = nil // they cover only the last of several runs
 	}
 	if err != nil || len(res.Delta.Delete) == 0 {
 		return res, err

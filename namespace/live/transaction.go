@@ -287,6 +287,11 @@ func (t *tx) storeVar(name string, v item.Var, patch changes.Patch) []byte {
 	if !v.EncodesTo(b) {
 		b = v.Encode()
 		t.put(key, b)
+	} else if len(patch) > 0 {
+		if t.live.patches == nil {
+			t.live.patches = map[string]changes.Patch{}
+		}
+		t.live.patches[key] = patch
 	}
 	if len(patch) > 0 {
 		patch.Shift(len(b) - len(v.Data))
