@@ -229,6 +229,33 @@ func runWrite(t *testing.T, l *Loaded, source string, choice []byte) string {
 	return text(err)
 }
 
+func TestCompiledCodeRaisesDoubt(t *testing.T) {
+	var l *Loaded
+	doubt := false
+	l = New(LoadOptions{Progress: func(int, int) { doubt = l.instances[0].tracker.Journal.TakeDoubt() }})
+	defer l.Close()
+	mustRun(t, l, `import ("encoding/json"; "errors"; "farm"; "fmt"; "sort"; "sync"; "time")
+		type Counts map[int]int
+		func (Counts) Error() string { return "" }
+		type Wrapper struct{ error }
+		func (Wrapper) Unwrap() error { return m }
+		func (Wrapper) Format(fmt.State, rune) {}
+		var m = Counts{1: 2}`)
+	for source, want := range map[string]bool{
+		`fmt.Sprint(m); json.Marshal(m); sort.Ints(nil); time.Now().Unix()`: false,
+		`json.Unmarshal(nil, new(struct{ Names []string }))`:                false,
+		`json.Unmarshal(nil, new(struct{ Values []any }))`:                  true,
+		`f := sync.OnceFunc(func() {}); farm.Progress(0, 1); f()`:           true,
+		`fmt.Sprint(Wrapper{})`:                                             true,
+		`errors.Unwrap(Wrapper{})`:                                          true,
+	} {
+		mustRun(t, l, "{ "+source+"; farm.Progress(1, 1) }")
+		if doubt != want {
+			t.Errorf("%s: doubt is %v, want %v", source, doubt, want)
+		}
+	}
+}
+
 // The references of the unit keep their order, but the last node is no longer reachable.
 func TestMovedReference(t *testing.T) {
 	setTracking(t, 64, true)
