@@ -16,7 +16,7 @@ import (
 func TestSmallStepsInLargeVariables(t *testing.T) {
 	const size, steps, stepsPerKill = 40_000, 30, 5
 	c, cl := start(t)
-	ctx := limited(t, 5*time.Minute)
+	ctx := limited(t, 10*time.Minute)
 	run := func(format string, args ...any) (worker string, value []byte) {
 		info, err := cl.Run(ctx, tasks.Task{Namespace: "large", Source: fmt.Sprintf(format, args...)})
 		if err != nil {

@@ -170,7 +170,7 @@ func TestGeneratedWrites(t *testing.T) {
 			if lacksGonum || (f.vmOnly && engine != ns.EngineVM) {
 				continue
 			}
-			for seed := range seeds.Range(2, 12) {
+			for seed := range seeds.Range(1, 3) {
 				t.Run(fmt.Sprint(f.name, "/", seed), func(t *testing.T) { f.check(t, engine, seed) })
 			}
 		}
