@@ -87,7 +87,10 @@ func mixWorkers(t *testing.T, r released.Release) {
 			}
 		}
 	}
-	if r.Level >= scheduler.ReusedResults {
+	if r.Level >= scheduler.NamedFiles {
+		m.checkEqualInputs("before", "before.0\nbefore-twice.1")
+		m.checkNamedFile("before")
+	} else if r.Level >= scheduler.ReusedResults {
 		m.checkEqualInputs("before", "before.0\nbefore.0")
 		m.checkNamedFile("before")
 	} else if out, err := m.command(current, "run", "--reuse", "--", "true"); err == nil || !strings.Contains(out, "feature level 4") {
@@ -118,7 +121,7 @@ func mixWorkers(t *testing.T, r released.Release) {
 	m.expectOutput("a job for the old worker", m.output(after, append([]string{"run", "--label", "side=old"}, line...)...), "note one\nnote two")
 	stopNew()
 	m.expectOutput("the relay", m.output(after, "task", "wait", "-o", "{{.stdout}}", "relay"), "[old new old]")
-	if r == released.Level4 {
+	if r.Level >= released.Level4.Level {
 		m.join(after)
 		m.checkSecondAttempt(before)
 		m.checkSecondAttempt(after)

@@ -36,7 +36,7 @@ type SpeculationMode uint8
 
 // The modes of a job.
 const (
-	SpeculateCells  SpeculationMode = iota // only cells, because they have no effects outside farm, and only on another machine
+	SpeculateCells  SpeculationMode = iota // the job has not asked: none, but at level 5 cells on another machine
 	SpeculateAlways                        // all kinds of work
 	SpeculateNever
 )
@@ -77,15 +77,23 @@ func (x *JobSpeculation) countWin(winner, loser *TaskRecord) {
 	x.overtaken = append(others[max(len(others)+1-maxOvertaken, 0):], loser.Worker)
 }
 
-// covers reports whether the mode allows second attempts of a task.
-func (x *JobSpeculation) covers(t *TaskRecord) bool {
+// covers reports whether the mode allows second attempts of a task at a feature level.
+func (x *JobSpeculation) covers(t *TaskRecord, level uint64) bool {
+	if level >= askedSpeculation {
+		return x.Mode == SpeculateAlways && !t.writesGrantedFolder()
+	}
 	isCell := t.Options == nil || (t.Options.Work == "" && !kinds.Hosted(t.Options.Needs))
 	return x.Mode == SpeculateAlways || (x.Mode == SpeculateCells && isCell)
 }
 
+// writesGrantedFolder reports whether two attempts of a task could write the same file.
+func (t *TaskRecord) writesGrantedFolder() bool {
+	return t.Options != nil && kinds.MayWrite(t.Options.Needs)
+}
+
 // straggles reports whether an attempt of the job is a straggler that may deserve a second attempt at the log time now. j can be nil.
-func (j *Job) straggles(t *TaskRecord, now int64) bool {
-	if j == nil || !j.Speculation.covers(t) {
+func (j *Job) straggles(t *TaskRecord, now int64, level uint64) bool {
+	if j == nil || !j.Speculation.covers(t, level) {
 		return false
 	}
 	x := &j.Speculation
@@ -137,7 +145,7 @@ func (s *State) speculateJob(c *SpeculateJob) Result {
 	}
 	s.touchJob(j)
 	for _, t := range s.withSecondAttempts() {
-		if t.Job == j.ID && !j.Speculation.covers(t) {
+		if t.Job == j.ID && !j.Speculation.covers(t, s.Level) {
 			s.revokeSecond(t, "returned: its job no longer allows second attempts")
 		}
 	}
@@ -150,7 +158,7 @@ func (s *State) MaySpeculate() bool { return s.Level >= Speculation && s.full ==
 // AwaitsConsent reports whether a running task could get a second attempt at the log time now if its job asked for that.
 func (s *State) AwaitsConsent(t *TaskRecord, now int64) bool {
 	j := s.jobs[t.Job]
-	if j == nil || j.Speculation.Mode != SpeculateCells || j.Speculation.covers(t) {
+	if j == nil || j.Speculation.Mode != SpeculateCells || j.Speculation.covers(t, s.Level) || t.writesGrantedFolder() {
 		return false
 	}
 	return j.Concurrency != 1 && len(s.workers.list) > 1 && s.mayHaveSecond(t, now)
@@ -210,10 +218,14 @@ func (s *State) withSecondAttempts() (list []*TaskRecord) {
 	return list
 }
 
-// mustGiveWay reports whether a task has a second attempt that keeps a candidate waiting.
+// mustGiveWay reports whether a task has a second attempt that keeps a candidate waiting, or that only a lower level has allowed.
 func (s *State) mustGiveWay(t *TaskRecord, now int64) bool {
 	a := t.SecondAttempt()
-	return a != nil && s.workers.get(a.Worker).place.Obstructs(&a.placing, now)
+	if a == nil {
+		return false
+	}
+	isUnasked := s.Level >= askedSpeculation && !s.jobs[t.Job].Speculation.covers(t, s.Level)
+	return isUnasked || s.workers.get(a.Worker).place.Obstructs(&a.placing, now)
 }
 
 // secondStarts yields the stragglers that can get a second attempt, the oldest first, each with its worker. The
@@ -265,7 +277,7 @@ func (s *State) findStragglers(now int64) (stragglers []*TaskRecord, surveys map
 	surveys = map[string]*jobSurvey{}
 	for _, w := range s.workers.list {
 		for _, t := range w.tasks {
-			if now-t.Began() < minStraggler || !t.hasInputsOfJob() || !s.jobs[t.Job].straggles(t, now) {
+			if now-t.Began() < minStraggler || !t.hasInputsOfJob() || !s.jobs[t.Job].straggles(t, now, s.Level) {
 				continue
 			}
 			if surveys[t.Job] == nil {

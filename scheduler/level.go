@@ -197,6 +197,10 @@ const (
 	// Speculation is the level from which a job records its typical duration, and from which a straggler can get a second
 	// attempt. See job_typical.go and task_second.go.
 	Speculation = 5
+
+	// askedSpeculation is the level from which only jobs that have asked get second attempts, and only for tasks that cannot
+	// write to a granted folder. See job_speculation.go.
+	askedSpeculation = 6
 )
 
 // RaiseLevel raises the feature level.

@@ -3,7 +3,7 @@ package scheduler
 import "farm/internal/wire"
 
 // Several workers can run on one machine, as the nodes of a local farm do. They share its cores, so a second attempt among
-// them usually only slows down the first. A job that speculates without being asked therefore needs another machine.
+// them usually only slows down the first. A second attempt therefore prefers another machine.
 
 // hostedVersion is the mark before the rest of the record of a worker with a Host.
 const hostedVersion = 74

@@ -112,9 +112,10 @@ type Map struct {
 	// MapRun.Submit, a limit needs feature level 4 and is at most MaxStopAfter.
 	StopAfter int
 	// Speculate says whether an input that runs much longer than the others gets a second attempt on an idle worker. The
-	// first success counts, and farm stops the other attempt. So two attempts of one input must be able to run at the
-	// same time, which rules out Here. With nil, only a new job of cells speculates, and a continued job keeps its
-	// choice. new(true) needs feature level 5.
+	// first success counts, and farm stops the other attempt. That has two dangers. The attempts can damage a file that both
+	// write, so farm refuses Here, and starts no second attempt with a grant to write. And random results are biased towards
+	// the draws that are quick to compute. With nil, a new job does not speculate, and a continued job keeps its choice.
+	// new(true) needs feature level 5.
 	Speculate *bool
 	// Timeout and Retries apply to each input.
 	Timeout  time.Duration

@@ -5,6 +5,8 @@ import (
 
 	"farm/api"
 	"farm/internal/work/finding"
+	"farm/internal/work/kinds"
+	"farm/internal/work/straggler"
 	"farm/tasks/internal/job/check"
 )
 
@@ -13,7 +15,7 @@ import (
 type Finding struct { //nolint:errname // most findings are warnings
 	// Code names the cause. Refusals have compile, not-allowed, limit, conflict, no-function, takes-context or fold-types. With the
 	// first four, the error also wraps the *TaskError that each input would have had. Warnings have fold-json, concrete-error,
-	// hidden-result, omitted-field, package-variables or unchecked. Later versions can add codes.
+	// hidden-result, omitted-field, package-variables, no-speculation or unchecked. Later versions can add codes.
 	Code     string
 	Function string // name of the function that it concerns, or empty
 	Message  string // for people; positions in the source are LINE:COLUMN
@@ -38,9 +40,13 @@ func newFinding(f *api.Finding) Finding { return Finding{f.Code, f.Function, f.M
 // without a member that the command names, only after the earlier inputs have started. So call Verify first if the inputs can be read
 // twice, as with Values. The check of the code needs feature level 5; an older farm gives the warning unchecked.
 func (r *MapRun) Verify(ctx context.Context) (warnings []Finding, err error) {
-	found, err := check.WithInputs(ctx, r.c.farm, r.describe())
+	m := r.describe()
+	found, err := check.WithInputs(ctx, r.c.farm, m)
 	for _, f := range found {
 		warnings = append(warnings, newFinding(f))
+	}
+	if m.AsksToSpeculate() && kinds.AsksToWrite(m.Grants) {
+		warnings = append(warnings, Finding{Code: finding.NoSpeculation, Message: straggler.NoSecondAttempts})
 	}
 	return warnings, r.explain(err)
 }

@@ -21,6 +21,9 @@ const doSpeculate = "speculate"
 // speculationLevel is the feature level from which tasks can have two attempts.
 const speculationLevel = 5
 
+// askedLevel is the feature level from which their job must have asked for that.
+const askedLevel = 6
+
 // ---- generated events ----
 
 // addStragglers adds a job with slow workers to most plans with several workers, and events at about the time of its second attempts. It has its
@@ -42,6 +45,8 @@ func (d *planner) addStragglers() {
 	if handlers := strings.Count(strings.Join(d.plan.Has, ","), "handler:h"); 2*handlers > len(d.plan.Slots) {
 		needs = "handler:h"
 		d.add(Event{At: at + between(0, 2*time.Second), Do: doSpeculate, ID: job, N: int64(scheduler.SpeculateAlways)})
+	} else if d.plan.Seed%4 != 0 {
+		d.add(Event{At: at, Do: doSpeculate, ID: job, N: int64(scheduler.SpeculateAlways)})
 	}
 	for i := range d.plan.Slots {
 		d.add(Event{At: at, Do: doSlow, Who: fmt.Sprint("w", i+1), Job: job, For: between(0, 300*time.Millisecond)})
@@ -153,6 +158,8 @@ func (c *checker) checkSecondStart(k *expectedTask, e *scheduler.Effect) {
 	switch {
 	case j == nil || k.fold != "" || k.namespace != "" || k.second != nil:
 		c.w.fail("second", "task %s must not have a further attempt beside attempt %d", k.id, k.current.number)
+	case c.state.Level >= askedLevel && j.speculation != scheduler.SpeculateAlways:
+		c.w.fail("second", "task %s gets a second attempt, although its job has not asked", k.id)
 	case e.Worker == k.current.worker:
 		c.w.fail("second", "both attempts of task %s run on %s", k.id, e.Worker)
 	case j.cancelled || e.Task.Cancelling:

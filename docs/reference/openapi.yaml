@@ -378,7 +378,7 @@ components:
         keep_files: {type: boolean, description: "whether farm keeps the files that the command creates"}
         keep_failed_files: {type: boolean, description: "like keep_files, but also for failed runs"}
         reuse: {type: boolean, description: "whether an input gets the result of an earlier run with the same work"}
-        speculate: {type: boolean, description: "whether a slow input gets a second attempt on an idle worker, as with --speculate; none: only in a job of call"}
+        speculate: {type: boolean, description: "whether a slow input gets a second attempt on an idle worker, as with --speculate"}
         fold_namespace: {type: string, description: "namespace in which farm calls fold_call with each result"}
         fold_call: {type: string, description: "function of the fold"}
         fold_any_order: {type: boolean, description: "whether farm folds each result at once, and not in the order of the inputs"}
@@ -682,5 +682,5 @@ components:
       type: object
       required: [code, message]
       properties:
-        code: {type: string, description: "fold-json, concrete-error, hidden-result, omitted-field, package-variables, unchecked or unfollowed"}
+        code: {type: string, description: "fold-json, concrete-error, hidden-result, omitted-field, package-variables, no-speculation, unchecked or unfollowed"}
         message: {type: string, description: "text for people"}

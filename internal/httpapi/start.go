@@ -39,7 +39,7 @@ type JobStart struct {
 	KeepFailedFiles bool     `json:"keep_failed_files,omitempty" about:"like keep_files, but also for failed runs"`
 	Reuse           bool     `json:"reuse,omitempty" about:"whether an input gets the result of an earlier run with the same work"`
 
-	Speculate *bool `json:"speculate,omitempty" about:"whether a slow input gets a second attempt on an idle worker, as with --speculate; none: only in a job of call"`
+	Speculate *bool `json:"speculate,omitempty" about:"whether a slow input gets a second attempt on an idle worker, as with --speculate"`
 
 	FoldNamespace string `json:"fold_namespace,omitempty" about:"namespace in which farm calls fold_call with each result"`
 	FoldCall      string `json:"fold_call,omitempty" about:"function of the fold"`

@@ -16,7 +16,7 @@ type StartedJob struct {
 
 // Warning is a doubt about the code or the reused results of a job.
 type Warning struct {
-	Code    string `json:"code" about:"fold-json, concrete-error, hidden-result, omitted-field, package-variables, unchecked or unfollowed"`
+	Code    string `json:"code" about:"fold-json, concrete-error, hidden-result, omitted-field, package-variables, no-speculation, unchecked or unfollowed"`
 	Message string `json:"message" about:"text for people"`
 }
 

@@ -48,6 +48,8 @@ const (
 	Purge         // succeeded tasks can be removed
 	TokenHandOver // tokens can be handed over
 
+	AskedSpeculation // only jobs that ask for them get second attempts
+
 	count
 )
 
@@ -93,6 +95,8 @@ var table = [count]struct {
 	Speculation:   {5, "--speculate (Speculate) needs", ""},
 	Purge:         {5, "the removal of succeeded tasks needs", ""},
 	TokenHandOver: {level: 5},
+
+	AskedSpeculation: {level: 6},
 }
 
 // Level returns the first feature level that has the feature.

@@ -29,6 +29,7 @@ const (
 	HiddenResult     = "hidden-result"     // the results contain a struct without exported fields
 	OmittedField     = "omitted-field"     // their JSON lacks an exported field
 	PackageVariables = "package-variables" // the function changes package variables
+	NoSpeculation    = "no-speculation"    // the job asks for second attempts, and gets none
 	Unchecked        = "unchecked"         // the farm could not check the code
 	Unfollowed       = "unfollowed"        // a reused result can depend on a file that farm does not compare, or a continued job keeps a setting
 )

@@ -94,6 +94,20 @@ func GrantsIn(capabilities []string) []string {
 	return list
 }
 
+// MayWrite reports whether a list of capabilities has the grant to change a folder.
+func MayWrite(capabilities []string) bool {
+	return slices.ContainsFunc(capabilities, func(c string) bool {
+		g, _ := GrantOf(c)
+		return g.Access == Write
+	})
+}
+
+// AsksToWrite is MayWrite for the grants that a task asks for.
+func AsksToWrite(texts []string) bool {
+	needs, _ := GrantNeeds(texts) // a task with an invalid grant never runs
+	return MayWrite(needs)
+}
+
 // GrantNeeds converts the grants that a task asks for to sorted capabilities. If the task asks to read
 // and to write a folder, the result has only the capability for writing.
 func GrantNeeds(texts []string) ([]string, error) {

@@ -47,7 +47,10 @@ func Remedy(o Options) string {
 	case o.FailedOn != "":
 		return fmt.Sprintf(`another attempt has failed on worker %s, and "farm task show %s" has the cause; %s`, o.FailedOn, o.Task, remedy)
 	case o.CanSpeculate:
-		return fmt.Sprintf(`%s; if an input may run twice at once, you can instead repeat the command with "--id %s --speculate" among its flags`, remedy, o.Job)
+		return fmt.Sprintf(`%s; if an input may run twice at once and its result is not random, you can instead repeat the command with "--id %s --speculate" among its flags`, remedy, o.Job)
 	}
 	return remedy
 }
+
+// NoSecondAttempts is the warning for a job that asks both for second attempts and for a folder to write.
+const NoSecondAttempts = "this job gets no second attempts, because two attempts of one input could damage each other's files in the granted folder"

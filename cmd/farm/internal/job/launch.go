@@ -46,6 +46,7 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 		return err
 	}
 	defer conn.Close()
+	a.tellOfIdleSpeculation(&o.Map)
 	if len(o.hosts) > 0 {
 		fleet, err := a.startHosts(ctx, conn, o)
 		if err != nil {

@@ -2,7 +2,6 @@ package job
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -13,9 +12,10 @@ import (
 )
 
 func speculateFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "speculate", DefaultText: "only for cells",
+	return &cli.BoolFlag{Name: "speculate",
 		Usage: "give an input that runs much longer than the others a second attempt on an idle worker, and take the first result. " +
-			"Two runs of one input must be able to work at the same time. --speculate=false turns it off"}
+			"Two runs of one input must be able to work at the same time. " +
+			"They can damage a shared file that both write, and random results become biased, because the quicker draw wins. --speculate=false turns it off"}
 }
 
 // speculateValue returns Map.Speculate for speculateFlag.
@@ -26,13 +26,16 @@ func speculateValue(c *cli.Context) *bool {
 	return new(c.Bool("speculate"))
 }
 
-// notableExtraTime is the extra work from which a job of cells names it. Such a job speculates without being asked.
-const notableExtraTime = time.Minute
+// tellOfIdleSpeculation tells the user if --speculate has no effect on a job.
+func (a *actions) tellOfIdleSpeculation(m *tasks.Map) {
+	if m.Speculate != nil && *m.Speculate && kinds.AsksToWrite(m.Grants) {
+		a.io.Message("%s", straggler.NoSecondAttempts)
+	}
+}
 
 // tellOfExtraWork tells the user about the second attempts of an inspected job.
 func (a *actions) tellOfExtraWork(j *tasks.Job) {
-	isNotable := j.Kind != string(kinds.Cell) || j.ExtraTime >= notableExtraTime
-	if j.SecondAttempts > 0 && isNotable {
+	if j.SecondAttempts > 0 {
 		a.io.Message("%s", extraWorkText(j))
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"farm/api"
 	"farm/internal/taskopts"
 	"farm/internal/work/feature"
+	"farm/internal/work/kinds"
 	"farm/internal/work/named"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
@@ -84,12 +85,25 @@ func (j *Job) Open(ctx context.Context) error {
 	if err := j.limitConcurrency(ctx); err != nil {
 		return err
 	}
-	if on := j.plan.Speculate; on != nil {
-		if err := j.farm.Speculate(ctx, j.plan.ID, *on); err != nil {
-			return err
-		}
+	if err := j.speculate(ctx); err != nil {
+		return err
 	}
 	return j.resume(ctx)
+}
+
+// speculate turns the second attempts of the job on or off. Without a wish, a continued job keeps its choice.
+func (j *Job) speculate(ctx context.Context) error {
+	if on := j.plan.Speculate; on != nil {
+		return j.farm.Speculate(ctx, j.plan.ID, *on && !kinds.AsksToWrite(j.plan.Grants))
+	}
+	if j.plan.Kind.Name != kinds.Cell || j.opened.Total > 0 {
+		return nil
+	}
+	waitsToBeAsked, err := j.farm.Conn.SeemsToHave(ctx, feature.AskedSpeculation)
+	if waitsToBeAsked || err != nil {
+		return err
+	}
+	return j.farm.Speculate(ctx, j.plan.ID, false)
 }
 
 // open creates the job, or finds the existing one to continue.
