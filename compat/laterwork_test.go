@@ -84,7 +84,7 @@ func continueProgram(t *testing.T, farm *dev, r released.Release, binary string)
 		t.Fatal("the job has all its inputs")
 	}
 	out, err := run(current, "1\n2\n3\n4\n5\n6\n", job)
-	keepsTemp := r.Level >= scheduler.AccountedFiles // the job goes on with the code of its release
+	keepsTemp := r == released.Level4 // the job goes on with the code of its release
 	seesEarlierFiles := !keepsTemp && out != strings.Repeat("1\n", 6)
 	if err != nil || len(strings.Fields(out)) != 6 || seesEarlierFiles {
 		t.Errorf("the continued job has printed %q: %v", out, err)

@@ -152,7 +152,6 @@ var limitTables = []struct {
 		{"its open files", "internal/sandbox.MaxOpenFiles", "number"},
 		{"open files at which its process is replaced", "internal/program/host.leakedDescriptor", "number"},
 		{"goroutines left by later calls at which it is replaced", "internal/program/host.maxLeakedGoroutines", "number"},
-		{"calls that leave temporary files, after which it is replaced", "internal/program/host.maxEarlierFolders", "number"},
 		{"time for which a worker keeps an idle process of a program", "worker/internal/program.IdleTime", "time"},
 		{"processes of a command", "internal/sandbox.MaxProcesses", "number"},
 		{"time for which a worker without the sandbox tries to kill them", "internal/sandbox.KillPatience", "time"},

@@ -46,14 +46,13 @@ var textExceptions = map[string]string{
 	"scheduler.Verdict":                 "the scheduler reads the kind in its own record, and imports only pure packages",
 
 	// These functions work with any wording.
-	"backup.damaged":                   "it shortens a message by the text of an error that it wraps",
-	"cmd/farm.Error":                   "it shortens a message by the text of an error that it wraps",
-	"internal/remote.tellLoss":         "it tells a repeated message once",
-	"internal/text/advice.Split":       "it shortens a message by the advice that the error holds",
-	"internal/program/host.mayExplain": "it looks for a path in an error of the user's code",
-	"replica/apiconv.ShiftTimes":       "it replaces a date, with the function that has written it",
-	"replica/consensus.refuse":         "it logs a repeated message once",
-	"replica/taskindex.addRetrying":    "it groups equal messages",
+	"backup.damaged":                "it shortens a message by the text of an error that it wraps",
+	"cmd/farm.Error":                "it shortens a message by the text of an error that it wraps",
+	"internal/remote.tellLoss":      "it tells a repeated message once",
+	"internal/text/advice.Split":    "it shortens a message by the advice that the error holds",
+	"replica/apiconv.ShiftTimes":    "it replaces a date, with the function that has written it",
+	"replica/consensus.refuse":      "it logs a repeated message once",
+	"replica/taskindex.addRetrying": "it groups equal messages",
 
 	"cmd/farm/internal/work.Fold": "it hides one piece of advice, and TestCellsPointToPrograms keeps both texts equal",
 }

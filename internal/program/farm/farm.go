@@ -124,9 +124,6 @@ func InternalRegister(name string, function any) { host.Register(name, function)
 // InternalOnlyComputes is for the code that farm adds to a program. It states that no call can change a file.
 func InternalOnlyComputes() { host.OnlyComputes() }
 
-// InternalKeepsTempPath is for the code that farm adds to a program. It states that the initialization asks for TMPDIR.
-func InternalKeepsTempPath() { host.KeepsTempPath() }
-
 // InternalServe is for the code that farm adds to a program. It answers calls, or returns if main has to run.
 // main is nil if the program has no such function.
 func InternalServe(main func()) { host.Serve(main != nil) }

@@ -30,7 +30,7 @@ func (p *Package) generate(ctx context.Context, s *Source, arch, release string)
 	if s.onlyComputes() {
 		code = fmt.Appendf(code, "\t%s.InternalOnlyComputes()\n", farm)
 	}
-	if release == "" || release == "0556f48" {
+	if release == tempPathRelease {
 		own, err := p.ownFiles(ctx, arch, s)
 		if err != nil {
 			return nil, "", err

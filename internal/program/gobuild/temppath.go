@@ -7,6 +7,10 @@ import (
 	"slices"
 )
 
+// tempPathRelease is the release whose generated code says whether a program keeps the path of its temporary folder. BuildAs
+// must give the same bytes, so the answers of this file must never change.
+const tempPathRelease = "0556f48"
+
 // ownFiles returns the files of a package, and of the packages of the user's modules that it imports, also indirectly.
 func (p *Package) ownFiles(ctx context.Context, arch string, s *Source) ([]*File, error) {
 	if s.onlyComputes() {

@@ -38,7 +38,7 @@ func TestImportedPackageKeepsTempPath(t *testing.T) {
 			"pages/pages.go": `package pages; import "example.com/m/conf"; func Folder() string { return conf.Dir() }`,
 			"conf/conf.go":   `package conf; import "os"; ` + conf,
 		}.write(t, t.TempDir()))
-		generated, _, err := p.generate(t.Context(), p.Source, hostArch, "")
+		generated, _, err := p.generate(t.Context(), p.Source, hostArch, tempPathRelease)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -78,7 +78,6 @@ func (s *server) answer(req *protocol.Request) {
 	defer func() {
 		if !finished {
 			failure := abortion(recover())
-			s.checkFailure(resp, failure)
 			resp.Results, resp.Spent = append(resp.Results, protocol.Result{Error: clip(failure)}), true
 		}
 		worker.callMu.Lock() // no goroutine of the call may send a frame after the response
@@ -119,7 +118,6 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 		}
 		worker.callMu.Unlock()
 		r := c.call(input)
-		s.checkFailure(resp, r.Error)
 		last := i == len(inputs)-1
 		dirty = s.checkFolder(task, last)
 		resp.Results = append(resp.Results, r)

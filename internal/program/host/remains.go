@@ -72,14 +72,6 @@ func abandon(resp *protocol.Response) {
 	time.Sleep(1<<63 - 1) // until the worker ends the process
 }
 
-// checkFailure abandons a call if it may have failed for lack of the temporary files of an earlier one.
-func (s *server) checkFailure(resp *protocol.Response, failure string) {
-	if s.temp.mayExplain(failure) {
-		worker.callMu.Lock()
-		abandon(resp)
-	}
-}
-
 // checkFolder reports whether the private folder may have changed during a call. It abandons the call if a goroutine of an
 // earlier one may be the cause.
 func (s *server) checkFolder(task *Task, last bool) (dirty bool) {
@@ -101,7 +93,7 @@ func (s *server) leftBehind(dirty, last bool) bool {
 		s.files.fragile = true
 	}
 	switch {
-	case dirty && s.files.fragile, !s.temp.renew():
+	case dirty && s.files.fragile, s.temp.needNewProcess():
 		return true
 	case !setting.Lasting:
 		return s.goroutines.remain() || (last || s.calls%filesInterval == 0) && s.files.remain()

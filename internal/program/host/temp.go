@@ -1,33 +1,15 @@
 package host
 
 import (
-	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"farm/internal/program/protocol"
 )
 
 // No call finds the files of earlier calls in TMPDIR or HOME. But the program may still need those files, for example for a
-// database that it has opened once. So they keep their paths, and TMPDIR names a new folder for the next call. Where
-// that could confuse the program, the process ends instead, because a new process is always right.
-
-// Limits of the folders that earlier calls have left.
-const (
-	maxEarlierFolders = 1000
-	// maxEarlierBytes does not count the first folder, which has the caches that the program creates only once.
-	maxEarlierBytes = 64 << 20
-)
-
-// keepsTempPath is true if the program may remember the value that TMPDIR had at its start.
-var keepsTempPath bool
-
-// KeepsTempPath states that the initialization of the program asks for the temporary folder. Only init functions can call it.
-func KeepsTempPath() { keepsTempPath = true }
+// cache that it has filled once. Only a new process is right in both cases, so the process ends after a call that leaves files there.
 
 // watchedFolder notices the entries that calls add to a folder.
 type watchedFolder struct {
@@ -75,12 +57,7 @@ func (w *watchedFolder) hasNews() bool {
 }
 
 // tempFolders is what the process knows about TMPDIR and HOME.
-type tempFolders struct {
-	temp, home   watchedFolder
-	fixed        bool // TMPDIR must keep its value
-	earlier      int  // number of the folders that TMPDIR has named before
-	earlierBytes int64
-}
+type tempFolders struct{ temp, home watchedFolder }
 
 func anyName(string) bool { return true }
 
@@ -88,69 +65,17 @@ func newTempFolders() tempFolders {
 	if onlyComputes {
 		return tempFolders{}
 	}
-	t := tempFolders{temp: watchFolder(temp, anyName)}
-	t.home = watchFolder(userHome, func(name string) bool { return !protocol.IsCache(name) })
-	t.fixed = keepsTempPath || len(t.temp.initial) > 0 || !setting.Lasting
-	return t
+	isNoCache := func(name string) bool { return !protocol.IsCache(name) }
+	return tempFolders{temp: watchFolder(temp, anyName), home: watchFolder(userHome, isNoCache)}
 }
 
-// renew hides the files that a call has left from the next call. It reports false if only a new process can do that.
-func (t *tempFolders) renew() bool {
-	if onlyComputes {
-		return true
+// needNewProcess reports whether a call has left files that the next call must not find. It then tells the worker.
+func (t *tempFolders) needNewProcess() bool {
+	hasFiles := !onlyComputes && (t.temp.hasNews() || t.home.hasNews())
+	if hasFiles && setting.ReadsTemp {
+		worker.send(protocol.FrameTemp, func(b []byte) []byte { return append(b, protocol.TempEndsProcess) })
 	}
-	tempIsUsed := t.temp.hasNews()
-	isStuck := tempIsUsed && (t.fixed || os.TempDir() != t.temp.path)
-	if isStuck || t.home.hasNews() {
-		announceTemp(protocol.TempEndsProcess)
-		return false
-	}
-	return !tempIsUsed || t.nextTemp()
-}
-
-// nextTemp lets TMPDIR name a new folder. It reports whether that has worked.
-func (t *tempFolders) nextTemp() bool {
-	if t.earlier == 0 {
-		announceTemp(protocol.TempHidden)
-	} else {
-		t.earlierBytes += bytesIn(t.temp.path)
-	}
-	t.earlier++
-	if t.earlier > maxEarlierFolders || t.earlierBytes > maxEarlierBytes {
-		return false
-	}
-	next := temp + "." + strconv.Itoa(t.earlier)
-	if os.Mkdir(next, 0o777) != nil || os.Setenv("TMPDIR", next) != nil {
-		return false
-	}
-	_ = t.temp.file.Close() // nothing was written
-	t.temp = watchFolder(next, anyName)
-	return true
-}
-
-// mayExplain reports whether a call may have failed because it has looked for a file of an earlier call in its own TMPDIR.
-// It then tells the worker, and the caller must leave the call to a new process.
-func (t *tempFolders) mayExplain(failure string) bool {
-	if t.earlier == 0 || !strings.Contains(failure, t.temp.path) {
-		return false
-	}
-	announceTemp(protocol.TempEndsProcess)
-	return true
-}
-
-func announceTemp(event byte) {
-	if setting.ReadsTemp {
-		worker.send(protocol.FrameTemp, func(b []byte) []byte { return append(b, event) })
-	}
-}
-
-// bytesIn returns the size of the files below a folder, as far as it can read them.
-func bytesIn(folder string) (bytes int64) {
-	_ = filepath.WalkDir(folder, func(path string, _ fs.DirEntry, _ error) error { // this function returns no error
-		bytes += stampOf(path).size
-		return nil
-	})
-	return bytes
+	return hasFiles
 }
 
 // backdate gives a folder an earlier time if its time is so recent that a change right now might leave it as it is.

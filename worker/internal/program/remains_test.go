@@ -96,12 +96,11 @@ func TestRemainsLastExactlyAsLongAsTheJob(t *testing.T) {
 	m := startMachine(t, 0)
 	var processes []string
 	for seed := range seeds.Range(1, 4) {
-		choices := []string{"", "database", "temp", []string{"create", "linger"}[seed%2]}
+		choices := []string{"", "database", "tidy-temp", []string{"create", "linger"}[seed%2]}
 		inputs, results := m.newJob(0).generated(rand.New(rand.NewPCG(seed, 0)), choices...)
 		want := seen{process: results[0].process}
 		for i, got := range results {
 			want.files = map[string]string{"create": "new"}[inputs[i]]
-			want.temporary = map[string]int{"temp": 1}[inputs[i]]
 			if got != want {
 				t.Fatalf("seed %d: input %d of %q sees %+v, want %+v", seed, i, inputs, got, want)
 			}
@@ -164,7 +163,7 @@ func TestRemainsThatEndAProcess(t *testing.T) {
 	for _, c := range []struct {
 		steps            string
 		keepFiles, lasts bool
-	}{{"database temp", true, true}, {"linger", true, false}, {"linger create", false, false}, {"journal", false, false}} {
+	}{{"database", true, true}, {"temp", false, false}, {"linger", true, false}, {"linger create", false, false}, {"journal", false, false}} {
 		j := m.newJob(0)
 		j.keepFiles = c.keepFiles
 		first, second := j.steps(c.steps)[0], j.steps(c.steps)[0]
@@ -178,34 +177,20 @@ func TestRemainsThatEndAProcess(t *testing.T) {
 	}
 }
 
-func TestFilesOfEarlierCallsKeepTheirPaths(t *testing.T) {
-	j := startMachine(t, 0).newJob(0)
-	got := append(j.steps("cache", "temp cache", "cache"), j.steps("cache")...)
-	for i, temporary := range []int{1, 1, 0, 0} {
-		if want := (seen{process: got[0].process, temporary: temporary}); got[i] != want {
-			t.Errorf("input %d sees %+v, want %+v", i, got[i], want)
-		}
-	}
-	if notice := j.last.Outcome.Notice; notice != "" {
-		t.Errorf("the notice is %q", notice)
-	}
-}
-
-func TestNewProcessHelpsWhereANewTempFolderCannot(t *testing.T) {
+// Each call finds exactly what it would find as the first call of a process: its own files, and a cache that is filled once.
+func TestCallFindsTheTemporaryFilesOfANewProcess(t *testing.T) {
 	m := startMachine(t, 0)
-	for _, step := range []string{"home", "cache-by-name", "cache-or-panic", "cache-or-exit"} {
-		j := m.newJob(0)
-		first, second := j.steps(step)[0], j.steps(step)[0]
-		if first.process == second.process || first.temporary != second.temporary {
-			t.Errorf("%s: first %+v, then %+v", step, first, second)
+	want := map[string]int{"temp": 1, "cache": 1, "temp cache": 2}
+	j := m.newJob(0)
+	inputs, results := j.generated(rand.New(rand.NewPCG(1, 0)), "", "home", "temp", "cache", "temp cache")
+	for i, got := range results {
+		if got.temporary != want[inputs[i]] {
+			t.Errorf("input %d of %q finds %d files", i, inputs, got.temporary)
 		}
-		if step == "cache-or-exit" { // the farm would divide a batch
-			continue
-		}
-		j.steps(step, step, step)
-		if !strings.Contains(j.last.Outcome.Notice, "os.UserCacheDir") || len(j.last.Outcome.Failed) > 0 {
-			t.Errorf("%s in one task: %v", step, j.last.Outcome)
-		}
+	}
+	got := j.steps("cache", "cache")
+	if notice := j.last.Outcome.Notice; got[1].temporary != 1 || !strings.Contains(notice, "os.UserCacheDir") {
+		t.Errorf("the calls see %+v, and the notice is %q", got, notice)
 	}
 }
 
@@ -242,8 +227,8 @@ func TestRemainsFailNoLaterInput(t *testing.T) {
 	j.steps("more-memory")
 
 	j = m.newJob(0)
-	j.steps("disk")
-	if got := j.steps("disk")[0]; got.temporary != 1 {
+	first = j.steps("disk")[0]
+	if got := j.steps("disk")[0]; got.process == first.process {
 		t.Errorf("after a full folder: %+v", got)
 	}
 	j.assign(j.nextTask(), &api.Work{Inputs: [][]byte{[]byte(`"disk disk"`)}})
@@ -265,7 +250,7 @@ func TestTemporaryFilesEndWithTheirProcess(t *testing.T) {
 		},
 	} {
 		j := m.newJob(0)
-		pid := pidOf(j.steps("database linger temp temp")[0].process)
+		pid := pidOf(j.steps("database linger disk")[0].process)
 		folder, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid))
 		m.must(err)
 		end(j, pid)

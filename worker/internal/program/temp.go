@@ -14,11 +14,16 @@ import (
 const tempNotice = "the program starts again after a call that leaves files in TMPDIR or HOME, so that no other call finds them. " +
 	"That takes time: remove such files, and keep a cache in os.UserCacheDir()"
 
+// hiddenTempNotice warns of a program that changes TMPDIR within its process.
+const hiddenTempNotice = "warning: an earlier release has built this program, and its calls miss a cache that an earlier call has put into os.TempDir(). " +
+	"If it has such a cache, start a new job or replace the schedule with this version"
+
 // noteTemp handles protocol.FrameTemp.
 func (c *exchange) noteTemp(body []byte) error {
 	switch {
 	case bytes.Equal(body, []byte{protocol.TempHidden}):
 		c.hidesTemp = true
+		c.attempt.Notice = hiddenTempNotice
 	case bytes.Equal(body, []byte{protocol.TempEndsProcess}):
 		c.attempt.Notice = tempNotice
 	default:

@@ -19,6 +19,28 @@ func Count(n int) (int, error) {
 GO
 seq 6 | farm map --call Count ./m | jq -r -s 'if max == 1 then "each call finds only its own file" else "calls find earlier files" end'
 
+## temporary-cache
+#: since c3fa948
+#: farm --slots 1
+module m <<'GO'
+package m
+
+import (
+	"os"
+	"sync"
+)
+
+var unpack = sync.OnceValue(func() error { return os.Mkdir(os.TempDir()+"/index", 0o777) })
+
+// Indexed reports whether the call finds what its process has unpacked.
+func Indexed(int) (bool, error) {
+	err := unpack()
+	_, missing := os.Stat(os.TempDir() + "/index")
+	return missing == nil, err
+}
+GO
+seq 6 | farm map --call Indexed ./m | jq -r -s 'if all then "each call finds the cache" else "calls miss the cache" end'
+
 ## results
 module m <<'GO'
 package m

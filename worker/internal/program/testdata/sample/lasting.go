@@ -54,12 +54,6 @@ var cachePath = sync.OnceValue(func() string {
 	return path
 })
 
-func cacheByName() error {
-	cachePath()
-	_, err := os.Stat(filepath.Join(os.TempDir(), "cache"))
-	return err
-}
-
 // Steps takes the steps that its input names. It returns its process, its files and its temporary files.
 func Steps(steps string) (string, error) {
 	for step := range strings.FieldsSeq(steps) {
@@ -81,6 +75,9 @@ func take(step string) error {
 		f, err := os.CreateTemp("", "")
 		kept = append(kept, f)
 		return err
+	case "tidy-temp":
+		dir, err := os.MkdirTemp("", "")
+		return errors.Join(err, os.Remove(dir))
 	case "home":
 		if entries, _ := os.ReadDir(os.Getenv("HOME")); len(entries) > 0 {
 			return errors.New("HOME has the file of another call")
@@ -89,16 +86,6 @@ func take(step string) error {
 	case "cache":
 		_, err := os.Stat(cachePath())
 		return err
-	case "cache-by-name":
-		return cacheByName()
-	case "cache-or-panic":
-		if err := cacheByName(); err != nil {
-			panic(err)
-		}
-	case "cache-or-exit":
-		if cacheByName() != nil {
-			os.Exit(1)
-		}
 	case "create":
 		return os.WriteFile("new", nil, 0o600)
 	case "journal":
@@ -141,10 +128,12 @@ func take(step string) error {
 
 var filled int
 
-// fillDisk adds 5 MiB of temporary files. If the process has others, it waits until the worker has noticed.
+// fillDisk adds 5 MiB of cached files. If the process has others, it waits until the worker has noticed.
 func fillDisk() error {
 	filled++
-	err := os.WriteFile(filepath.Join(os.TempDir(), fmt.Sprint(filled)), []byte(strings.Repeat("x", 5<<20)), 0o600)
+	cache, _ := os.UserCacheDir()
+	os.MkdirAll(cache, 0o700)
+	err := os.WriteFile(filepath.Join(cache, fmt.Sprint(filled)), []byte(strings.Repeat("x", 5<<20)), 0o600)
 	if filled > 1 {
 		time.Sleep(time.Hour)
 	}

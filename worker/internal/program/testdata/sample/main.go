@@ -21,9 +21,6 @@ var (
 	kept    []any
 )
 
-// tempFolder hides from the build that init asks for TMPDIR.
-var tempFolder = func() string { return os.TempDir() }
-
 func init() {
 	switch text, _ := os.ReadFile("init"); string(text) {
 	case "panic":
@@ -33,7 +30,7 @@ func init() {
 	case "file":
 		os.WriteFile("of-init", nil, 0o600)
 	case "temp":
-		os.WriteFile(filepath.Join(tempFolder(), "of-init"), nil, 0o600)
+		os.WriteFile(filepath.Join(os.TempDir(), "of-init"), nil, 0o600)
 	case "arg":
 		fmt.Println(farm.Arg("a"))
 	}
