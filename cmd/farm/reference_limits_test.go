@@ -266,6 +266,7 @@ var limitTables = []struct {
 		{"silence after which the tunnel of `--ssh` counts as broken", "internal/remote/tunnel.maxSilence", "time"},
 		{"time for which its worker then waits, without `--patience`", "cmd/farm/internal/node.defaultAbsence", "time"},
 		{"wait for a login of `--ssh`, or for progress of its copy", "internal/remote.answerTimeout", "time"},
+		{"stall of all hosts, after which a job begins on other workers", "internal/remote.stallTime", "time"},
 		{"wait until the first worker of a host is ready", "internal/remote.readyTimeout", "time"},
 		{"first logins to a host that closes the connection", "internal/remote.maxFirstLogins", "number"},
 		{"refused logins in a row to a host that has had a worker", "internal/remote.maxRefusals", "number"},

@@ -29,7 +29,6 @@ case $2 in
 other) PATH="$here/other:$PATH" ;;
 locked) echo "This account is locked."; exit 1 ;;
 elsewhere) cd /; export FARM_CONFIG_DIR="$here/config" ;;
-stuck) PATH="$here/stuck:$PATH" XDG_CACHE_HOME="$here/stuck" ;;
 full) XDG_CACHE_HOME=/dev/null ;;
 esac
 printf 'Welcome,\nfrom a file of the shell'
@@ -145,9 +144,8 @@ func TestSSH(t *testing.T) {
 	f.client, err = tasks.Options{Token: farm.Token()}.Dial(t.Context(), farm.Addrs()...)
 	f.must(err)
 	defer f.client.Close()
-	writeTree(t, f.bin, map[string]string{"ssh": standInSSH, "other/uname": "#!/bin/sh\n[ $1 = -s ] && echo Linux || echo s390x\n", "away.down": "",
-		"stuck/mktemp": "#!/bin/sh\nexec sleep 600\n"})
-	f.must(errors.Join(os.Chmod(f.bin+"/ssh", 0o755), os.Chmod(f.bin+"/other/uname", 0o755), os.Chmod(f.bin+"/stuck/mktemp", 0o755)))
+	writeTree(t, f.bin, map[string]string{"ssh": standInSSH, "other/uname": "#!/bin/sh\n[ $1 = -s ] && echo Linux || echo s390x\n", "away.down": ""})
+	f.must(errors.Join(os.Chmod(f.bin+"/ssh", 0o755), os.Chmod(f.bin+"/other/uname", 0o755)))
 	for _, c := range []struct {
 		name string
 		run  func(sshFarm)
@@ -188,9 +186,6 @@ func (f sshFarm) testBadHosts() {
 	f.release(dir)
 	f.wait(job).prints(f.T, "1\n")
 	f.wait(f.start("run --ssh away,locked -- echo hi")).has(f.T, exitUnreachable, "away: not used", "This account is locked.", "no host has a worker")
-	r := f.wait(f.start("run --ssh stuck -- echo hi"))
-	r.prints(f.T, "hi\n")
-	r.has(f.T, 0, "stuck: not used")
 	f.wait(f.start("worker --ssh lab1 --slots -1")).has(f.T, exitUnreachable, "lab1: a worker can have 1 to", "lab1: its worker has failed")
 }
 

@@ -23,8 +23,10 @@ const (
 	// maxLogins limits the logins that begin within loginTime. By default, a jump host refuses some of more than ten.
 	maxLogins = 8
 	loginTime = 3 * time.Second
-	// stragglerTime is the time for which await still waits for the other hosts when the first is far enough.
+	// stragglerTime is the time for which Await still waits for the other hosts when the first has a worker.
 	stragglerTime = 2 * time.Second
+	// stallTime is the time without a login or progress of a copy, after which work that can begin elsewhere does so.
+	stallTime = 30 * time.Second
 )
 
 // Config describes the workers of a Fleet.
@@ -58,14 +60,13 @@ type Fleet struct {
 	mu       sync.Mutex
 	expected map[string]bool // the hosts whose workers are being started or connected again
 
-	calls        sync.Mutex    // serializes the functions of cfg
-	suitable     chan struct{} // closed when the first host has accepted a login and can run the binary
-	noteSuitable func()        // closes suitable
-	working      chan struct{} // closed when the first worker is ready
-	noteReady    func()        // closes working
-	settled      chan struct{} // closed when each host has had a ready worker, has ended, or is overdue
-	ended        chan struct{} // closed when no host has a worker any more
-	failures     atomic.Int64  // number of hosts that have failed
+	calls     sync.Mutex    // serializes the functions of cfg
+	progress  chan struct{} // gets an element when a suitable host accepts a login, or a piece of the binary
+	working   chan struct{} // closed when the first worker is ready
+	noteReady func()        // closes working
+	settled   chan struct{} // closed when each host has had a ready worker, has ended, or is overdue
+	ended     chan struct{} // closed when no host has a worker any more
+	failures  atomic.Int64  // number of hosts that have failed
 }
 
 // Start begins to start the workers. They run until Close, even if ctx ends.
@@ -124,8 +125,7 @@ func prepare(ctx context.Context, client *tasks.Client, cfg Config) (*Fleet, err
 
 func newFleet(cfg Config) *Fleet {
 	f := &Fleet{cfg: cfg, logins: make(chan struct{}, maxLogins), handOver: handOverTime, expected: map[string]bool{},
-		suitable: make(chan struct{}), working: make(chan struct{}), settled: make(chan struct{}), ended: make(chan struct{})}
-	f.noteSuitable = sync.OnceFunc(func() { close(f.suitable) })
+		progress: make(chan struct{}, 1), working: make(chan struct{}), settled: make(chan struct{}), ended: make(chan struct{})}
 	f.noteReady = sync.OnceFunc(func() { close(f.working) })
 	return f
 }
@@ -186,20 +186,37 @@ func (f *Fleet) ready(host, line string) {
 // errNoWorker is the error if no host has had a ready worker. Notices have given the reasons.
 var errNoWorker = fmt.Errorf("--ssh: %w: no host has a worker", tasks.ErrUnavailable)
 
-// AwaitWorker waits until a worker is ready, and then briefly for the others. It fails if no host can give one.
-func (f *Fleet) AwaitWorker(ctx context.Context) error { return f.await(ctx, f.working) }
-
-// AwaitLogin is AwaitWorker for work that can begin elsewhere. It only waits until a host has accepted the login and can run
-// the binary, and then briefly for the workers.
-func (f *Fleet) AwaitLogin(ctx context.Context) error { return f.await(ctx, f.suitable) }
-
-func (f *Fleet) await(ctx context.Context, first <-chan struct{}) error {
+func (f *Fleet) noteProgress() {
 	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-first:
-	case <-f.settled:
+	case f.progress <- struct{}{}:
+	default:
 	}
+}
+
+// Await waits until a worker is ready, and then briefly for the others. It fails if no host can give one. For work that can
+// begin elsewhere, it gives up without an error if the hosts stall after a login.
+func (f *Fleet) Await(ctx context.Context, canBeginElsewhere bool) (gaveUp bool, err error) {
+	var stalled <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return false, context.Cause(ctx)
+		case <-f.progress:
+			if canBeginElsewhere {
+				stalled = time.After(stallTime)
+			}
+		case <-stalled:
+			return true, nil
+		case <-f.working:
+			return false, f.awaitOthers(ctx)
+		case <-f.settled:
+			return false, f.awaitOthers(ctx)
+		}
+	}
+}
+
+// awaitOthers waits briefly for the hosts that are not settled. It fails if all are settled without a worker.
+func (f *Fleet) awaitOthers(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -34,7 +34,7 @@ type host struct {
 	name    string
 	target  *target
 	hello   tunnel.Hello
-	settle  func()      // tells await that this host needs no more waiting
+	settle  func()      // tells Await that this host needs no more waiting
 	overdue func() bool // stops the timer of readyTimeout
 
 	access   access
@@ -308,6 +308,6 @@ func (h *host) logIn(ctx context.Context) (*login, greeting, error) {
 		l.stop()
 		return nil, g, err
 	}
-	h.noteSuitable()
+	h.noteProgress()
 	return l, g, nil
 }

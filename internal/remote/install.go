@@ -84,7 +84,11 @@ func (h *host) provide(ctx context.Context, l *login) (copied bool, err error) {
 	step, content := h.binary.contentFor(g)
 	stalled.Reset(h.handOver)
 	h.tell(slog.LevelInfo, "copying farm (%d MB), once for this version", content.Size()/1e6)
-	if err := l.install(step, content, func() { stalled.Reset(h.handOver) }); err != nil {
+	progress := func() {
+		stalled.Reset(h.handOver)
+		h.noteProgress()
+	}
+	if err := l.install(step, content, progress); err != nil {
 		return false, err
 	}
 	place.fill()

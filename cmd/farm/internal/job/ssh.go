@@ -35,19 +35,21 @@ func (a *actions) startHosts(ctx context.Context, conn *connect.Connection, o *j
 	if err != nil {
 		return nil, err
 	}
-	await := fleet.AwaitWorker
-	if s, err := conn.Status(ctx); err == nil && slices.ContainsFunc(s.Workers, o.canBeginOn) {
-		await = fleet.AwaitLogin
-	}
-	if err := await(ctx); err != nil {
+	s, err := conn.Status(ctx)
+	canBeginElsewhere := err == nil && slices.ContainsFunc(s.Workers, o.canBeginOn)
+	gaveUp, err := fleet.Await(ctx, canBeginElsewhere)
+	if err != nil {
 		fleet.Close()
 		return nil, err
+	}
+	if gaveUp {
+		a.io.Message("the hosts of --ssh make no progress, so the job begins without them; with --label %s it runs only there", sshLabel)
 	}
 	a.fleet = fleet
 	return fleet, nil
 }
 
-// canBeginOn reports whether a worker can run the job while its hosts are being prepared. The workers that exist decide for which
+// canBeginOn reports whether a worker may be able to run the job if its hosts stall. The workers that exist decide for which
 // architectures a program is built, so one of them must be like the hosts.
 func (o *jobOptions) canBeginOn(w tasks.WorkerStatus) bool {
 	for name, value := range o.Labels {
