@@ -16,7 +16,6 @@ import (
 	"farm/internal/sandbox"
 	"farm/internal/sandbox/confine"
 	"farm/internal/work/argv"
-	"farm/internal/work/named"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
@@ -42,6 +41,8 @@ type execution struct {
 	here    *api.Here      // nil unless the command runs in the folder of its client
 	home    string         // the private HOME, without here
 	mark    *os.File       // of here, until the command has started
+	// The packages in the worker's home folder, from userPythons and userLibraries.
+	pythons, libraries []string
 	// ctx ends when the command must stop. Its cause is a runner.TaskError, runner.ErrSignalled or an error of the folder.
 	ctx  context.Context
 	stop context.CancelCauseFunc
@@ -103,12 +104,12 @@ func (x *execution) run() {
 }
 
 // hideNodes keeps the data of this user's nodes from the command.
-func (x *execution) hideNodes() error {
+func (x *execution) hideNodes(task *api.Assign) error {
 	if x.cfg.Plain == nil {
-		nodes := x.NodePaths(x.attempt.Assign)
+		nodes := x.NodePaths(task)
 		x.cfg.Commands.HideFound(nodes.Own, nodes.Others)
 	}
-	return x.CheckGranted(x.attempt.Assign, x.grants, x.cfg.Plain)
+	return x.CheckGranted(task, x.grants, x.cfg.Plain)
 }
 
 // runInFolder returns the report of a success or of a failure with files, or an error for failureOf.
@@ -123,7 +124,7 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	if x.grants, err = x.cfg.Grants.Select(a.Assign.Grants); err != nil {
 		return none, runner.Lasting(err)
 	}
-	if err := x.hideNodes(); err != nil {
+	if err := x.lookAtHome(); err != nil {
 		return none, err
 	}
 	if err := x.findHere(); err != nil {
@@ -143,13 +144,13 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 	}
 	if x.here == nil {
 		x.home = home
-		if err := a.WithRoom(x.ctx, x.cfg.Dir, folder, func() error { return showUserPackages(os.Getenv("HOME"), home) }); err != nil {
+		if err := a.WithRoom(x.ctx, x.cfg.Dir, folder, func() error { return showUserPackages(os.Getenv("HOME"), home, x.pythons) }); err != nil {
 			return none, a.CheckFolder(folder, err)
 		}
 	}
 	x.result.dir = folder.Temp()
 	defer x.result.close()
-	files, err := x.watchNamed()
+	files, err := x.watchNamed(func(path string) bool { return x.cfg.Commands.Hides(path) != "" })
 	if err != nil {
 		return none, err
 	}
@@ -163,7 +164,7 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 		a.CollectFailed(x.wanted, x.cfg.Dir, folder, &report)
 		return report, nil
 	}
-	left, err := files.End(x.ctx)
+	left, err := x.leftFiles(files)
 	if err != nil {
 		return none, err
 	}
@@ -441,12 +442,6 @@ func (x *execution) value() ([]byte, error) {
 	}
 	out, err := x.result.bytes()
 	return argv.EncodeOutput(out), err
-}
-
-// watchNamed looks at the files that the command names, before it starts.
-func (x *execution) watchNamed() (*named.Run, error) {
-	hides := func(path string) bool { return x.cfg.Commands.Hides(path) != "" }
-	return x.watcher.Begin(x.ctx, x.attempt.Work, x.here.GetFolder().GetPath(), hides)
 }
 
 // report returns the report for a result. left can be nil.

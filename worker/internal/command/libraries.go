@@ -27,21 +27,30 @@ func poolLimits(cpus int) (env []string) {
 	return env
 }
 
-// showUserPackages lets Python find the packages of "pip install --user" in the worker's home folder, although HOME is the private one.
-// It adds them to the search path with a file there. PYTHONUSERBASE would also let a run change them.
-func showUserPackages(workerHome, private string) error {
-	if !filepath.IsAbs(workerHome) {
+// userLib is the folder of "pip install --user" in a home folder.
+const userLib = ".local/lib"
+
+// userPythons returns the versions of Python that have packages in a home folder, such as python3.12.
+func userPythons(home string) (pythons []string) {
+	if !filepath.IsAbs(home) {
 		return nil
 	}
-	lib := filepath.Join(".local", "lib")
-	entries, _ := os.ReadDir(filepath.Join(workerHome, lib)) // a command could not read the packages either
+	entries, _ := os.ReadDir(filepath.Join(home, userLib)) // a command could not read the packages either
 	for _, e := range entries {
-		if !strings.HasPrefix(e.Name(), "python") {
-			continue
+		if strings.HasPrefix(e.Name(), "python") {
+			pythons = append(pythons, e.Name())
 		}
-		site := filepath.Join(lib, e.Name(), "site-packages")
+	}
+	return pythons
+}
+
+// showUserPackages lets Python find the packages of "pip install --user" in the worker's home folder, although HOME is the private one.
+// It adds them to the search path with a file there. PYTHONUSERBASE would also let a run change them.
+func showUserPackages(workerHome, private string, pythons []string) error {
+	for _, python := range pythons {
+		site := filepath.Join(userLib, python, "site-packages")
 		line := fmt.Sprintf("import os, site; site.addsitedir(os.fsdecode(bytes.fromhex('%x')))\n", filepath.Join(workerHome, site))
-		if strings.HasPrefix(e.Name(), "python2") {
+		if strings.HasPrefix(python, "python2") {
 			line = filepath.Join(workerHome, site) + "\n"
 		}
 		if err := writeBelow(private, filepath.Join(site, "farm-user-packages.pth"), line); err != nil {
@@ -83,7 +92,7 @@ func (x *execution) libraryVariables() []string {
 	work := x.attempt.Work
 	env := poolLimits(int(x.attempt.Grant.CPUs))
 	if x.here == nil && !hasVariable(work.Env, "HOME") {
-		env = append(env, userLibraries(os.Getenv("HOME"))...)
+		env = append(env, x.libraries...)
 	}
 	return env
 }

@@ -38,7 +38,7 @@ func TestShowUserPackages(t *testing.T) {
 	if out, err := python(home, install); err != nil {
 		t.Skipf("this test needs Python: %v: %s", err, out)
 	}
-	if err := showUserPackages(home, private); err != nil {
+	if err := showUserPackages(home, private, userPythons(home)); err != nil {
 		t.Fatal(err)
 	}
 	out, err := python(private, "import labtools, site; print(labtools.n, site.getuserbase())")
