@@ -17,6 +17,9 @@
 //	c3fa948-wal.tar.gz    the folder of a secured local farm with the rules of jobs, large batches and files of failed runs
 //	c3fa948-plain.backup  a backup of that farm
 //	press/                a program that uses the additions of c3fa948
+//	0556f48-wal.tar.gz    the folder of a secured local farm with chunks in files, classes of retention and second attempts
+//	0556f48-plain.backup  a backup of that farm
+//	dairy/                a program that uses the additions of 0556f48
 //
 // The keys and tokens in these files exist only for the tests. Never change files that a release has
 // written, or the programs.

@@ -85,6 +85,9 @@ func TestMillProgram(t *testing.T) {
 // A program that uses the additions of release c3fa948 does the same.
 func TestPressProgram(t *testing.T) { checkProgram(t, "press", released.Level4) }
 
+// A program that uses the additions of release 0556f48 does the same.
+func TestDairyProgram(t *testing.T) { checkProgram(t, "dairy", released.Level5) }
+
 // checkProgram runs a program in testdata with the library and the farm of its release and of this version. flags
 // go to "farm dev".
 func checkProgram(t *testing.T, name string, r released.Release, flags ...string) {

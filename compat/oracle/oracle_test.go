@@ -106,7 +106,7 @@ func (l *lab) testCase(t *testing.T, name string, scripts map[*version]script, a
 			continue
 		}
 		if s.Root && os.Getuid() != 0 {
-			t.Skip("only root can become a member of another group")
+			t.Skip("the case needs root")
 		}
 		if err := s.checkRelease(run(s, release, release)); err != nil {
 			t.Errorf("the case says nothing about %s: %v", release.name, err)

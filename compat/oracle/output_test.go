@@ -23,6 +23,7 @@ var masks = []mask{
 	{regexp.MustCompile(`\b([a-z]+\.)[0-9a-f]{8}\b`), "$1<token>"},
 	{regexp.MustCompile(`\bc-[0-9a-f]{16}\b`), "<farm>"},
 	{regexp.MustCompile(`\b(age1|AGE-SECRET-KEY-1)\w{50,}`), "$1<key>"},
+	{regexp.MustCompile(`,"(` + strings.Join(measured, "|") + `)":[\d.e+-]+`), ""}, // in an answer of farm that a script has saved
 }
 
 var generatedID = regexp.MustCompile(`\b[0-7][0-9a-hjkmnp-tv-z]{25}\b`)
@@ -103,7 +104,7 @@ func reportLines(output string) []string {
 var userData = []string{"value", "result", "input"}
 
 // measured lists the fields of farm's JSON that differ between two runs, and can be absent after a short task.
-var measured = []string{"cpu_seconds", "peak_memory", "stored_bytes"}
+var measured = []string{"cpu_seconds", "peak_memory", "stored_bytes", "mean_seconds", "remaining_seconds"}
 
 // jsonLines returns a line for each value in two outputs with JSON in their lines. It leaves out the fields
 // that only the second output has. Other lines stay text.

@@ -71,6 +71,10 @@ prepare() {
 		[ "$1" = login ] || farm login "$FARM_ADDR" --token "$TOKEN"
 		;;
 	'token remove') farm token list -o '{{.name}}' | grep alice || farm token create --role run alice ;;
+	'token hand-over')
+		farm token remove shop-summer
+		farm token create --role run shop-spring && farm token create --role run shop-summer
+		;;
 	'jupyter install') export JUPYTER_DATA_DIR=$PROJECT/jupyter ;;
 	esac
 } >/dev/null

@@ -21,6 +21,56 @@ farm run --use read:tables -- cat "$ROOT/tables/a.txt"
 farm run --use write:reports --shell -- "echo done >$ROOT/reports/r.txt" && cat "$ROOT/reports/r.txt"
 farm run --use read:tables --shell -- "echo more >>$ROOT/tables/a.txt" # exits 0 1
 
+## second-attempt-in-a-granted-folder
+#: since 0556f48
+# The first attempt of input 2 gives a second attempt some seconds to truncate its file.
+mkdir -p "$ROOT/reports"
+for name in a b; do worker farm --name "$name$ROUND" --slots 1 --grant "write:reports=$ROOT/reports"; done
+cat >report.sh <<'END'
+exec >"reports/$1"
+[ "$FARM_ATTEMPT" = 1 ] || exec sleep 600
+echo whole
+[ "$1" = 1 ] || for i in $(seq 8); do [ ! -s reports/2 ] || sleep 1; done
+END
+farm run --speculate --use write:reports --file report.sh --grid n=1,2 -- sh report.sh {n}
+wc -l <"$ROOT/reports/2"
+
+## slow-draw
+#: no-farm
+#: root
+# A slow draw of a simulation must not give way to a quick one. In each round, either the node or the client is of the release.
+if [ "$ROUND" = 1 ]; then node=farm client=$RELEASE; else node=$RELEASE client=farm; fi
+cd "$(mktemp -d -p "$HOME")"
+serve "$node" dev -n 1 --slots 1 --work-dir "$ROOT/work/node$ROUND"
+export FARM_ADDR=$(sed -n 's/.* is ready at \([^ ]*\).*/\1/p' "$LOG")
+elsewhere() { exec unshare -ru sh -c 'hostname elsewhere && exec farm "$@"' sh "$@"; }
+worker elsewhere --slots 1
+cat >draw.go <<'GO'
+import ("farm"; "time")
+
+func Draw(seconds int) int {
+	if farm.Attempt() > 1 {
+		return 0
+	}
+	time.Sleep(time.Duration(seconds) * time.Second)
+	return seconds
+}
+GO
+"$client" map --call Draw --chunk 1 --grid seconds=0,8 draw.go | tail -n 1
+
+## program-only-on-the-host
+#: since c3fa948
+# The worker of the host is ready some seconds after the login.
+mkdir -p "$ROOT/slow" "$ROOT/host" && ln -sf /bin/echo "$ROOT/host/simulate"
+cat >"$ROOT/slow/ssh" <<'END'
+#!/bin/bash
+while [ "$1" != -- ]; do [ "$1" = -G ] && exit; shift; done
+mkdir "$ROOT/slow/login" 2>/dev/null && exec < <(sleep 12 2>&-; exec cat 2>&-)
+PATH=$ROOT/host:$PATH exec sh -c "$3"
+END
+chmod +x "$ROOT/slow/ssh"
+[ "$ROUND" = 2 ] || PATH=$ROOT/slow:$PATH farm run --ssh lab1 -- simulate done || echo failed
+
 ## open-node
 #: no-farm
 serve farm node --data data --listen 127.0.0.1:0 --raft 127.0.0.1:0 --http off --label zone=west
