@@ -17,6 +17,7 @@ type step struct {
 	key     []byte // nil for an element
 	index   int
 	isField bool
+	similar *Field // the field, if the key has only the same words
 }
 
 // fit returns a part of a JSON record, converted for a type like a cell of a table. It returns nil if nothing changes.
@@ -60,6 +61,7 @@ func (f *fitter) fitMembers(value []byte, t *Type) []byte {
 	changed := false
 	for i, key := range keys {
 		var inner *Type
+		next := step{key: key, index: i, isField: fields != nil}
 		switch {
 		case fields == nil:
 			inner, _ = t.part(i, key)
@@ -67,9 +69,10 @@ func (f *fitter) fitMembers(value []byte, t *Type) []byte {
 			inner = fields[i].Type
 			if name := keyText(key); !fields[i].accepts(name) {
 				keys[i], changed = appendText(nil, fields[i].Name), true
+				next.similar = fields[i]
 			}
 		}
-		f.path = append(f.path, step{key, i, fields != nil})
+		f.path = append(f.path, next)
 		if converted := f.fit(values[i], inner); converted != nil {
 			values[i], changed = converted, true
 		}
@@ -235,6 +238,9 @@ func (f *fitter) fitScalar(value []byte, t *Type) []byte {
 		f.noteAt("has a value of --missing%s, which %s gets as it is; use *%[2]s, which is nil for missing values", t.Name)
 	} else if t.Kind == Time || isMissing {
 		f.noteAt("has a value%s that cannot be converted: %v", err)
+	}
+	if last := len(f.path) - 1; last >= 0 && f.path[last].similar != nil && !t.reads(value) {
+		f.noteAt("has a value%s that does not fit the field %s, which has the same words; remove that field if you do not need it", f.path[last].similar.Name)
 	}
 	return nil
 }

@@ -72,6 +72,7 @@ func TestJSONHasTheConversionOfTables(t *testing.T) {
 		{"a.jsonl", `{"at":"2/4/2012"}`, "struct{At time.Time}", `{"at":"2/4/2012"}`, "can be 2012-02-04 or 2012-04-02"},
 		{"a.jsonl", `{"at":1706486400000}`, "struct{At time.Time}", `{"at":1706486400000}`, "is not a time"},
 		{"a.jsonl", `{"unit_price":2.5}`, "struct{UnitPrice float64}", `{"UnitPrice":2.5}`, ""},
+		{"a.jsonl", `{"created_at":"soon"}`, "struct{CreatedAt time.Time}", `{"CreatedAt":"soon"}`, "does not fit the field CreatedAt"},
 		{"a.jsonl", `{"_type":"doc","n":1}`, "struct{Type string; N int}", `{"_type":"doc","n":1}`, "give Type the tag"},
 		{"a.jsonl", `{"userId":1,"user_id":2} {"user_id":3,"n":1}`, "struct{UserID, N *int}", `{"userId":1,"user_id":2}` + "\n" + `{"user_id":3,"n":1}`, ""},
 		{"a.jsonl", `{"user_id":3} {"userId":1,"user_id":2}`, "struct{UserID int}", `{"UserID":3}`, `has both "userId" and "user_id"`},

@@ -15,6 +15,7 @@ import (
 // columns, these are the partitions in the path of the file and an index that pandas only describes.
 func (p *parquetFile) chooseColumns(o records.SourceOptions, frame *pandasFrame) {
 	p.chooseWhole(o.Need)
+	p.noteSpread(o.Need)
 	partitions := partitionsOf(o.Path)
 	if p.plan != nil && (p.plan.Whole != "" || p.plan.Shape != records.ObjectShape) {
 		if len(partitions) > 0 {
@@ -53,6 +54,16 @@ func (p *parquetFile) chooseWhole(row records.Need) {
 	if whole := p.fields[len(p.fields)-1]; whole.convert == nil { // a list or map, and not the JSON of irregular records
 		p.fields, p.names = []*field{whole}, []string{whole.name}
 		p.plan = &plan{Shape: records.ValueShape, Nulls: p.plan.Nulls}
+	}
+}
+
+// noteSpread tells the user if a command takes whole rows, and so gets the parts of a list or map twice.
+func (p *parquetFile) noteSpread(row records.Need) {
+	if p.plan == nil || !row.IsCommand() || row.ChoosesColumns(namesOf(p.fields)) {
+		return
+	}
+	for _, name := range p.plan.Spread {
+		p.note("the command gets each part of the column %.40q, and then the whole column; name the columns that it needs, as in {%.40s}", name, name)
 	}
 }
 

@@ -34,6 +34,8 @@ type plan struct {
 	// Whole is the name of a further, last column. It has the records for which the rules above are wrong,
 	// and can have others.
 	Whole string `json:"whole,omitempty"`
+	// Spread names the columns of lists or maps whose parts have columns too, in a table with further columns.
+	Spread []string `json:"spread,omitempty"`
 }
 
 // columnKind is a set of types of a column.
@@ -225,6 +227,9 @@ func (p *parquetPlan) fileColumns(t *records.Table, changes *Changes) (columns [
 		c.printed.report(name, changes)
 		if c.parts != nil {
 			columns = append(columns, c.parts.fields(taken, changes)...)
+			if len(p.columns) > 1 {
+				p.Spread = append(p.Spread, name)
+			}
 		}
 		columns = append(columns, records.SchemaField{Name: name, Schema: c.schema()})
 	}

@@ -169,6 +169,11 @@ func TestPartsBesideInputs(t *testing.T) {
 	if got := storedTypes(t, file); got != want || len(changes.Renamed) != 1 {
 		t.Errorf("%s, %+v", got, changes)
 	}
+	const advice = "as in {result}"
+	whole, chosen := readAt("t.parquet", file, commandWith()), readAt("t.parquet", file, commandWith("result"))
+	if !strings.Contains(whole, advice) || strings.Contains(chosen, advice) {
+		t.Errorf("a command that takes whole rows gets\n%s\nand one that names a column\n%s", whole, chosen)
+	}
 }
 
 // Maps with too many different keys are still written.
