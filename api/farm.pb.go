@@ -4781,8 +4781,10 @@ func (x *CheckCode) GetFoldCall() string {
 }
 
 type Findings struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Findings      []*Finding             `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"` // a refusal is the last one
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Findings []*Finding             `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"` // a refusal is the last one
+	// The type of the inputs, as package farm/internal/tables/records encodes it. It is empty if the node does not know it.
+	InputType     []byte `protobuf:"bytes,2,opt,name=input_type,json=inputType,proto3" json:"input_type,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4820,6 +4822,13 @@ func (*Findings) Descriptor() ([]byte, []int) {
 func (x *Findings) GetFindings() []*Finding {
 	if x != nil {
 		return x.Findings
+	}
+	return nil
+}
+
+func (x *Findings) GetInputType() []byte {
+	if x != nil {
+		return x.InputType
 	}
 	return nil
 }
@@ -16662,9 +16671,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06engine\x18\x02 \x01(\tR\x06engine\x12\x12\n" +
 	"\x04call\x18\x03 \x01(\tR\x04call\x12\x1b\n" +
-	"\tfold_call\x18\x04 \x01(\tR\bfoldCall\"8\n" +
+	"\tfold_call\x18\x04 \x01(\tR\bfoldCall\"W\n" +
 	"\bFindings\x12,\n" +
-	"\bfindings\x18\x01 \x03(\v2\x10.farm.v1.FindingR\bfindings\"\x96\x01\n" +
+	"\bfindings\x18\x01 \x03(\v2\x10.farm.v1.FindingR\bfindings\x12\x1d\n" +
+	"\n" +
+	"input_type\x18\x02 \x01(\fR\tinputType\"\x96\x01\n" +
 	"\aFinding\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x1a\n" +

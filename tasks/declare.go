@@ -21,6 +21,8 @@ type Handler[In, Out any] struct {
 	name    string
 	options Task
 	hasAny  bool // In contains an empty interface
+
+	inspectsResults bool // JSON can lose a part of an Out
 }
 
 // Declare returns the declaration of a handler. Its name follows the rules of [Handle]. The options apply to each task
@@ -41,7 +43,9 @@ func Declare[In, Out any](name string, options Task) Handler[In, Out] {
 	if shape.loss != nil {
 		panic(fmt.Sprintf("tasks: the input of handler %q: %v", name, shape.loss))
 	}
-	return Handler[In, Out]{name: name, options: options, hasAny: shape.hasAny}
+	var result jsonShape
+	result.inspect(reflect.TypeFor[Out](), true)
+	return Handler[In, Out]{name: name, options: options, hasAny: shape.hasAny, inspectsResults: result.loss != nil || result.hasAny}
 }
 
 // Name returns the name of the handler, for example for Filter.Handler and Map.Handler.
@@ -70,8 +74,15 @@ func (h Handler[In, Out]) With(options Task) Handler[In, Out] {
 
 // Handle registers fn as the handler, like the function [Handle]. But an attempt fails if its input has a field that
 // In lacks, so that fn never gets only a part of an input.
+//
+// The task also fails, without a retry, if JSON would lose the value of an exported field of its result, such as a struct
+// with only unexported fields. If JSON drops an unexported field that is not zero, the task's log gets a warning.
 func (h Handler[In, Out]) Handle(m *Mux, fn func(ctx context.Context, in In) (Out, error), options ...HandlerOption) {
-	m.add(newHandler(h.name, fn, true), options)
+	handler := newHandler(h.name, fn, true)
+	if h.inspectsResults {
+		handler.checkResult = checkResult
+	}
+	m.add(handler, options)
 }
 
 // Task returns a task that calls the handler, for [Attempt.Submit], [Schedule].Task or [Client.SubmitMany]. If the input
@@ -129,7 +140,8 @@ func (h Handler[In, Out]) Result(ctx context.Context, c *Client, id string) (out
 }
 
 // Decode returns the result of a task, such as one from [Attempt.After]. If the task failed or was cancelled, the error is
-// a *TaskError. If it has not ended, or does not call this handler, the error is ErrConflict.
+// a *TaskError. If it has not ended, or does not call this handler, the error is ErrConflict. If an interface in Out would
+// get a rounded integer, the error is ErrInvalid.
 func (h Handler[In, Out]) Decode(task *Info) (out Out, err error) {
 	switch {
 	case task.Handler != h.name:
@@ -140,5 +152,8 @@ func (h Handler[In, Out]) Decode(task *Info) (out Out, err error) {
 		return out, task.Err()
 	}
 	err = task.Decode(&out)
+	if err == nil && h.inspectsResults {
+		err = checkIntegers(task.Value, &out)
+	}
 	return out, err
 }

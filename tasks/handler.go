@@ -38,6 +38,7 @@ type handler struct {
 	maxSilence time.Duration // longest silence, from StuckAfter; 0 for no limit
 
 	lastFailure func(ctx context.Context, input json.RawMessage, err error) // function from OnLastFailure, or nil
+	checkResult func(ctx context.Context, result any) error                 // of a declared handler, or nil
 }
 
 // NewMux returns an empty Mux.
@@ -87,7 +88,8 @@ func Handle[In, Out any](m *Mux, name string, fn func(ctx context.Context, in In
 
 // newHandler returns a handler that calls fn with the decoded input. strict is as for decodeInput.
 func newHandler[In, Out any](name string, fn func(context.Context, In) (Out, error), strict bool) *handler {
-	return &handler{name: name, resultType: typeName[Out](), call: func(ctx context.Context, input json.RawMessage) (json.RawMessage, error) {
+	h := &handler{name: name, resultType: typeName[Out]()}
+	h.call = func(ctx context.Context, input json.RawMessage) (json.RawMessage, error) {
 		var in In
 		if err := decodeInput(input, &in, strict); err != nil {
 			return nil, err
@@ -100,11 +102,15 @@ func newHandler[In, Out any](name string, fn func(context.Context, In) (Out, err
 		if err == nil && plainjson.MayLack(b) {
 			b, err = value.MarshalResult(out, value.DefaultMaxJSON)
 		}
+		if err == nil && h.checkResult != nil {
+			err = h.checkResult(ctx, out)
+		}
 		if err != nil {
 			return nil, DoNotRetry(fmt.Errorf("the result cannot be encoded as JSON: %w", err))
 		}
 		return b, nil
-	}}
+	}
+	return h
 }
 
 // HandleRaw registers a handler that reads and writes JSON itself. If its result is not valid JSON,

@@ -83,10 +83,15 @@ func checkNumbers[In any](j json.RawMessage) error {
 
 // withNumbers returns the value of a valid JSON text, with the digits of its numbers.
 func withNumbers(j []byte) (v any) {
+	_ = numberDecoder(j).Decode(&v)
+	return v
+}
+
+// numberDecoder returns a decoder that keeps the digits of numbers.
+func numberDecoder(j []byte) *json.Decoder {
 	d := json.NewDecoder(bytes.NewReader(j))
 	d.UseNumber()
-	_ = d.Decode(&v)
-	return v
+	return d
 }
 
 // jsonShape describes what JSON does to the values of a type.
@@ -143,9 +148,13 @@ func (s *jsonShape) inspectFields(t reflect.Type, addressable bool) {
 		case plainjson.Writes(t, i):
 			s.inspect(f.Type, addressable)
 		case f.Tag.Get("json") != "-" && f.Name != "_" && f.Type.Size() > 0:
-			s.loss = fmt.Errorf("JSON drops the unexported field %s of %v; export it, or give it the tag `json:\"-\"`", f.Name, t)
+			s.loss = droppedField(t, f)
 		}
 	}
+}
+
+func droppedField(t reflect.Type, f reflect.StructField) error {
+	return fmt.Errorf("JSON drops the unexported field %s of %v; export it, or give it the tag `json:\"-\"`", f.Name, t)
 }
 
 // claimNames returns an error if two fields of a struct have the same name in JSON, which then drops one or both. It

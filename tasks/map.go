@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/internal/text/plainjson"
+	"farm/internal/work/finding"
 	"farm/tasks/internal/job"
 	"farm/tasks/internal/job/check"
 	"farm/tasks/internal/job/describe"
@@ -167,6 +168,7 @@ type MapRun struct {
 	spec     Map
 	inputs   iter.Seq2[json.RawMessage, error]
 	progress send.Progress
+	findings describe.Findings
 }
 
 // Map prepares a map over inputs. Range over Results to execute it:
@@ -175,6 +177,10 @@ type MapRun struct {
 //	for result, err := range run.Results(ctx) {
 //		…
 //	}
+//
+// The inputs of a function are converted as "farm map" converts JSON: the key unit_price fills the field UnitPrice,
+// and "7" becomes a number for an int. InputFiles and the results get the converted inputs. MapRun.Verify and
+// MapRun.Doubts name what does not reach the function.
 //
 // Map reads inputs as it needs them, so they can be many more than fit into memory. It reads them
 // on its own goroutine, and stops after Results has ended. If reading an input can block for long,
@@ -193,8 +199,15 @@ func (r *MapRun) Progress() (submitted, done int64) { return r.progress.Counts()
 
 // Doubts returns a sentence for each of the first few reasons why a result can be out of date that the map has reused, or has
 // found in the job that it continues. An example is a file name that only the shell can tell, or a continued job
-// that keeps another Strict, FoldAnyOrder or Engine. Call Doubts after the map has ended.
-func (r *MapRun) Doubts() []string { return r.progress.Doubts() }
+// that keeps another Strict, FoldAnyOrder or Engine. It also returns the warnings about the inputs, and after Fold
+// the warning about a fold that can read nothing of its results. Call Doubts after the map has ended.
+func (r *MapRun) Doubts() []string {
+	doubts := r.progress.Doubts()
+	for _, w := range r.findings.Warnings() {
+		doubts = append(doubts, w.Message)
+	}
+	return doubts
+}
 
 // Fold waits until farm has folded every result, and returns the last task of the fold. Its value
 // is the result of the fold, which skips failed inputs. Call Fold after Results has ended without an
@@ -221,7 +234,14 @@ func (r *MapRun) Fold(ctx context.Context) (*Info, error) {
 	if err := r.c.checkFoldAlone(ctx, ended, false); err != nil {
 		return nil, err
 	}
-	return r.c.Wait(ctx, job.LastFold)
+	last, err := r.c.Wait(ctx, job.LastFold)
+	if err != nil {
+		return last, err
+	}
+	if warning := finding.OfFoldTask(last.Stderr); warning != "" {
+		r.findings.Warn(finding.Warning(finding.FoldJSON, r.spec.FoldCall, "%s", warning))
+	}
+	return last, nil
 }
 
 // Results executes the map and yields one result for each input, in the order of the inputs. For an

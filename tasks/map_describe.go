@@ -16,7 +16,7 @@ import (
 func (r *MapRun) describe() *describe.Map {
 	s := &r.spec
 	m := &describe.Map{
-		ID: r.ID, Inputs: r.inputs, Kind: s.kind(), Spec: s.jobSpec(), Task: r.submission, BeginFold: r.beginFold,
+		ID: r.ID, Inputs: r.inputs, Findings: &r.findings, Kind: s.kind(), Spec: s.jobSpec(), Task: r.submission, BeginFold: r.beginFold,
 		Program: s.Program.cargo(), Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Args: s.Args, Here: s.Here, Reuse: s.Reuse,
 		Shared: s.Shared, Files: s.Files, Grants: s.Grants, InputFiles: s.InputFiles, InputDir: s.InputDir,
 		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.StopAfter, Speculate: s.Speculate,

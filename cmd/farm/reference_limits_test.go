@@ -220,6 +220,7 @@ var limitTables = []struct {
 		{"lists, searches and large values that a node prepares at the same time; further ones wait", "replica/internal/service.MaxLongReads", "number"},
 		{"checks of the code of jobs that a leader makes at the same time; further ones wait", "replica/internal/service.MaxCodeChecks", "number"},
 		{"time of such a check, after which the job starts without it", "replica/internal/service.MaxCodeCheckTime", "time"},
+		{"description of the parameters of a function, above which Go and HTTP leave its inputs unchecked", "internal/tables/records.MaxEncodedType", "bytes"},
 		{"chunks on their way to tokens that may only read; further ones wait", "replica/internal/route.MaxReaderChunkBytes", "bytes"},
 		{"gRPC streams of such tokens at a node", "replica/internal/route.MaxReaderStreams", "number"},
 		{"open calls in those streams; a large call counts once more for each KiB", "replica/internal/route.MaxReaderCalls", "number"},

@@ -531,7 +531,7 @@ components:
         second_attempts: {type: integer, format: int64, description: "number of second attempts that its slow inputs have got (--speculate)"}
         second_attempts_won: {type: integer, format: int64, description: "number of these that have succeeded before the first attempt"}
         extra_seconds: {type: number, description: "time for which inputs have had two attempts, all added up"}
-        warnings: {type: array, items: {allOf: [{$ref: "#/components/schemas/Warning"}]}, description: "doubts about the code or the reused results of the job, which has started nevertheless"}
+        warnings: {type: array, items: {allOf: [{$ref: "#/components/schemas/Warning"}]}, description: "doubts about the code, the inputs or the results of the job, which has started nevertheless"}
     Straggler:
       type: object
       required: [task, worker, position, inputs, seconds, typical_seconds]
@@ -682,5 +682,5 @@ components:
       type: object
       required: [code, message]
       properties:
-        code: {type: string, description: "fold-json, concrete-error, hidden-result, omitted-field, package-variables, no-speculation, unchecked or unfollowed"}
+        code: {type: string, description: "fold-json, concrete-error, hidden-result, omitted-field, package-variables, input-json, unfit-input, no-speculation, unchecked or unfollowed"}
         message: {type: string, description: "text for people"}

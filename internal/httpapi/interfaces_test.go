@@ -52,6 +52,7 @@ type generatedJob struct {
 	mistake      *strings.Replacer
 	numbers      []int // different from each other, and positive
 	last         any   // a further input, or nil
+	records      []any // if not nil, the inputs that stand for the numbers
 	chunk        int
 	queue        string
 	flaky        int // F fails for this number until it is retried
@@ -81,6 +82,9 @@ func Add(x %s) int {
 }
 
 func (j generatedJob) inputs() (all []any) {
+	if j.records != nil {
+		return j.records
+	}
 	for _, n := range j.numbers {
 		all = append(all, n)
 	}
@@ -119,6 +123,10 @@ func TestInterfacesAgree(t *testing.T) {
 		})
 	}
 	run("types", seeds.Chosen(), trial.types)
+	run("records", seeds.Chosen(), trial.sameRecords)
+	run("unfit input", seeds.Chosen(), trial.unfitInput)
+	run("unconverted job", seeds.Chosen(), trial.unconvertedJob)
+	run("unread results", seeds.Chosen(), trial.unreadResults)
 	run("source", seeds.Chosen(), trial.badSource)
 	for seed := range seeds.Range(1, 3) {
 		run("last input", seed, trial.badLastInput)

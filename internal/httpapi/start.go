@@ -76,6 +76,7 @@ func startJob(c *call) error {
 	if err != nil {
 		return err
 	}
+	c.warnOfFold(job)
 	return writeJSON(c.w, http.StatusCreated, StartedJob{jobAnswer(job), c.warnings})
 }
 
@@ -104,12 +105,12 @@ func (c *call) receiveJob() (string, error) {
 	if spec.ID, err = c.chooseID(s.ID); err != nil {
 		return "", err
 	}
-	if err := c.verify(spec, inputs); err != nil {
+	run := c.farm.Map(spec, inputs.compacted)
+	if err := c.verify(run, &spec); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeoutCause(finding.AfterCheck(context.WithoutCancel(c.ctx)), MaxStartTime, tasks.ErrDetached)
+	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(c.ctx), MaxStartTime, tasks.ErrDetached)
 	defer cancel()
-	run := c.farm.Map(spec, inputs.compacted)
 	done, err := c.compareWithJob(ctx, run, &spec)
 	if err != nil || done {
 		return run.ID, err
@@ -122,7 +123,7 @@ func (c *call) receiveJob() (string, error) {
 		err = refuse(http.StatusGatewayTimeout, "job %s has not got all inputs within %v: repeat the request with this ID", run.ID, MaxStartTime)
 	}
 	for _, doubt := range run.Doubts() {
-		c.warnings = append(c.warnings, Warning{finding.Unfollowed, doubt})
+		c.warn(finding.Unfollowed, doubt)
 	}
 	return run.ID, err
 }

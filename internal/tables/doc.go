@@ -4,6 +4,7 @@
 //   - datafile opens the files that a user names. Start there.
 //   - records reads and writes the text formats, and converts each record to a Go type.
 //   - tablefile adds Excel workbooks and Parquet files.
+//   - codecs adds zstd, and encodings other than Unicode.
 //   - glob finds the files that match a pattern.
 //   - grid makes records from all combinations of some values.
 package tables

@@ -49,6 +49,9 @@ func (t *tx) callEach(ctx context.Context, u *unit) ([]ns.CallResult, error) {
 	if n > 1 {
 		defer t.inst.eng.Watch(ctx)()
 	}
+	if t.run.Last {
+		t.warnOfUnreadResults(u)
+	}
 	b := &batch{tx: t, unit: u, calls: n, results: make([]ns.CallResult, 0, n), values: len(valueResults(u))}
 	b.findVars()
 	for len(b.results) < n {

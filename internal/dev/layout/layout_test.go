@@ -133,7 +133,7 @@ func engineLinks(pkgs map[string]imports) []string {
 			}
 			seen[pkg] = true
 			for _, imp := range slices.Sorted(maps.Keys(pkgs[pkg].code)) {
-				if strings.HasPrefix(imp, engineModule) || from == "tasks" && fitsAny([]string{"farm/engine/...", "farm/worker/...", "farm/internal/sandbox/..."}, imp) {
+				if strings.HasPrefix(imp, engineModule) || (from == "tasks" && fitsAny(notInTasks, imp)) {
 					out = append(out, fmt.Sprintf("%s links %s: %s", from, imp, strings.Join(way, " → ")))
 				}
 				if own, ok := strings.CutPrefix(imp, module+"/"); ok {

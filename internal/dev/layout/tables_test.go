@@ -36,7 +36,7 @@ var groups = []place{
 	{pkg: "internal/chunk/...", uses: []string{"internal/wire"}},
 	{pkg: "internal/taskopts/...", uses: []string{"api", "internal/resources", "internal/work/feature", "internal/work/label"}},
 	{pkg: "internal/work/checkpoint", uses: []string{"namespace/value"}},
-	{pkg: "internal/work/jobcode", uses: shared("namespace", "engine/cell")},
+	{pkg: "internal/work/jobcode", uses: shared("internal/tables/records", "namespace", "engine/cell")},
 	{pkg: "internal/work/named", uses: []string{"api", "internal/work/...", "internal/sys/..."}},
 	{pkg: "internal/work/subtask", uses: shared("namespace", "engine/cell")},
 	{pkg: "internal/work/kinds/kindtest", tests: shared("embedded", "tasks", "internal/agent/...", "internal/leaderstream")},
@@ -47,6 +47,7 @@ var groups = []place{
 	{pkg: "internal/agent/...", uses: shared("internal/agent/...", "internal/leaderstream")},
 	{pkg: "internal/frontend/assist", uses: shared("internal/frontend/console", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
 	{pkg: "internal/frontend/...", uses: shared("internal/frontend/console", "tasks")},
+	{pkg: "internal/tables/records", uses: []string{"internal/text/...", "internal/work/jsonfit"}, tests: []string{"internal/tables/codecs", "namespace/value"}}, // package tasks links it
 	{pkg: "internal/tables/...", uses: []string{"internal/tables/...", "internal/frontend/console", "internal/frontend/usage", "tasks", "internal/text/...", "internal/sys/atomicfile", "internal/work/jsonfit"}},
 	{pkg: "internal/remote/...", uses: []string{"internal/remote/...", "internal/frontend/usage", "internal/credential", "internal/net/hosts", "tasks"}, tests: []string{"internal/net/slowlink", "internal/work/names", "tasks/taskstest"}},
 	{pkg: "internal/httpapi", uses: shared("internal/frontend/...", "tasks"), tests: []string{"internal/jupyter/protocol", "localfarm"}},
@@ -75,12 +76,12 @@ var places = []place{
 	{pkg: "engine/internal/gosrc"},
 	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo", "engine/typeinfo/packages"}},
 	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/wire/changes", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/sys/watchdog"}, tests: []string{"namespace", "namespace/live", "internal/sys/gcpace"}},
-	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/wire/changes", "internal/taskopts", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/work/argv", "internal/text/plainjson", "internal/text/directjson", "internal/program/userpackage", "internal/work/checkpoint", "internal/work/subtask", "internal/sys/watchdog"}},
+	{pkg: "namespace/...", uses: []string{"namespace/...", "engine/...", "internal/wire", "internal/wire/changes", "internal/taskopts", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/work/argv", "internal/text/plainjson", "internal/text/directjson", "internal/program/userpackage", "internal/work/checkpoint", "internal/work/finding", "internal/tables/records", "internal/work/subtask", "internal/sys/watchdog"}},
 	{pkg: "worker/internal/comparison", tests: []string{"localfarm"}},
 	{pkg: "worker/internal/...", uses: workerPart("worker/internal/...", "internal/program/protocol", "namespace"), tests: []string{"embedded", "tasks", "worker", "internal/program/gobuild"}},
 	{pkg: "worker", uses: workerPart("worker/internal/...", "namespace/...", "engine/cell")},
 	{pkg: "tasks/taskstest", uses: shared("tasks", "tasks/internal/timeskip", "replica/apiconv", "replica/leases", "replica/taskindex", "replica/validate", "scheduler", "internal/leaderstream"), tests: []string{"tasks/...", "replica"}},
-	{pkg: "tasks/...", uses: shared("tasks/...", "namespace/value", "internal/agent/...", "internal/leaderstream", "internal/leaderstream/relay", "internal/program/gobuild")},
+	{pkg: "tasks/...", uses: shared("tasks/...", "internal/tables/records", "namespace/value", "internal/agent/...", "internal/leaderstream", "internal/leaderstream/relay", "internal/program/gobuild")},
 	{pkg: "localfarm", uses: shared("tasks", "scheduler", "internal/sandbox")},
 	{pkg: "bench", uses: shared("localfarm", "tasks")},
 	{pkg: "bench/internal/budget", tests: shared("replica", "worker", "tasks", "fsm", "scheduler")},
@@ -167,7 +168,11 @@ var pure = []string{
 }
 
 // engineFree lists packages that are part of client programs. They must not depend on an
-// engine, not even indirectly. Package tasks must not depend on any code for cells, or on the sandbox.
+// engine, not even indirectly.
 var engineFree = []string{"tasks", "api", "namespace", "engine/cell", "namespace/value", "engine/typeinfo", "scheduler", "fsm"}
+
+// notInTasks lists what package tasks must not link: the code for cells, the sandbox, and the large libraries for data files.
+var notInTasks = []string{"farm/engine/...", "farm/worker/...", "farm/internal/sandbox/...",
+	"github.com/parquet-go/...", "github.com/klauspost/...", "golang.org/x/text/encoding/htmlindex"}
 
 const engineModule = "github.com/traefik/yaegi"

@@ -9,6 +9,7 @@ import (
 
 	"farm/internal/frontend/console"
 	"farm/internal/sys/atomicfile"
+	"farm/internal/tables/codecs"
 	"farm/internal/tables/records"
 	"farm/internal/tables/tablefile"
 )
@@ -29,7 +30,7 @@ func CreateOutput(path string, content records.Output) (*Output, error) {
 		return nil, err
 	}
 	o := &Output{File: file, content: content, buffered: bufio.NewWriter(file)}
-	if o.compressor, err = content.Compress(o.buffered); err != nil {
+	if o.compressor, err = codecs.Compress(o.buffered, content.Compression); err != nil {
 		o.Discard()
 		return nil, err
 	}
@@ -42,7 +43,7 @@ func (o *Output) Write(b []byte) (n int, err error) {
 		return o.buffered.Write(b)
 	}
 	if o.compressor == nil {
-		if o.compressor, err = o.content.Compress(o.buffered); err != nil {
+		if o.compressor, err = codecs.Compress(o.buffered, o.content.Compression); err != nil {
 			return 0, err
 		}
 	}

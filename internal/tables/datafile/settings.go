@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"farm/internal/frontend/usage"
+	"farm/internal/tables/codecs"
 	"farm/internal/tables/records"
 )
 
@@ -30,11 +31,12 @@ type Settings struct {
 func (o *Reader) Configure(verb string, settings Settings) error {
 	o.Format, o.Encoding, o.NoQuotes = records.Format(settings.Format), settings.Encoding, settings.NoQuotes
 	o.Sheet, o.KeepSpaces, o.Sources = settings.Sheet, settings.KeepSpaces, dataSources
+	o.Codecs = codecs.All{}
 	o.Missing, o.Preview, o.Strict = settings.Missing, settings.Preview, settings.Strict
 	if o.Format != records.Auto && !strings.Contains(" "+strings.Join(records.Formats(), " ")+" ", " "+string(o.Format)+" ") {
 		return usage.Errorf("%s: --format %q is not one of %s", verb, o.Format, strings.Join(records.Formats(), ", "))
 	}
-	if err := records.CheckEncoding(o.Encoding); err != nil {
+	if err := codecs.CheckEncoding(o.Encoding); err != nil {
 		return usage.Errorf("%s: %v", verb, err)
 	}
 	if s := settings.Separator; s != "" {

@@ -12,9 +12,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/charmap"
-	"golang.org/x/text/encoding/htmlindex"
 )
 
 // openText decodes a file. The second result names the encoding, unless it is UTF-8.
@@ -23,12 +21,12 @@ func (r *Reader) openText(raw *bufio.Reader, o *ReaderOptions) (*textBuffer, str
 		return nil, "", err
 	}
 	marked := begins(raw, utf8Mark, littleMark, bigMark)
-	decoded, name, err := decode(raw, o.Encoding)
+	decoded, name, err := decode(raw, o.Encoding, o.Codecs)
 	if err != nil {
 		return nil, "", err
 	}
 	if wanted := strings.ToLower(o.Encoding); marked && wanted != "" && !strings.HasPrefix(wanted, "utf") {
-		r.note("begins with the byte-order mark of %s, so --encoding %s does not apply to it", cmp.Or(name, "UTF-8"), o.Encoding)
+		r.note("begins with the byte-order mark of %s, so --encoding %s does not apply to it", cmp.Or(name, "UTF-8"), o.Encoding, o.Codecs)
 	}
 	t := newTextBuffer(&macLineReader{r: bufio.NewReaderSize(&steadyReader{r: decoded}, sampleBytes)}, o.MaxRecord)
 	t.plain = !marked && name == ""
@@ -46,7 +44,7 @@ const (
 // unchanged, except that a byte-order mark is removed.
 func FromUTF16(in io.Reader) io.Reader {
 	r := bufio.NewReader(in)
-	if text, _, err := decode(r, ""); err == nil {
+	if text, _, err := decode(r, "", nil); err == nil {
 		if decoded, ok := text.(*utf16Reader); ok {
 			return decoded
 		}
@@ -56,7 +54,7 @@ func FromUTF16(in io.Reader) io.Reader {
 
 // decode returns the text of r as valid UTF-8 without a byte-order mark. name is the
 // encoding, or empty to detect UTF-8 and UTF-16.
-func decode(r *bufio.Reader, name string) (io.Reader, string, error) {
+func decode(r *bufio.Reader, name string, codecs Codecs) (io.Reader, string, error) {
 	head, _ := r.Peek(2) // a short file has fewer
 	head = bytes.Clone(head)
 	mark := func(n int) { _, _ = r.Discard(n) } // the bytes are in the buffer
@@ -78,11 +76,14 @@ func decode(r *bufio.Reader, name string) (io.Reader, string, error) {
 	case name == "":
 		return &utf8Reader{r: r, line: 1}, "", nil
 	}
-	e, err := encodingNamed(name)
+	if codecs == nil {
+		return nil, "", errNoCodecs
+	}
+	decoded, canonical, err := codecs.Decode(r, name)
 	if err != nil {
 		return nil, "", err
 	}
-	switch canonical, _ := htmlindex.Name(e); canonical {
+	switch canonical {
 	case "utf-8":
 		return &utf8Reader{r: r, line: 1}, "", nil
 	case "utf-16le":
@@ -90,25 +91,8 @@ func decode(r *bufio.Reader, name string) (io.Reader, string, error) {
 	case "utf-16be":
 		return &utf16Reader{r: r, big: true, line: 1}, big, nil
 	default:
-		return &utf8Reader{r: bufio.NewReaderSize(&steadyReader{r: e.NewDecoder().Reader(r)}, firstBuffer), line: 1, from: canonical}, canonical, nil
+		return &utf8Reader{r: bufio.NewReaderSize(&steadyReader{r: decoded}, firstBuffer), line: 1, from: canonical}, canonical, nil
 	}
-}
-
-func encodingNamed(name string) (encoding.Encoding, error) {
-	e, err := htmlindex.Get(name)
-	if err != nil {
-		return nil, fmt.Errorf("--encoding %q is not known; examples are utf-8, utf-16le, windows-1252, iso-8859-15, gbk, shift_jis", name)
-	}
-	return e, nil
-}
-
-// CheckEncoding returns an error if no encoding has this name.
-func CheckEncoding(name string) error {
-	if name == "" {
-		return nil
-	}
-	_, err := encodingNamed(name)
-	return err
 }
 
 // utf8Reader returns valid UTF-8 and fails at the first invalid byte.

@@ -134,6 +134,10 @@ type fitter struct {
 	asStored bool // as in ReaderOptions
 	conv     converter
 
+	strict, areInputs bool   // as in ReaderOptions
+	hasPositions      bool   // Record.Line is the position of an input, from 0
+	failure           string // the note about the first record that its function cannot read
+
 	held    []Record  // records that the scanner has returned before their turn
 	spare   [1]Record // the room of held, unless the fitter looks ahead
 	heldErr error     // the error that follows them
@@ -158,6 +162,7 @@ type fitter struct {
 func newFitter(values scanner, r *Reader, o *ReaderOptions) *fitter {
 	f := &fitter{
 		scanner: values, r: r, whole: cmp.Or(o.JSONType, o.Type), max: o.MaxRecord, asStored: o.AsStored, conv: newConverter(o),
+		strict: o.Strict, areInputs: o.AreInputs,
 		known: map[*Field]*knownKeys{}, similar: map[similarKey]keyUse{}, assigned: map[*Field]assignment{},
 		styles: map[string]style{}, searched: map[string]bool{}, noted: map[string]bool{}, lacked: map[*Field]bool{},
 	}
@@ -213,6 +218,22 @@ func (f *fitter) next() (Record, error) {
 	return rec, nil
 }
 
+// position returns the words for the position of the current record.
+func (f *fitter) position() string {
+	if f.hasPositions {
+		return fmt.Sprint("input ", f.record.Line)
+	}
+	return fmt.Sprint("line ", f.record.Line)
+}
+
+// subject returns the words for the current record.
+func (f *fitter) subject() string {
+	if f.hasPositions {
+		return f.position()
+	}
+	return "the record on " + f.position()
+}
+
 // convert returns the current record with its conversions.
 func (f *fitter) convert(record []byte, t *Type) []byte {
 	if f.asStored {
@@ -236,19 +257,19 @@ func (f *fitter) noteKeys(rec Record, typ *Type) {
 			if advice == "" && list != "" {
 				advice = fmt.Sprintf("; if the records are the list under %s, give farm only this list", quote(list))
 			}
-			f.r.note("no key of the record on line %d fits a field of %s, so all fields stay empty; the keys are %s%s", rec.Line, t.Name, quote(strings.Join(keys, ", ")), advice)
+			f.r.note("no key of %s fits a field of %s, so all fields stay empty; the keys are %s%s", f.subject(), t.Name, quote(strings.Join(keys, ", ")), advice)
 		}
 	} else if !f.begun {
-		f.noteFirstKeys(rec.JSON, rec.Line, typ)
+		f.noteFirstKeys(rec.JSON, typ)
 	}
 	f.begun = true
 }
 
 // noteFirstKeys reports an object, or the first one in a list, with a key that misses the field for which it is probably meant.
-func (f *fitter) noteFirstKeys(value []byte, line int, t *Type) {
+func (f *fitter) noteFirstKeys(value []byte, t *Type) {
 	if t.Kind == List && value[0] == '[' {
 		if first, _ := cutValue(value[1 : len(value)-1]); len(first) > 0 {
-			f.noteFirstKeys(first, line, t.Elem)
+			f.noteFirstKeys(first, t.Elem)
 		}
 	}
 	if t.Kind != Struct || t.Tuple || value[0] != '{' {
@@ -256,7 +277,7 @@ func (f *fitter) noteFirstKeys(value []byte, line int, t *Type) {
 	}
 	keys, _ := keysOf(value)
 	if advice := t.keyAdvice(keys); advice != "" {
-		f.r.note("the record on line %d has a key that fits no field of %s%s", line, t.Name, advice)
+		f.r.note("%s has a key that fits no field of %s%s", f.subject(), t.Name, advice)
 	}
 }
 

@@ -52,7 +52,7 @@ func (f *fitter) skipFitting(b []byte, at int, t *Type) int {
 		return f.skipMembers(b, at, t)
 	default:
 		end := skipValue(b, at)
-		if !t.reads(b[at:end]) || (t.Kind == Integer && f.lacksUnit(b[at:end], t)) {
+		if !t.reads(b[at:end]) || t.overflows(b[at:end]) || (t.Kind == Integer && f.lacksUnit(b[at:end], t)) {
 			return unsure
 		}
 		return end
@@ -78,7 +78,7 @@ func (f *fitter) skipMembers(b []byte, at int, t *Type) int {
 		}
 		at = skipSeparators(b, at)
 	}
-	if t.resizes(i) {
+	if t.resizes(i) || !t.takesMembers(isObject, i) {
 		return unsure
 	}
 	return at + 1
@@ -108,6 +108,8 @@ func (f *fitter) skipStruct(b []byte, at int, t *Type) int {
 		var inner *Type
 		if key.field != nil {
 			inner, hasField = key.field.Type, true
+		} else if f.strict {
+			return unsure
 		}
 		at = f.skipFitting(b, skipSeparators(b, at+len(key.quoted)), inner)
 		if at == unsure {

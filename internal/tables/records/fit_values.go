@@ -40,8 +40,13 @@ func (f *fitter) fit(value []byte, t *Type) []byte {
 	case value[0] == '{', value[0] == '[':
 		return f.fitMembers(value, t)
 	case t.Kind.scalar():
-		return f.fitScalar(value, t)
+		converted := f.fitScalar(value, t)
+		if converted == nil && (!t.reads(value) || t.overflows(value)) {
+			f.noteUnreadable(value, t)
+		}
+		return converted
 	}
+	f.noteUnreadable(value, t)
 	return nil
 }
 
@@ -53,6 +58,9 @@ func (f *fitter) fitMembers(value []byte, t *Type) []byte {
 	}
 	if value[0] == '[' && t.resizes(len(values)) {
 		f.noteAt("has a list%s of another length than %s, which "+resizeRemark, t.Name)
+	}
+	if !t.takesMembers(value[0] == '{', len(values)) {
+		f.noteUnreadable(value, t)
 	}
 	var fields []*Field
 	if t.Kind == Struct && !t.Tuple && value[0] == '{' {
@@ -71,6 +79,8 @@ func (f *fitter) fitMembers(value []byte, t *Type) []byte {
 				keys[i], changed = appendText(nil, fields[i].Name), true
 				next.similar = fields[i]
 			}
+		case f.strict && t.field(keyText(key)) == nil:
+			f.noteFailure("has the key %s%s, for which %s has no field", key, t)
 		}
 		f.path = append(f.path, next)
 		if converted := f.fit(values[i], inner); converted != nil {
@@ -204,8 +214,8 @@ func (f *fitter) takesSimilar(t *Type, name string, keys []string) bool {
 	}
 	f.similar[key] = keyDistinct
 	if use == keyFills {
-		f.r.note("the record on line %d has both %s and %s, but in earlier records farm has read %[3]s as the field %s; if they differ, give %[3]s a field of its own",
-			f.record.Line, quote(keys[own]), quote(name), key.field.Name)
+		f.r.note("%s has both %s and %s, but in earlier records farm has read %[3]s as the field %s; if they differ, give %[3]s a field of its own",
+			f.subject(), quote(keys[own]), quote(name), key.field.Name)
 	}
 	return false
 }
@@ -328,10 +338,10 @@ func (f *fitter) noteOnce(key, remark string) {
 	}
 	f.noted[key] = true
 	if len(f.noted) > maxFitNotes {
-		f.r.note("further fields get null, no value or values that cannot be converted, from line %d on", f.record.Line)
+		f.r.note("further fields get null, no value or values that cannot be converted, from %s on", f.position())
 		return
 	}
-	f.r.note("the record on line %d %s", f.record.Line, remark)
+	f.r.note("%s %s", f.subject(), remark)
 }
 
 // where returns the words for the current part of the record, after a space. They are empty for the whole record.

@@ -2,14 +2,10 @@ package records
 
 import (
 	"bytes"
-	"compress/gzip"
 	"fmt"
-	"io"
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/klauspost/compress/zstd"
 )
 
 // Output is what the name of a file says about its content.
@@ -72,15 +68,4 @@ func (o Output) IsTable() bool {
 func (o Output) HasCompression(data []byte) bool {
 	return o.Compression == "gzip" && bytes.HasPrefix(data, []byte("\x1f\x8b\x08")) ||
 		o.Compression == "zstd" && bytes.HasPrefix(data, []byte("\x28\xb5\x2f\xfd"))
-}
-
-// Compress returns a writer for the compression of the file, or nil if it has none.
-func (o Output) Compress(to io.Writer) (io.WriteCloser, error) {
-	switch o.Compression {
-	case "gzip":
-		return gzip.NewWriter(to), nil
-	case "zstd":
-		return zstd.NewWriter(to, zstd.WithEncoderConcurrency(1))
-	}
-	return nil, nil
 }

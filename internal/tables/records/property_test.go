@@ -21,6 +21,7 @@ import (
 	"pgregory.net/rapid"
 
 	_ "farm/internal/dev/seeds"
+	"farm/internal/tables/codecs"
 )
 
 // outcome is everything that a user sees of a file.
@@ -34,6 +35,7 @@ func readAll(in io.Reader, name string, o ReaderOptions) (out outcome) {
 	if o.MaxRecord == 0 {
 		o.MaxRecord = 1 << 20
 	}
+	o.Codecs = codecs.All{}
 	r, err := NewReader(in, name, o)
 	for err == nil {
 		var rec Record

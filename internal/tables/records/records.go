@@ -1,7 +1,7 @@
 // Package records reads common data files: JSON Lines, JSON arrays, formatted JSON, CSV,
 // TSV and plain text. It supports several encodings and compressions. A Reader returns one
 // JSON value for each record and holds only one record in memory. A TableWriter writes JSON
-// values as CSV.
+// values as CSV. Inputs converts records that come from no file in the way in which a Reader converts JSON.
 //
 // An option beats the extension of a file, and the extension beats a guess. A guess that joins
 // or drops rows or columns leaves a note. If a file is ambiguous, the error contains the file,
@@ -75,10 +75,20 @@ type ReaderOptions struct {
 	Survey    *Survey               // nil unless the type is inferred from these files
 	Sheet     string                // the sheet of a workbook
 	Sources   map[Format]OpenSource // readers of the formats that are not text
+	Codecs    Codecs                // needed for zstd and for Encoding
+	AreInputs bool                  // the records are the inputs of a job, so a note names the first one that will fail
 
 	// Arguments is nil unless the work is a command. It returns those columns of a table that the command needs.
 	Arguments func(columns []string) []string
 }
+
+// Codecs reads the compression and the encodings whose libraries this package does not link. Package codecs implements it.
+type Codecs interface {
+	Unzstd(io.Reader) (io.Reader, error)
+	Decode(r io.Reader, encoding string) (text io.Reader, canonical string, err error)
+}
+
+var errNoCodecs = errors.New("needs ReaderOptions.Codecs")
 
 // Command is a command line with placeholders.
 type Command interface {
@@ -195,7 +205,7 @@ func NewReader(in io.Reader, name string, o ReaderOptions) (*Reader, error) {
 // open decompresses a file, and reads it as text or through a Source.
 func (r *Reader) open(in io.Reader, o *ReaderOptions) (scanner, error) {
 	file := regularFile(in)
-	raw, packed, err := decompress(in)
+	raw, packed, err := decompress(in, o.Codecs)
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,8 @@ import (
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/simplifiedchinese"
 	"golang.org/x/text/encoding/unicode"
+
+	"farm/internal/tables/codecs"
 )
 
 // typeOf returns the description of a type in Go syntax.
@@ -47,6 +49,7 @@ func read(name, text string, o ReaderOptions) (string, *Reader, error) {
 	if o.MaxRecord == 0 {
 		o.MaxRecord = 1 << 20
 	}
+	o.Codecs = codecs.All{}
 	r, err := NewReader(strings.NewReader(text), name, o)
 	if err != nil {
 		return "", r, err

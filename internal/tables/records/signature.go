@@ -7,12 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-
-	"github.com/klauspost/compress/zstd"
 )
-
-// maxZstdWindow limits the memory that a compressed file can ask for.
-const maxZstdWindow = 128 << 20
 
 // begins reports whether r begins with one of the signatures, in which ? stands for any byte.
 // It waits for a byte only if all earlier ones match, because a pipe may have delivered only
@@ -37,7 +32,7 @@ func isZstd(r *bufio.Reader) bool {
 }
 
 // decompress returns the content of a file, and the name of its compression if it has one.
-func decompress(in io.Reader) (*bufio.Reader, string, error) {
+func decompress(in io.Reader, codecs Codecs) (*bufio.Reader, string, error) {
 	r := bufio.NewReaderSize(&steadyReader{r: in}, firstBuffer)
 	var unpacked io.Reader
 	var name string
@@ -46,9 +41,11 @@ func decompress(in io.Reader) (*bufio.Reader, string, error) {
 	case begins(r, "\x1f\x8b"):
 		name = "gzip"
 		unpacked, err = gzip.NewReader(r)
+	case isZstd(r) && codecs == nil:
+		return nil, "", errNoCodecs
 	case isZstd(r):
 		name = "zstd"
-		unpacked, err = zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow), zstd.WithDecoderLowmem(true))
+		unpacked, err = codecs.Unzstd(r)
 	case begins(r, "BZh?1AY&SY", "BZh?\x17\x72\x45\x38\x50\x90"): // a block, or the end of an empty file
 		name, unpacked = "bzip2", bzip2.NewReader(r)
 	default:

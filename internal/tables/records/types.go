@@ -47,6 +47,7 @@ type Type struct {
 	renames bool // the type or a part of it has a Field with a Tag
 
 	deeper func() *Type // describes a type of the kind Other that is nested too deep to be described at once
+	goType types.Type   // the type that deeper describes
 }
 
 // anyType takes a cell as it is.
@@ -129,6 +130,7 @@ func describe(t types.Type, depth int) *Type {
 	})
 	out := &Type{Kind: Other, Name: name}
 	if _, basic := t.Underlying().(*types.Basic); depth > maxTypeDepth && !basic {
+		out.goType = t
 		out.deeper = sync.OnceValue(func() *Type { return TypeOf(t) })
 		return out
 	}

@@ -13,6 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"farm/internal/tables/codecs"
 	"farm/internal/tables/records"
 )
 
@@ -54,6 +55,7 @@ func mustWrite(t rapid.TB, f records.Format, lines string) []byte {
 // read returns the records of a file as JSON Lines, and the notes of the reader.
 func read(f records.Format, file []byte, o records.ReaderOptions) (lines, notes string, err error) {
 	o.MaxRecord, o.Sources = testMaxRecord, map[records.Format]records.OpenSource{records.XLSX: OpenXLSX, records.Parquet: OpenParquet}
+	o.Codecs = codecs.All{}
 	r, err := records.NewReader(bytes.NewReader(file), "t."+string(f), o)
 	if err != nil {
 		return "", "", err

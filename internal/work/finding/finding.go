@@ -30,7 +30,9 @@ const (
 	OmittedField     = "omitted-field"     // their JSON lacks an exported field
 	PackageVariables = "package-variables" // the function changes package variables
 	NoSpeculation    = "no-speculation"    // the job asks for second attempts, and gets none
-	Unchecked        = "unchecked"         // the farm could not check the code
+	InputJSON        = "input-json"        // a part of an input does not reach the function, or a field stays zero
+	UnfitInput       = "unfit-input"       // the function cannot read an input, which will therefore fail
+	Unchecked        = "unchecked"         // the farm could not check the code or the inputs
 	Unfollowed       = "unfollowed"        // a reused result can depend on a file that farm does not compare, or a continued job keeps a setting
 )
 
@@ -56,10 +58,24 @@ func NotChecked(why string) *api.Findings {
 	return &api.Findings{Findings: []*api.Finding{Warning(Unchecked, "", "farm has not checked the code of the job, because %s", why)}}
 }
 
+// FoldWarning begins the line that a task of a fold prints to its standard error if it can read nothing of its results.
+// Only the task can tell that for handlers and commands, whose results have no known type.
+const FoldWarning = "warning: the fold can read nothing of its latest results: "
+
+// OfFoldTask returns that line from the standard error of such a task, or "". It precedes all that the calls print.
+func OfFoldTask(stderr string) string {
+	for line := range strings.Lines(stderr) {
+		if strings.HasPrefix(line, FoldWarning) {
+			return strings.TrimSpace(line)
+		}
+	}
+	return ""
+}
+
 type checkedKey struct{}
 
-// AfterCheck returns a context for a caller that has checked the code of its maps with package jobcode. These maps
-// then do not ask the farm.
+// AfterCheck returns a context for a caller that has checked the code of its maps with package jobcode, and has fitted
+// their inputs with package records. These maps then repeat neither.
 func AfterCheck(ctx context.Context) context.Context {
 	return context.WithValue(ctx, checkedKey{}, true)
 }

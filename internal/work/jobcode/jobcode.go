@@ -11,6 +11,7 @@ import (
 
 	"farm/api"
 	"farm/engine/cell"
+	"farm/internal/tables/records"
 	"farm/internal/work/finding"
 	"farm/internal/work/jsonfit"
 	"farm/namespace"
@@ -28,14 +29,17 @@ type Report struct {
 // Findings returns the report as the answer of a node. A fold that gets only a part of each result is a warning there, because a
 // program can share a type between several folds on purpose.
 func (r Report) Findings() *api.Findings {
-	last := r.Refusal
+	answer := &api.Findings{Findings: slices.Clone(r.Warnings)}
 	switch {
-	case last == nil:
-		return &api.Findings{Findings: r.Warnings}
 	case r.partial:
-		last = finding.Warning(finding.FoldJSON, last.Function, "%s", last.Message)
+		answer.Findings = append(answer.Findings, finding.Warning(finding.FoldJSON, r.Refusal.Function, "%s", r.Refusal.Message))
+	case r.Refusal != nil:
+		answer.Findings = append(answer.Findings, r.Refusal)
 	}
-	return &api.Findings{Findings: append(slices.Clone(r.Warnings), last)}
+	if r.Signature != nil {
+		answer.InputType = records.Parameters(r.Signature).Encode()
+	}
+	return answer
 }
 
 // Check checks the cell of a job. It reads no namespace, so it leaves out what depends on the ones that the cell imports.

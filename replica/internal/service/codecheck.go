@@ -24,7 +24,7 @@ const (
 	// MaxCodeCheckTime is the time after which a job starts without its check.
 	MaxCodeCheckTime = 30 * time.Second
 	// maxKnownCodes is the number of results of checks that a node remembers. Each has at most maxKnownBytes.
-	maxKnownCodes, maxKnownBytes = 256, 4 << 10
+	maxKnownCodes, maxKnownBytes = 256, 32 << 10
 )
 
 // CodeChecker checks the code of a job in another process. Its error is errs.ErrStopping while the node does not serve.

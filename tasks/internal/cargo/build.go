@@ -5,15 +5,17 @@ import (
 	"io"
 	"iter"
 	"slices"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/program/gobuild"
+	"farm/internal/tables/records"
 )
 
 // Built returns the program with the executables that a package has given.
 func Built(ctx context.Context, source *gobuild.Package, built []gobuild.Executable) (*Program, error) {
-	return loadedSource{source}.program(ctx, built)
+	return loadedSource{source, new(sync.Map)}.program(ctx, built)
 }
 
 // program returns the program with these executables.
@@ -40,7 +42,23 @@ func (f fileContent) WriteTo(w io.Writer) (int64, error) {
 }
 
 // loadedSource is the programSource of a folder.
-type loadedSource struct{ *gobuild.Package }
+type loadedSource struct {
+	*gobuild.Package
+	inputTypes *sync.Map // by function; each call of Signature parses packages again
+}
+
+func (s loadedSource) inputType(ctx context.Context, function string) *records.Type {
+	if known, ok := s.inputTypes.Load(function); ok {
+		return known.(*records.Type)
+	}
+	sig, err := s.Signature(ctx, function)
+	if err != nil { // CheckCall or the tasks report a function that cannot be called
+		return nil
+	}
+	t := records.Parameters(sig)
+	s.inputTypes.Store(function, t)
+	return t
+}
 
 func (s loadedSource) parameters(function string) (names []string) {
 	if fn := s.Function(function); fn != nil {

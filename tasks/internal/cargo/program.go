@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"farm/api"
+	"farm/internal/tables/records"
 	"farm/tasks/internal/conn"
 )
 
@@ -23,6 +24,7 @@ type programSource interface {
 	FoldSource(ctx context.Context, name string) (string, error)
 	CheckFoldFits(ctx context.Context, call, fold string) (warning string, err error)
 	parameters(function string) []string
+	inputType(ctx context.Context, function string) *records.Type
 	// asReleased yields the programs that the releases of farm would build from the source of p.
 	asReleased(ctx context.Context, p *Program) iter.Seq[*Program]
 }
@@ -83,6 +85,14 @@ func (p *Program) Parameters(function string) (names []string) {
 		return nil
 	}
 	return names
+}
+
+// InputType returns the type of a function's inputs, or nil if it is not known.
+func (p *Program) InputType(ctx context.Context, function string) *records.Type {
+	if p.source == nil {
+		return nil
+	}
+	return p.source.inputType(ctx, function)
 }
 
 // FoldSource returns the cell that declares a function of the program with all that it needs. The function must

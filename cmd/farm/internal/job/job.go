@@ -19,6 +19,7 @@ import (
 	"farm/internal/remote"
 	"farm/internal/taskopts"
 	"farm/internal/text"
+	"farm/internal/work/finding"
 	"farm/tasks"
 )
 
@@ -312,6 +313,9 @@ func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id s
 	fold, err := conn.Map(tasks.Map{ID: j.ID}, nil).Fold(ctx)
 	if err != nil {
 		return err
+	}
+	if warning := finding.OfFoldTask(fold.Stderr); warning != "" {
+		a.io.Message("%s", warning)
 	}
 	return a.showFold(fold, false)
 }

@@ -19,26 +19,15 @@ func (r *RefusalError) Error() string { return r.Finding.Message }
 
 // checkCode lets the farm check the cell of the map, because a client links no compiler. It returns the warnings.
 func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
-	s := m.Spec
-	if s.Source == "" || finding.IsChecked(ctx) {
+	if m.Spec.Source == "" || finding.IsChecked(ctx) {
 		return nil, nil
 	}
-	switch has, err := m.farm.Conn.Has(ctx, feature.CodeCheck); {
-	case err != nil:
-		return nil, err
-	case !has:
-		return finding.NotChecked(feature.CodeCheck.Refusal().Error()).Findings, nil
-	}
-	q := &api.CheckCode{Source: s.Source, Engine: s.Engine, FoldCall: s.FoldCall}
-	if m.Kind.Has(kinds.Code) {
-		q.Call = s.Call
-	}
-	r, err := m.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_CheckCode{CheckCode: q}}, true)
+	answer, err := m.askAboutCode(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("check the code: %w", err)
+		return nil, err
 	}
 	var warnings []*api.Finding
-	for _, f := range r.GetFindings().GetFindings() {
+	for _, f := range answer.GetFindings() {
 		switch {
 		case !f.Refuses:
 			warnings = append(warnings, f)
@@ -47,6 +36,30 @@ func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
 		}
 	}
 	return warnings, nil
+}
+
+// askAboutCode returns the answer of the farm about the cell of the map.
+func (m *Plan) askAboutCode(ctx context.Context) (*api.Findings, error) {
+	if known := m.Findings.Code.Load(); known != nil {
+		return known, nil
+	}
+	switch has, err := m.farm.Conn.Has(ctx, feature.CodeCheck); {
+	case err != nil:
+		return nil, err
+	case !has:
+		return finding.NotChecked(feature.CodeCheck.Refusal().Error()), nil
+	}
+	s := m.Spec
+	q := &api.CheckCode{Source: s.Source, Engine: s.Engine, FoldCall: s.FoldCall}
+	if m.Kind.Has(kinds.Code) {
+		q.Call = s.Call
+	}
+	r, err := m.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_CheckCode{CheckCode: q}}, true)
+	if err != nil {
+		return nil, fmt.Errorf("check the code: %w", err)
+	}
+	m.Findings.Code.Store(r.GetFindings())
+	return r.GetFindings(), nil
 }
 
 // foldNamespaceStaysEmpty reports whether the namespace of the fold certainly has no declarations, and no task that could add one.

@@ -13,7 +13,6 @@ import (
 	"farm/internal/text"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
-	"farm/tasks/internal/job/describe"
 )
 
 // Limits of a map with input files.
@@ -42,7 +41,7 @@ func (f *InputFiles) All(yield func(json.RawMessage, error) bool) {
 
 // listFiles reads all inputs, and checks their files without reading them.
 func (m *Plan) listFiles(ctx context.Context) (*InputFiles, error) {
-	inputs, stop := describe.NewFeed(ctx, m.Inputs)
+	inputs, stop := m.ReadInputs(ctx)
 	defer stop()
 	f, seen, size := &InputFiles{}, map[chunk.Hash]bool{}, 0
 	for {

@@ -3,8 +3,10 @@ package check
 import (
 	"context"
 	"encoding/json"
+	"slices"
 
 	"farm/api"
+	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
 	"farm/internal/work/shell"
 	"farm/tasks/internal/conn"
@@ -25,17 +27,25 @@ func WithInputs(ctx context.Context, farm record.Farm, described *describe.Map) 
 	if err != nil {
 		return nil, err
 	}
+	if err := m.prepareFit(ctx); err != nil {
+		return nil, err
+	}
+	isTold := slices.ContainsFunc(warnings, func(w *api.Finding) bool { return w.Code == finding.Unchecked })
+	if m.Spec.Call != "" && m.inputType == nil && !isTold {
+		warnings = append(warnings, finding.Warning(finding.Unchecked, m.Spec.Call,
+			"farm has neither converted nor checked the inputs, because it does not know the parameters of %s", m.Spec.Call))
+	}
 	if len(m.Command) > 0 {
 		if m.Template, err = shell.Template(m.Command, m.Shell, m.Bash); err != nil {
 			return nil, conn.Invalid(err)
 		}
 	}
-	inputs, stop := describe.NewFeed(ctx, m.Inputs)
+	inputs, stop := m.ReadInputs(ctx)
 	defer stop()
 	for position := uint64(0); ; position++ {
 		input, err := inputs.Next(ctx, nil)
 		if err == nil && input == nil {
-			return warnings, nil
+			return append(warnings, m.Findings.Warnings()...), nil
 		}
 		if err == nil {
 			err = m.checkInput(position, input)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/tables/records"
 	"farm/internal/work/argv"
 	"farm/internal/work/feature"
 	"farm/internal/work/here"
@@ -28,6 +29,9 @@ import (
 type Plan struct {
 	*describe.Map
 	farm record.Farm
+
+	inputType *records.Type // nil unless the map fits its inputs
+	exists    bool          // the job exists; only asked if there is an inputType
 
 	FarmHasRules bool              // the farm stops jobs and begins folds; it is only asked for maps that need that
 	Source       string            // cell of the job, or of its fold
@@ -56,10 +60,13 @@ func Map(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan,
 	return m, m.choosePlain(ctx)
 }
 
-// Description is like Map for a map that is only compared with its job. So it asks neither about the code nor for room.
+// Description is like Map for a map that is only compared with its job. So it neither refuses the code nor asks for room.
 func Description(ctx context.Context, farm record.Farm, described *describe.Map) (*Plan, error) {
 	m := &Plan{Map: described, farm: farm, Source: described.Spec.Source}
 	if err := m.checkOptions(ctx); err != nil {
+		return nil, err
+	}
+	if err := m.prepareFit(ctx); err != nil {
 		return nil, err
 	}
 	if !m.Kind.Has(kinds.Bundles) {

@@ -52,8 +52,8 @@ func (f *Feed) read(ctx context.Context, inputs iter.Seq2[json.RawMessage, error
 	defer close(f.filled)
 	n := 0
 	for j, err := range inputs {
-		if err == nil && !plainjson.Valid(j) {
-			err = fmt.Errorf("%w: input %d is not JSON", conn.ErrInvalid, n)
+		if err == nil {
+			err = CheckJSON(n, j)
 		}
 		n++
 		if full := f.add(mapInput{j, err}); full {
@@ -66,6 +66,14 @@ func (f *Feed) read(ctx context.Context, inputs iter.Seq2[json.RawMessage, error
 			return
 		}
 	}
+}
+
+// CheckJSON returns ErrInvalid unless an input is valid JSON.
+func CheckJSON(position int, input json.RawMessage) error {
+	if !plainjson.Valid(input) {
+		return fmt.Errorf("%w: input %d is not JSON", conn.ErrInvalid, position)
+	}
+	return nil
 }
 
 func (f *Feed) add(in mapInput) (full bool) {

@@ -20,11 +20,13 @@ const (
 
 // Map is all that the later stages know about the wishes of the user. The fields without a comment are those of tasks.Map.
 //
-// Invariants: making a Map reads no input and no file, and sends no request. So it can contradict itself. No stage changes it.
+// Invariants: making a Map reads no input and no file, and sends no request. So it can contradict itself. No stage changes it,
+// except for its Findings.
 type Map struct {
-	ID     string
-	Inputs iter.Seq2[json.RawMessage, error]
-	Kind   *kinds.Kind
+	ID       string
+	Inputs   iter.Seq2[json.RawMessage, error]
+	Kind     *kinds.Kind
+	Findings *Findings // shared by all descriptions of one tasks.MapRun
 
 	// Spec and Task have all that the farm needs to know. An option that only the farm reads is in them, and nowhere else.
 	Spec *api.JobSpec                     // without the parts that stage check finds out

@@ -70,7 +70,7 @@ func (b *batcher) readInputs(ctx context.Context) (_ *describe.Feed, stop func()
 	if b.plan.Listed != nil {
 		return describe.NewFeed(ctx, b.plan.Listed.All)
 	}
-	return describe.NewFeed(ctx, b.plan.Inputs)
+	return b.plan.ReadInputs(ctx)
 }
 
 // sendAll passes all inputs to an outlet: first in the batches that the job already has, and then in new ones.

@@ -1,13 +1,10 @@
 package send
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 
 	"farm/api"
@@ -194,23 +191,8 @@ func (b *batcher) takeInputsOf(ctx context.Context, inputs *describe.Feed, t *ap
 	switch {
 	case len(b.batch) < len(t.GetInputs()):
 		return b.differentInputs("it has more than %d", b.first+uint64(len(b.batch)))
-	case len(b.batch) == 0 || !slices.EqualFunc(b.batch, t.GetInputs(), sameInput):
+	case len(b.batch) == 0 || !slices.EqualFunc(b.batch, t.GetInputs(), record.SameInput):
 		return b.differentInputs("from input %d on", b.first)
 	}
 	return nil
-}
-
-// sameInput reports whether two inputs are the same JSON value. Like the nodes, it ignores spaces
-// and the order of an object's members.
-func sameInput(a json.RawMessage, b []byte) bool {
-	decode := func(j []byte, v *any) bool {
-		d := json.NewDecoder(bytes.NewReader(j))
-		d.UseNumber()
-		return d.Decode(v) == nil
-	}
-	if bytes.Equal(a, b) {
-		return true
-	}
-	var x, y any
-	return decode(a, &x) && decode(b, &y) && reflect.DeepEqual(x, y)
 }

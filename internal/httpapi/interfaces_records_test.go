@@ -1,0 +1,126 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"farm/internal/work/finding"
+	"farm/tasks"
+)
+
+// withRecords returns a job whose function takes a struct. Its records spell their keys and numbers as other programs do.
+func (x trial) withRecords() generatedJob {
+	j := x.generate()
+	j.mistake = strings.NewReplacer("func F(n int) int {", "type Line struct{ ID, UnitPrice int }\nfunc F(l Line) int {\nn := l.UnitPrice")
+	forms := []string{`{"id":1,"unit_price":%d}`, `{"id":"2","Unit Price":"%d"}`, `{"ID":3,"unitPrice":%d.0}`, `{"ID":4,"UnitPrice":%d}`}
+	j.records = []any{json.RawMessage(fmt.Sprintf(`{"unit_price":%d}`, j.numbers[0]))}
+	for _, n := range j.numbers[1:] {
+		j.records = append(j.records, json.RawMessage(fmt.Sprintf(forms[x.random.IntN(len(forms))], n)))
+	}
+	return j
+}
+
+// The same records give the same total and the same warning everywhere, and each way continues the job of another one.
+func (x trial) sameRecords() {
+	const warning = `has no key "ID"`
+	j := x.withRecords()
+	for i, w := range ways {
+		j = x.named(j)
+		e := w.run(x, j)
+		x.wantTotal(j, e)
+		if strings.Count(e.said, warning) != 1 {
+			x.t.Errorf("%s says %q", w.name, e.said)
+		}
+		x.wantTotal(j, ways[(i+1)%len(ways)].run(x, j))
+	}
+
+	j = x.named(j)
+	unverified := x.libraryRun(j)
+	must(unverified.Submit(x.t.Context()))(x.t)
+	must(unverified.Fold(x.t.Context()))(x.t)
+	x.wantVariable(j)
+	if doubts := unverified.Doubts(); len(doubts) != 1 || !strings.Contains(doubts[0], "input 0 "+warning) {
+		x.t.Errorf("without Verify, the doubts are %q", doubts)
+	}
+
+	j = x.named(j)
+	file := filepath.Join(x.t.TempDir(), "lines.json")
+	check(x.t, os.WriteFile(file, must(json.Marshal(j.records))(x.t), 0o600))
+	if e := x.notebook.run(x.t, "%ns "+j.id, j.source(), "var inputs []Line", "%load inputs "+file); !e.succeeded {
+		x.t.Fatal(e.said)
+	}
+	x.wantTotal(j, x.mapInNotebook(j))
+}
+
+// Each way names an input that will fail before anything runs. HTTP refuses it, unless the request expects failures.
+func (x trial) unfitInput() {
+	const warning = "which does not fit int"
+	j := x.named(x.generate())
+	j.numbers, j.last = []int{1, 2}, "x"
+	if found := must(x.libraryRun(j).Verify(x.t.Context()))(x.t); len(found) != 1 || found[0].Code != finding.UnfitInput {
+		x.t.Errorf("Verify finds %v", found)
+	}
+	if _, said, _ := x.mapCommand(j, "--preview"); !strings.Contains(said, `line 3 has "x", `+warning) {
+		x.t.Errorf("the command says %q", said)
+	}
+	job := fmt.Sprintf(`"id":%q,"call":"F","inputs":[1,2,"x"]`, j.id)
+	x.send("POST jobs", cell(j.source(), job), http.StatusBadRequest, "input 2", warning)
+	x.send("GET jobs/"+j.id, "", http.StatusNotFound)
+	x.send("POST jobs?wait=2m", cell(j.source(), job, `"max_failures":-1`), http.StatusCreated, finding.UnfitInput)
+	x.send("POST jobs", cell(j.source(), job), http.StatusCreated, finding.UnfitInput)
+}
+
+// A job continues as it has begun if its first client has not converted the inputs.
+func (x trial) unconvertedJob() {
+	j := x.named(x.withRecords())
+	j.numbers, j.chunk = []int{5, 0}, 1
+	j.flaky, j.records = -1, []any{json.RawMessage(`{"ID":1,"UnitPrice":5}`), json.RawMessage(`{"ID":2,"unit_price":6}`)}
+	must(x.libraryRun(j).Submit(finding.AfterCheck(x.t.Context())))(x.t)
+	for _, w := range ways {
+		e := w.run(x, j)
+		x.wantTotal(j, e)
+		if !strings.Contains(e.said, "continues with") {
+			x.t.Errorf("%s says %q", w.name, e.said)
+		}
+	}
+}
+
+// Only the values tell that a fold can read nothing of the results of a handler, a command or a function that returns a map.
+func (x trial) unreadResults() {
+	const source = `type Sum struct{ Total int }
+var total int
+func F(key string) map[string]int { return map[string]int{key: 7} }
+func Add(s Sum) int { total += s.Total; return total }`
+	mux := tasks.NewMux()
+	tasks.Handle(mux, "count", func(_ context.Context, key string) (map[string]int, error) { return map[string]int{key: 7}, nil })
+	var worker sync.WaitGroup
+	worker.Go(func() { _ = x.farm.Serve(x.t.Context(), mux, tasks.WorkerOptions{}) })
+	x.t.Cleanup(worker.Wait)
+
+	for _, kind := range []string{`"call":"F"`, `"handler":"count"`, `"command":["printf","{\"%s\":7}","{}"]`} {
+		for key, warns := range map[string]bool{"count": true, "total": false} {
+			id := x.named(generatedJob{}).id
+			job := fmt.Sprintf(`"id":%q,"fold_namespace":%[1]q,"fold_call":"Add","inputs":[%q]`, id, key)
+			answer := x.send("POST jobs?wait=2m", cell(source, kind, job), http.StatusCreated, `"state":"succeeded"`)
+			if strings.Contains(answer, finding.FoldWarning) != warns {
+				x.t.Errorf("%s with the key %s: %s", kind, key, answer)
+			}
+		}
+	}
+
+	j := x.named(x.generate())
+	j.mistake, j.records = strings.NewReplacer(j.source(), source), []any{"count"}
+	_, waited, _ := x.mapCommand(j)
+	_, later, _ := x.command("job", "wait", j.id)
+	for _, said := range []string{waited, later} {
+		if strings.Count(said, `none of the keys "count" fits a field of Sum`) != 1 {
+			x.t.Errorf("the command says %q", said)
+		}
+	}
+}

@@ -1,0 +1,62 @@
+package records
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// The functions in this file find the inputs that will fail because their function cannot read them. The HTTP API refuses
+// such a job, so they report only what is certain.
+
+// takesMembers reports whether the type may read an object or a list with a number of members.
+func (t *Type) takesMembers(isObject bool, count int) bool {
+	switch {
+	case t.Tuple:
+		return !isObject && count == len(t.Fields)
+	case isObject:
+		return t.Kind == Struct || t.Kind == Map
+	}
+	return t.Kind == List || t.Kind == Map // a map can be a list of pairs
+}
+
+// overflows reports whether the type is an integer that cannot hold a whole JSON number.
+func (t *Type) overflows(number []byte) bool {
+	const bitsPerDigit = 4 // rounded up
+	if t.Kind != Integer || t.Bits == 0 {
+		return false
+	}
+	if number[0] != '-' && len(number)*bitsPerDigit <= t.Bits {
+		return false
+	}
+	var err error
+	if t.Unsigned {
+		_, err = strconv.ParseUint(string(number), 10, t.Bits)
+	} else {
+		_, err = strconv.ParseInt(string(number), 10, t.Bits)
+	}
+	return err != nil && string(number) != "-0"
+}
+
+// noteUnreadable reports the current part of the record, which has neither the form of its type nor a conversion.
+func (f *fitter) noteUnreadable(value []byte, t *Type) {
+	isImported := strings.Contains(t.Name, ".")
+	mayHaveOwnForm := isImported && (t.Kind == Struct || t.Kind == String)
+	if !mayHaveOwnForm {
+		f.noteFailure("has %s%s, which does not fit %s", value, t)
+	}
+}
+
+// noteFailure reports the first input that will fail. The format gets the JSON, its place and the name of the type.
+func (f *fitter) noteFailure(format string, value []byte, t *Type) {
+	const shown = 60
+	if !f.areInputs || f.failure != "" {
+		return
+	}
+	text := string(compactLines(value))
+	if len(text) > shown {
+		text = text[:shown] + "…"
+	}
+	f.failure = f.subject() + " " + fmt.Sprintf(format, strings.ToValidUTF8(text, ""), f.where(), t.Name)
+	f.r.note("%s", f.failure)
+}

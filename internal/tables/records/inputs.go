@@ -1,0 +1,55 @@
+package records
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"strings"
+)
+
+// Inputs converts and checks the inputs of a job that come from a program or a request. It uses the code with which
+// a Reader converts a JSON file, so both give the same records and the same notes.
+type Inputs struct{ fitter *fitter }
+
+// NewInputs returns the converter for the inputs that next returns. Each must be valid JSON, and an error follows
+// the last one. With strict, a key without a field is a failure.
+func NewInputs(next func() (json.RawMessage, error), t *Type, strict bool) Inputs {
+	o := &ReaderOptions{Type: t, Strict: strict, AreInputs: true, MaxRecord: math.MaxInt} // the job limits the size
+	f := newFitter(&inputScanner{read: next}, &Reader{}, o)
+	f.hasPositions = true
+	return Inputs{f}
+}
+
+// Next returns the next input with and without its conversions, or the error of the source.
+func (in Inputs) Next() (fitted, original json.RawMessage, err error) {
+	rec, err := in.fitter.next()
+	return rec.JSON, in.fitter.record.JSON, err
+}
+
+// Notes returns the remarks about the inputs so far. The list only grows.
+func (in Inputs) Notes() []string { return in.fitter.r.notes }
+
+// Failure returns the note about the first input that its function cannot read, or "".
+func (in Inputs) Failure() string { return in.fitter.failure }
+
+type inputScanner struct {
+	read  func() (json.RawMessage, error)
+	count int
+}
+
+func (s *inputScanner) next() (Record, error) {
+	input, err := s.read()
+	s.count++
+	return Record{JSON: trimBlank(input), Line: s.count - 1}, err
+}
+
+// Unread describes an object in a valid JSON value of which no key fits its struct. It returns "" if there is none. Like the
+// note about inputs, it looks at the value itself, and through lists and arguments.
+func (t *Type) Unread(value []byte) string {
+	object, of := t.unfit(trimBlank(value))
+	if object == nil || len(of.Fields)+len(of.Private) == 0 {
+		return ""
+	}
+	keys, _ := keysOf(object)
+	return fmt.Sprintf("none of the keys %s fits a field of %s%s", quote(strings.Join(keys, ", ")), of.Name, of.keyAdvice(keys))
+}

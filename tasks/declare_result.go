@@ -1,0 +1,125 @@
+package tasks
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"farm/internal/text/plainjson"
+	"farm/namespace/value"
+)
+
+// The result of a declared handler has the rules of its input (input.go). They apply to each value and not to the
+// type, because a result can be right although its type has a private part, such as a cache.
+
+// checkResult returns an error if JSON loses the value of an exported field, and logs any other loss. The result must have
+// JSON, so that it has no cycle.
+func checkResult(ctx context.Context, result any) error {
+	var loss resultLoss
+	loss.inspect(reflect.ValueOf(result))
+	if a := FromContext(ctx); a != nil && loss.exported == nil && loss.private != nil {
+		a.Log("warning: the result is incomplete: %v", loss.private)
+	}
+	return loss.exported
+}
+
+// resultLoss has the first losses of a value.
+type resultLoss struct {
+	exported error // a reader of the result misses this part
+	private  error // the type may hide this part on purpose
+}
+
+func (l *resultLoss) inspect(v reflect.Value) {
+	if l.exported != nil || !v.IsValid() || !hasParts(v.Type()) || v.IsZero() {
+		return
+	}
+	if v.Kind() != reflect.Interface && encodesItself(v.Type(), true) {
+		if setsNamedField(reflect.Indirect(v)) {
+			l.exported = checkInheritedEncoding(v.Type())
+		}
+		return
+	}
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		l.inspect(v.Elem())
+	case reflect.Struct:
+		l.inspectStruct(v)
+	default:
+		if hasParts(v.Type().Elem()) {
+			for _, element := range v.Seq2() {
+				l.inspect(element)
+			}
+		}
+	}
+}
+
+func (l *resultLoss) inspectStruct(v reflect.Value) {
+	if emptied := checkNotEmptied(v); emptied != nil && v.CanInterface() {
+		addressable := reflect.New(v.Type())
+		addressable.Elem().Set(v)
+		// In a result, an error and a few other structs have a form of their own.
+		if j, _ := value.MarshalResult(addressable.Interface(), value.DefaultMaxJSON); string(j) == "{}" {
+			l.exported = emptied
+		}
+		return
+	}
+	l.inspectFields(v)
+}
+
+// inspectFields includes the fields of embedded structs.
+func (l *resultLoss) inspectFields(v reflect.Value) {
+	t := v.Type()
+	for i := range t.NumField() {
+		f, field := t.Field(i), v.Field(i)
+		switch {
+		case field.IsZero(), f.Tag.Get("json") == "-":
+		case !plainjson.Writes(t, i):
+			if l.private == nil {
+				l.private = droppedField(t, f)
+			}
+		case f.Anonymous && withoutPointer(f.Type).Kind() == reflect.Struct:
+			if clash := claimNames(t, map[string]string{}, "", nil); clash != nil {
+				l.private = clash // JSON has not visited the hidden fields, which can have cycles
+				continue
+			}
+			l.inspectFields(reflect.Indirect(field))
+		default:
+			l.inspect(field)
+		}
+	}
+}
+
+func hasParts(t reflect.Type) bool {
+	return slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Struct, reflect.Slice, reflect.Array, reflect.Map}, t.Kind())
+}
+
+// setsNamedField reports whether a value is a struct with data in an exported field that is not embedded.
+func setsNamedField(v reflect.Value) bool {
+	for i := 0; v.Kind() == reflect.Struct && i < v.NumField(); i++ {
+		if !v.Type().Field(i).Anonymous && plainjson.Writes(v.Type(), i) && !v.Field(i).IsZero() {
+			return true
+		}
+	}
+	return false
+}
+
+// checkIntegers returns an error if an interface in a decoded result has rounded an integer of its JSON.
+func checkIntegers[Out any](j json.RawMessage, decoded *Out) error {
+	var exact Out
+	if err := numberDecoder(j).Decode(&exact); err != nil || reflect.DeepEqual(&exact, decoded) {
+		return err
+	}
+	exactJSON, _ := json.Marshal(&exact) // an error leaves nothing to compare
+	decodedJSON, _ := json.Marshal(decoded)
+	sent, arrived := numberDecoder(exactJSON), numberDecoder(decodedJSON)
+	for token, end := sent.Token(); end == nil; token, end = sent.Token() {
+		other, _ := arrived.Token() // both texts have the same structure
+		if n, isNumber := token.(json.Number); isNumber && !strings.ContainsAny(string(n), ".eE") && token != other {
+			return fmt.Errorf("%w: the result has the number %s, but an interface gets each number as a float64; use a concrete type such as int64", ErrInvalid, n)
+		}
+	}
+	return nil
+}

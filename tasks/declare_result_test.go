@@ -1,0 +1,65 @@
+package tasks_test
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/big"
+	"strings"
+	"testing"
+	"time"
+
+	"farm/internal/dev/faketime"
+	"farm/tasks"
+	"farm/tasks/taskstest"
+)
+
+// checkReturned lets a declared handler return a result. Its error or log must contain the wanted text, or be empty like that.
+func checkReturned[Out any](t *testing.T, result Out, wantErr, wantLog string) {
+	t.Helper()
+	faketime.Test(t, func(t *testing.T) {
+		farm, mux := taskstest.New(t), tasks.NewMux()
+		h := tasks.Declare[int, Out]("h", tasks.Task{Retries: 2})
+		h.Handle(mux, func(context.Context, int) (Out, error) { return result, nil })
+		farm.Serve(mux, tasks.WorkerOptions{})
+		info, err := farm.Client().Run(t.Context(), h.Task(0))
+		if info == nil {
+			t.Fatal(err)
+		}
+		_, err = h.Decode(info)
+		if !strings.Contains(fmt.Sprint(err), cmp.Or(wantErr, "<nil>")) || info.Attempt != 1 {
+			t.Errorf("%#v: %v after %d attempts, want %q", result, err, info.Attempt, wantErr)
+		}
+		if log := info.Stdout + info.Stderr; !strings.Contains(log, wantLog) || (log == "") != (wantLog == "") {
+			t.Errorf("%#v: the log is %q, want %q", result, log, wantLog)
+		}
+	})
+}
+
+func TestDeclaredResultArrivesOrSaysWhatIsLost(t *testing.T) {
+	type money struct{ cents int64 }
+	type bill struct {
+		Customer string
+		Total    money
+		Due      time.Time
+		Large    big.Int
+		cache    int
+	}
+	type event struct {
+		time.Time
+		Name string
+	}
+	checkReturned(t, bill{Total: money{990}}, "field cents", "")
+	checkReturned(t, map[string][]*bill{"a": {nil, {Total: money{990}}}}, "field cents", "")
+	checkReturned[any](t, money{990}, "field cents", "")
+	checkReturned(t, event{time.Unix(1e9, 0), "a"}, "field Name", "")
+	checkReturned(t, map[string]any{"id": int64(1<<62 + 1)}, "4611686018427387905", "")
+
+	checkReturned(t, bill{Customer: "ann", cache: 1}, "", "field cache")
+
+	checkReturned(t, &bill{Customer: "ann", Due: time.Unix(1e9, 0), Large: *big.NewInt(7)}, "", "")
+	checkReturned(t, event{Time: time.Unix(1e9, 0)}, "", "")
+	checkReturned(t, map[string]any{"id": 7, "price": json.Number("1.50"), "problem": errors.New("late")}, "", "")
+}

@@ -1,0 +1,31 @@
+package cargo
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+
+	"farm/internal/program/gobuild"
+)
+
+func TestProgramKnowsTheTypeOfItsInputs(t *testing.T) {
+	dir := t.TempDir()
+	const source = "package main\ntype Line struct{ UnitPrice int }\nfunc Price(l Line) int { return l.UnitPrice }\n"
+	if err := os.WriteFile(filepath.Join(dir, "main.go"), []byte(source), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	loaded, err := gobuild.Load(t.Context(), dir, gobuild.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &Program{source: loadedSource{loaded, new(sync.Map)}}
+	typ := p.InputType(t.Context(), "Price")
+	if typ == nil || !slices.Equal(typ.Names(), []string{"UnitPrice"}) {
+		t.Fatalf("the type is %+v", typ)
+	}
+	if p.InputType(t.Context(), "Price") != typ {
+		t.Error("the program has read its source again")
+	}
+}
