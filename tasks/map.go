@@ -198,7 +198,7 @@ func (c *Client) Map(spec Map, inputs iter.Seq2[json.RawMessage, error]) *MapRun
 func (r *MapRun) Progress() (submitted, done int64) { return r.progress.Counts() }
 
 // Doubts returns a sentence for each of the first few reasons why a result can be out of date that the map has reused, or has
-// found in the job that it continues. An example is a file name that only the shell can tell, or a continued job
+// found in the job that it continues. An example is a changed file that the command line does not name, or a continued job
 // that keeps another Strict, FoldAnyOrder or Engine. It also returns the warnings about the inputs, and after Fold
 // the warning about a fold that can read nothing of its results. Call Doubts after the map has ended.
 func (r *MapRun) Doubts() []string {
@@ -277,6 +277,13 @@ func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[Inp
 // earlier ones, so call Check first if the inputs can be read twice, as with Values.
 func (r *MapRun) Check(ctx context.Context) error {
 	return r.explain(job.Compare(ctx, r.c.farm, r.describe()))
+}
+
+// Preview returns a sentence for each input that a new job with Here and Reuse would run, with its command line and the
+// reason. It changes nothing. Afterwards Progress counts all inputs as submitted, and Doubts has the doubts about the
+// others. For any other map the error is ErrInvalid.
+func (r *MapRun) Preview(ctx context.Context) ([]string, error) {
+	return job.Preview(ctx, r.c.farm, r.describe(), &r.progress)
 }
 
 // Submit hands the whole map over to the farm. After a nil error every input is in a durable task,

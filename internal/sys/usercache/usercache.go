@@ -3,6 +3,7 @@ package usercache
 
 import (
 	"cmp"
+	"crypto/rand"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,10 +30,17 @@ func (f Folder) Read(key string) []byte {
 	return data
 }
 
-// Write replaces a file.
+// Write replaces a file. Other processes read either the old or the new content.
 func (f Folder) Write(key string, data []byte) {
 	f.MakeRoom()
-	_ = os.WriteFile(f.Path(key), data, 0o600)
+	path := f.Path(key)
+	if path == "" {
+		return
+	}
+	temporary := path + "." + rand.Text()
+	if os.WriteFile(temporary, data, 0o600) != nil || os.Rename(temporary, path) != nil {
+		_ = os.Remove(temporary)
+	}
 }
 
 // MakeRoom creates the folder, and removes its oldest files until a further one fits.

@@ -8,7 +8,7 @@ import (
 )
 
 // A job that is continued keeps the results that it has. So their files must be as the runs have left them, except for
-// the changes that the job's other runs have made.
+// the changes that the job's other runs have made. A changed output is only named, because users move or compress finished outputs.
 
 // maxUses is the number of paths for which a Finder notes whether several inputs name them.
 const maxUses = 1 << 18
@@ -55,14 +55,16 @@ func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (string, 
 		if left.Unsteady == file.Path && !file.Appended {
 			f.doubt("takes the change of %.200q during task %s for its output", file.Path, t.Id)
 		}
-		mayHaveManyFiles := func() bool { return file.Scope == api.NamedFile_PATTERN || isFolder(file.Path) }
+		isOutput := written && !file.Declared && left.Unsteady != file.Path
 		switch {
 		case same:
+		case !alone && (file.Appended || (written && file.Common)):
+		case isOutput:
+			f.doubtOutput(file.Path, t.Job)
 		case alone:
 			return file.Path, nil
-		case file.Appended, written && file.Common:
-		case written && !file.Declared && mayHaveManyFiles():
-			f.doubtWriter(file.Path, t.Job)
+		case written && !file.Declared && (file.Scope == api.NamedFile_PATTERN || isFolder(file.Path)):
+			f.doubtOutput(file.Path, t.Job)
 		case f.uses[file.Path] == use{shared: true, written: true}:
 			f.doubt("takes the change of %.200q for an output of job %s, in which several inputs name it", file.Path, t.Job)
 		default:
@@ -82,9 +84,25 @@ func (f *Finder) contentChanged(ctx context.Context, file *api.NamedFile) (bool,
 	if err := f.lookOnce(ctx, file.Path, c); err != nil || c.content == file.Content {
 		return false, err
 	}
-	if !f.job.Here || c.declared || c.scope == api.NamedFile_PATTERN || f.journal.changedByOthers(file.Path) {
+	if !f.job.Here || c.declared || c.scope == api.NamedFile_PATTERN {
 		return true, nil
 	}
-	f.doubtWriter(file.Path, f.job.ID)
+	if c.isCompared {
+		return false, nil
+	}
+	last := f.journal.last.Folders[file.Path]
+	switch {
+	case !f.journal.changedByOthers(file.Path) && !f.job.Visit.isTouched(file.Path):
+		f.doubtWriter(file.Path, f.job.ID)
+	case last.End != 0 && last.Content == last.End: // the job has not written there
+		return true, nil
+	default:
+		f.doubtOutput(file.Path, f.job.ID)
+	}
+	c.isCompared = true
 	return false, nil
+}
+
+func (f *Finder) doubtOutput(path, job string) {
+	f.doubt("does not restore the output %.200q, which has changed since job %s has written it", path, job)
 }

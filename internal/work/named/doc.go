@@ -12,4 +12,8 @@
 //
 // The end of a run does not prove enough in two cases. A file can change after the command has read it, which a Watcher
 // notices. And a folder that all inputs name goes on changing until the end of the job, which a journal records.
+//
+// A command also uses files that its line does not name. So a Visit looks through the folder before a job, and again if the
+// job has run something. A ledger in the user's cache keeps the changes, each with the job during which it has happened.
+// A job that reuses results names the changes that are neither followed nor the outputs of its own or later steps.
 package named

@@ -36,6 +36,7 @@ type Job struct {
 	Shared []string // with Here: paths of the files that the user has declared for all inputs
 	// OldFarm means that the farm lacks feature.NamedFiles, and compares only the states at the submissions.
 	OldFarm bool
+	Visit   *Visit // can be nil
 }
 
 // Finder finds the named files of the commands of a job. Only Doubts, ChangedMeanwhile and SharedData are safe for concurrent use.
@@ -57,10 +58,15 @@ type Finder struct {
 type commonName struct {
 	scope    api.NamedFile_Scope
 	declared bool
+	appended bool
 
-	looked  bool   // lookOnce has set the other fields
-	content uint64 // as in api.NamedFile
-	isEmpty bool   // it is a pattern without matches, which the commands may create
+	collectors []string // see Finder.collectors
+	isCompared bool     // contentChanged has accepted its change
+
+	looked    bool   // lookOnce has set the other fields
+	content   uint64 // as in api.NamedFile
+	isEmpty   bool   // it is a pattern without matches, which the commands may create
+	isTooWide bool   // the content lacks its files
 }
 
 // NewFinder returns the Finder for a job.
@@ -68,7 +74,7 @@ func NewFinder(job Job) *Finder {
 	f := &Finder{job: job, host: hostName(), variables: variablesOf(job), programs: programFinder{}, common: map[string]*commonName{}, journal: readJournal(job)}
 	f.uses, f.sights = map[string]use{}, map[string]firstSight{}
 	for _, file := range f.list(shell.ReadWords(job.Line, f.variables), nil).files {
-		f.common[file.Path] = &commonName{scope: file.Scope, declared: file.Declared}
+		f.common[file.Path] = &commonName{scope: file.Scope, declared: file.Declared, appended: file.Appended}
 	}
 	return f
 }
@@ -100,8 +106,11 @@ func (f *Finder) lookOnce(ctx context.Context, path string, c *commonName) (err 
 		matched := view{files: map[string]uint64{}}
 		c.content, err = matched.state(ctx, path, c.scope, maxCommonEntries)
 		c.isEmpty = len(matched.files) == 0
+		if err == nil {
+			f.job.Visit.followFiles(path, matched.files)
+		}
 	case containsCurrentFolder(path):
-		f.doubtFolder(path)
+		c.isTooWide = true
 	default:
 		var explained bool
 		c.content, explained, err = f.journal.begin(ctx, path)
@@ -111,8 +120,10 @@ func (f *Finder) lookOnce(ctx context.Context, path string, c *commonName) (err 
 	}
 	c.looked = true
 	if errors.Is(err, errTooLarge) {
-		f.doubtSize(path)
-		c.content, err = 0, nil
+		c.content, c.isTooWide, err = 0, true, nil
+	}
+	if c.isTooWide {
+		f.doubtFolder(path)
 	}
 	return err
 }
@@ -236,18 +247,27 @@ func (f *Finder) look(ctx context.Context, file *api.NamedFile) (err error) {
 			return err
 		}
 	}
+	isWhole := file.Scope == api.NamedFile_TREE
 	switch {
 	case file.Common && c.scope == file.Scope && !c.isEmpty:
 		file.Scope, file.Content = api.NamedFile_ENTRY, c.content
+		isWhole = isWhole && !c.isTooWide
 	case !file.Declared && file.Scope == api.NamedFile_TREE && containsCurrentFolder(file.Path):
-		file.Scope = api.NamedFile_ENTRY
+		file.Scope, isWhole = api.NamedFile_ENTRY, false
 		f.doubtFolder(file.Path)
 	}
-	file.State, err = view{}.state(ctx, file.Path, file.Scope, limitOf(file))
+	seen := view{files: map[string]uint64{}}
+	file.State, err = seen.state(ctx, file.Path, file.Scope, limitOf(file))
 	if errors.Is(err, errTooLarge) {
-		f.doubtSize(file.Path)
+		f.doubtFolder(file.Path)
 		file.Scope = api.NamedFile_ENTRY
 		file.State, err = view{}.state(ctx, file.Path, file.Scope, 1)
+		return err
+	}
+	if isWhole {
+		f.job.Visit.Follow(file.Path)
+	} else {
+		f.job.Visit.followFiles(file.Path, seen.files)
 	}
 	return err
 }
@@ -293,7 +313,9 @@ func purpose(input []byte, words shell.Words) []byte {
 // doubtWords notes the words whose files the client cannot know.
 func (f *Finder) doubtWords(words shell.Words) {
 	for _, source := range words.Unknown {
-		f.doubt("cannot follow %.200q, whose value only a run can tell", source)
+		if !f.job.Here { // otherwise the Visit finds the changed files
+			f.doubt("cannot follow %.200q, whose value only a run can tell", source)
+		}
 	}
 	for _, w := range words.Known {
 		if isSearched(w) && len(f.programsOf(w, words.SearchPaths)) == 0 {
@@ -302,16 +324,18 @@ func (f *Finder) doubtWords(words shell.Words) {
 	}
 }
 
+// doubtFolder notes a folder or pattern that is too wide to follow, unless the Visit looks there.
 func (f *Finder) doubtFolder(path string) {
-	f.doubt("does not look into the folder %.200q, in which you work", path)
+	if !f.job.Here || !f.job.Visit.covers(path) {
+		f.doubt("does not look into %.200q, which has too many files or contains your folder", path)
+	}
 }
 
+// doubtWriter notes a named folder that has changed during a job, and can hold inputs.
 func (f *Finder) doubtWriter(path, job string) {
-	f.doubt("takes the changes in %.200q during job %s for its outputs; declare an input folder with --file", path, job)
-}
-
-func (f *Finder) doubtSize(path string) {
-	f.doubt("does not look into %.200q, which has too many files", path)
+	if !f.job.Visit.holdsOnlyOutputs(path) {
+		f.doubt("takes the changes in %.200q during job %s for its outputs; declare an input folder with --file", path, job)
+	}
 }
 
 func (f *Finder) doubt(format string, args ...any) {

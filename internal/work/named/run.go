@@ -114,15 +114,19 @@ func (r *Run) End(ctx context.Context) (*api.LeftFiles, error) {
 func (r *Run) hasChangedCommonFile(name *api.NamedFile, before, after sight) bool {
 	isFile := name.Scope == api.NamedFile_ENTRY && len(before.files)+len(after.files) > 0
 	changedEarlier := !r.remote && before.state != name.State
-	return name.Common && isFile && (changedEarlier || after.state != before.state)
+	return name.Common && !name.Appended && isFile && (changedEarlier || after.state != before.state)
 }
 
 // isUnsteady reports whether the effect of a run may depend on what a name was before its change.
 func (r *Run) isUnsteady(name *api.NamedFile, before, after sight) bool {
 	_, wasFile := before.files[shell.Join(r.view.folder, name.Path)]
 	wasDeclaredFile := name.Declared && wasFile
-	if name.Appended || before.tooLarge || wasDeclaredFile {
+	appendsAlone := name.Appended && !name.Common
+	if appendsAlone || before.tooLarge || wasDeclaredFile {
 		return true
+	}
+	if name.Appended { // a look at such a file, as with tail -f, must not add its rows again
+		return false
 	}
 	for file, old := range before.files {
 		state, remains := after.files[file]

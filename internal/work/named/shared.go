@@ -26,6 +26,7 @@ func (f *Finder) noteSights(files []*api.NamedFile) {
 	for _, file := range files {
 		first, known := f.sights[file.Path]
 		switch {
+		case file.Appended && file.Common:
 		case known:
 			first.shared = true
 			f.sights[file.Path] = first

@@ -173,6 +173,12 @@ func (w *walk) addMatches(folder, name string, parts []string) error {
 	case w.isHidden(folder):
 		return nil
 	}
+	isRecursive := parts[0] == "**" && len(parts) > 1 // at the end, it matches whole folders anyway
+	if isRecursive {
+		if err := w.addMatches(folder, name, parts[1:]); err != nil {
+			return err
+		}
+	}
 	entries, _ := os.ReadDir(folder) // the shell ignores such a folder too
 	for _, e := range entries {
 		if !matches(parts[0], e.Name()) || belongsToTool(folder, e) {
@@ -184,7 +190,11 @@ func (w *walk) addMatches(folder, name string, parts []string) error {
 		if w.room < 0 {
 			return errTooLarge
 		}
-		if err := w.addMatches(shell.Join(folder, e.Name()), name+"/"+e.Name(), parts[1:]); err != nil {
+		rest := parts[1:]
+		if isRecursive && e.IsDir() {
+			rest = parts
+		}
+		if err := w.addMatches(shell.Join(folder, e.Name()), name+"/"+e.Name(), rest); err != nil {
 			return err
 		}
 	}

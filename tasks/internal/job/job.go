@@ -65,7 +65,7 @@ func Run(ctx context.Context, farm record.Farm, m *describe.Map, progress *send.
 
 	more, err := delivery.Run(ctx, results, out.Yield)
 	closeStream()
-	job.RecordFolders(ctx)
+	job.LeaveFolder(ctx)
 	job.CompareShared(ctx)
 
 	switch {
@@ -97,6 +97,7 @@ func HandOver(ctx context.Context, farm record.Farm, m *describe.Map, progress *
 	if err != nil {
 		return record.Job{}, job.Abandon(ctx, err)
 	}
+	job.LeaveFolder(ctx)
 	job.DoubtReused(sealed)
 	return sealed, nil
 }
@@ -115,6 +116,15 @@ func Results(ctx context.Context, farm record.Farm, id string, keepInputs bool, 
 	results := read.New(farm, id, read.NewStored(farm, job, keepInputs), out.Read)
 	_, err = delivery.Run(ctx, results, out.Yield)
 	return err
+}
+
+// Preview returns a sentence for each input that a map with Here and Reuse would run. It changes nothing.
+func Preview(ctx context.Context, farm record.Farm, m *describe.Map, progress *send.Progress) ([]string, error) {
+	plan, err := check.Description(ctx, farm, m)
+	if err != nil {
+		return nil, err
+	}
+	return send.NewJob(farm, plan).Preview(ctx, progress)
 }
 
 // Compare returns ErrConflict if a job with the ID of a map exists, and has other work, files or inputs.

@@ -52,14 +52,22 @@ func (j *Job) openJobHere(ctx context.Context) (record.Job, error) {
 	return job, err
 }
 
-// markFolder creates the mark of a new job.
-func (j *Job) markFolder(ctx context.Context, folder string) (*api.Here, error) {
+// ownToken returns the ID of the client's token.
+func (j *Job) ownToken(ctx context.Context) (string, error) {
 	r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{Own: true}}}, false)
 	if err != nil {
-		return nil, fmt.Errorf("status: %w", err)
+		return "", fmt.Errorf("status: %w", err)
 	}
-	owner := here.Owner{Job: j.plan.ID, Token: r.GetStatus().GetSecurity().GetToken().GetId()}
-	h, err := here.Create(folder, owner)
+	return r.GetStatus().GetSecurity().GetToken().GetId(), nil
+}
+
+// markFolder creates the mark of a new job.
+func (j *Job) markFolder(ctx context.Context, folder string) (*api.Here, error) {
+	token, err := j.ownToken(ctx)
+	if err != nil {
+		return nil, err
+	}
+	h, err := here.Create(folder, here.Owner{Job: j.plan.ID, Token: token})
 	if err != nil {
 		return nil, conn.Invalid(err)
 	}

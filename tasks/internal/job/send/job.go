@@ -51,6 +51,11 @@ type Job struct {
 	farmHasTerms  bool              // the work can be reused, and the farm has feature.NamedFiles
 	finder        *named.Finder     // nil unless the work is a command from this machine
 	change        string            // a sentence about a named file that has changed since an input has succeeded
+	visit         *named.Visit      // can be nil
+	earlier       earlierTasks      // those that have written a file which all inputs name
+	replaced      string            // see named.Visit.Replaced
+
+	folderDoubts []string // LeaveFolder sets them
 
 	unfollowed firstNames  // with Map.Supplied: paths that the commands name, and words whose values only a run can tell
 	programs   firstNames  // with Map.Supplied: programs that the commands leave to the search path
@@ -67,12 +72,17 @@ func (j *Job) Open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	j.arrive(ctx)
 	if err := j.open(ctx); err != nil {
 		return err
 	}
 	if err := j.checkNamedFiles(ctx); err != nil { // a conflict must leave a held job as it is
 		return err
 	}
+	if err := j.recall(ctx); err != nil {
+		return err
+	}
+	j.visit.Begin(j.opened.Job)
 	if err := j.attend(ctx); err != nil {
 		return err
 	}

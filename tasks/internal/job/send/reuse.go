@@ -1,6 +1,7 @@
 package send
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/maphash"
@@ -15,6 +16,7 @@ import (
 	"farm/internal/text"
 	"farm/internal/work/argv"
 	"farm/internal/work/feature"
+	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 	"farm/internal/work/named"
 	"farm/tasks/internal/conn"
@@ -66,7 +68,17 @@ func (j *Job) prepareReuse(ctx context.Context) (err error) {
 	if p.Template == nil || p.Supplied != nil { // a server must not look at its own files for a caller
 		return nil
 	}
-	job := named.Job{ID: p.ID, Line: argv.Quote(p.Command), Env: slices.Clone(j.here.GetEnv()), Here: p.Here, Reuse: p.Reuse, OldFarm: !j.farmHasTerms}
+	j.finder = named.NewFinder(j.namedJob())
+	return nil
+}
+
+// namedJob describes the map for package named. The line of a map without a command only tells it from other maps.
+func (j *Job) namedJob() named.Job {
+	p := j.plan
+	job := named.Job{ID: p.ID, Line: cmp.Or(argv.Quote(p.Command), p.Spec.Call), Here: p.Here, Reuse: p.Reuse, OldFarm: !j.farmHasTerms, Visit: j.visit}
+	if p.Here { // a continued job has the same variables
+		job.Env = here.Environment()
+	}
 	if p.Shell || p.Bash {
 		job.Line = strings.Join(p.Command, " ")
 	}
@@ -76,8 +88,7 @@ func (j *Job) prepareReuse(ctx context.Context) (err error) {
 	if p.Here {
 		job.Shared = slices.Sorted(maps.Values(p.Shared))
 	}
-	j.finder = named.NewFinder(job)
-	return nil
+	return job
 }
 
 // describeForReuse adds the named files and the number of the repetition to the submission of the current batch.
@@ -94,6 +105,12 @@ func (b *batcher) describeForReuse(ctx context.Context, msg *api.Submit) error {
 	}
 	if b.farmHasTerms && len(b.batch) == 1 {
 		msg.Work.Repeat = b.repeats.next(msg.Work)
+	}
+	if len(b.earlier) > 0 {
+		b.finder.Restate(msg.Work, b.earlier.find(b.batch[0], msg.Work.Repeat))
+	}
+	if b.replaced != "" {
+		msg.ReuseJob = b.plan.ID // a job never reuses its own results
 	}
 	return nil
 }
@@ -143,7 +160,7 @@ func (b *batcher) addNamedFiles(ctx context.Context, msg *api.Submit) error {
 		return conn.Invalid(err)
 	}
 	var declared []string
-	if p.Here && p.InputFiles != nil {
+	if (p.Here || b.visit != nil) && p.InputFiles != nil {
 		paths, err := p.InputFiles(input)
 		if err != nil {
 			return conn.Invalid(err)
@@ -154,6 +171,10 @@ func (b *batcher) addNamedFiles(ctx context.Context, msg *api.Submit) error {
 			}
 			declared = append(declared, path)
 		}
+	}
+	if !p.Here { // they travel, so the farm compares them
+		b.visit.Follow(declared...)
+		declared = nil
 	}
 	if b.finder.Describe(ctx, msg, line, declared) != nil {
 		return conn.ContextError(ctx)
@@ -226,7 +247,7 @@ func (j *Job) lastTasks(ctx context.Context) iter.Seq2[inputTask, error] {
 		pages := j.farm.Pages(j.plan.ID)
 		for _, r := range j.received {
 			for position := r.First; position < r.First+r.Count; position++ {
-				task, err := j.lastTask(ctx, pages, position)
+				task, err := j.lastTask(ctx, pages, position, j.opened.Retries)
 				if !yield(inputTask{task, position}, err) || err != nil {
 					return
 				}
@@ -235,13 +256,13 @@ func (j *Job) lastTasks(ctx context.Context) iter.Seq2[inputTask, error] {
 	}
 }
 
-func (j *Job) lastTask(ctx context.Context, pages *record.Pages, position uint64) (*api.Task, error) {
+func (j *Job) lastTask(ctx context.Context, pages *record.Pages, position, retries uint64) (*api.Task, error) {
 	task, err := pages.Find(ctx, position)
 	if err != nil {
 		return nil, err
 	}
 	var outcome read.Result
-	err = outcome.Follow(ctx, read.Input{Task: task, Of: 1, Retries: j.opened.Retries}, func(ctx context.Context, id string) (*api.Task, error) {
+	err = outcome.Follow(ctx, read.Input{Task: task, Of: 1, Retries: retries}, func(ctx context.Context, id string) (*api.Task, error) {
 		retry, err := j.farm.TaskWithInputs(ctx, id)
 		if err == nil {
 			task = retry
@@ -254,6 +275,7 @@ func (j *Job) lastTask(ctx context.Context, pages *record.Pages, position uint64
 // doubts returns the reasons why a result that the map has not computed can be out of date.
 func (j *Job) doubts() (sentences []string) {
 	sentences = append(sentences, j.keptSettings...)
+	sentences = append(sentences, j.folderDoubts...)
 	if j.change != "" {
 		sentences = append(sentences, j.change)
 	}
@@ -297,20 +319,5 @@ func (j *Job) DoubtReused(sealed record.Job) {
 	if path := j.finder.SharedData(); path != "" {
 		j.change = fmt.Sprintf("several inputs name %.200q, and a detached job does not notice if one of them changes that file; "+
 			"if inputs depend on each other, run the job without --reuse", path)
-	}
-}
-
-// RecordFolders notes the state of the folders that all inputs name, after the map has stopped reading results.
-func (j *Job) RecordFolders(ctx context.Context) {
-	if j.finder == nil || !j.finder.HasFolders() {
-		return
-	}
-	if ctx.Err() != nil { // the inputs that an interrupted map has finished can be reused too
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
-		defer cancel()
-	}
-	if job, err := j.farm.Job(ctx, j.plan.ID); err == nil && job.Done > 0 { // without the record, the inputs run again
-		j.finder.Finish(ctx, ranAll(job))
 	}
 }

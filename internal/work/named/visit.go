@@ -1,0 +1,249 @@
+package named
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/api"
+)
+
+// ClientFiles are the paths of the files that a client itself uses for a job.
+type ClientFiles struct {
+	Inputs  []string // it reads the inputs from them
+	Results []string // it writes the results to them
+}
+
+type clientFilesKey struct{}
+
+// WithClientFiles returns a context whose jobs take no change of these files for a reason to doubt a result.
+func WithClientFiles(ctx context.Context, files ClientFiles) context.Context {
+	return context.WithValue(ctx, clientFilesKey{}, files)
+}
+
+// Visit is the stay of a job in the current folder. It keeps the ledger of that folder. A nil Visit knows and records nothing.
+type Visit struct {
+	ledger   *ledger
+	record   visitRecord
+	limit    time.Duration   // of a look
+	root     string          // real path of the folder
+	appended []string        // files to which all inputs append; they can lie outside the folder
+	followed map[string]bool // paths whose change makes an input run again; true if the files below count too
+	printed  map[string]bool // as in entry
+	complete bool            // the first look has reached its end
+}
+
+// Arrive looks through the current folder before a job runs. find returns the record of another job, or nil.
+//
+// A job in private folders gets a Visit only if it appends to a file, or if its context has ClientFiles and the folder has
+// a ledger: the job can then be a step between jobs that run here.
+func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit {
+	files, hasFiles := ctx.Value(clientFilesKey{}).(ClientFiles)
+	appended := NewFinder(job).appendedByAll()
+	mayBeStep := hasFiles && exists(ledgerCache().Path(ledgerKey()))
+	if !job.Here && !mayBeStep && len(appended) == 0 {
+		return nil
+	}
+	sum := sha256.New()
+	_, _ = io.WriteString(sum, job.Line) // a hash has no errors
+	v := &Visit{limit: glanceTime, root: realPath("."), followed: map[string]bool{}, printed: map[string]bool{}}
+	if job.Here && (job.Reuse || find(job.ID) != nil) {
+		v.limit = surveyTime
+	}
+	for _, name := range appended {
+		v.appended = append(v.appended, v.key(name))
+	}
+	for _, name := range files.Results {
+		v.printed[v.key(name)] = true
+	}
+	v.Follow(files.Inputs...)
+
+	s := takeSurvey(ctx, v.limit, v.appended)
+	v.ledger, v.complete = readLedger(), s.complete
+	v.catchUp(s, find)
+	v.record = visitRecord{Job: job.ID, Command: commandID(short(sum)), Start: time.Now().UnixNano(), Open: true}
+	if s.complete { // each change that a later look finds is then after the start, whatever the clocks say
+		v.record.Start = v.ledger.Complete
+	}
+	noteStream(s, os.Stdin, v.followed)
+	noteStream(s, os.Stdout, v.printed)
+	noteStream(s, os.Stderr, v.printed)
+	return v
+}
+
+// noteStream adds the path of a redirected stream to a set.
+func noteStream(s *survey, stream *os.File, set map[string]bool) {
+	own, err := stream.Stat()
+	if err != nil {
+		return
+	}
+	for name, info := range s.files {
+		if os.SameFile(own, info) {
+			set[name] = true
+		}
+	}
+}
+
+// catchUp records the changes since the last look. They belong to the user, or to a job that has gone on without a client.
+func (v *Visit) catchUp(s *survey, find func(id string) *api.Job) {
+	l := v.ledger
+	var open []visitRecord
+	ends, lastEnd := map[string]int64{}, int64(0)
+	for i, other := range l.Visits {
+		if !other.Open {
+			continue
+		}
+		job := find(other.Job)
+		isKnown := job.GetCreated() == other.Created
+		l.Visits[i].Open = isKnown && (job.GetFinished() == 0 || !s.complete)
+		if isKnown {
+			open, ends[other.Job] = append(open, other), job.GetFinished()
+			lastEnd = max(lastEnd, job.GetFinished())
+		}
+	}
+	l.update(s, func(at int64) visitRecord {
+		for _, other := range slices.Backward(open) {
+			if at > other.Start && at <= cmp.Or(ends[other.Job], at) {
+				return other
+			}
+		}
+		return visitRecord{}
+	})
+	if lastEnd != 0 && s.complete { // an output of such a job can be gone before any look has seen it
+		for _, folder := range s.emptiedSince(lastEnd) {
+			l.Files[folder+"/"] = &entry{Changed: l.Complete}
+		}
+	}
+}
+
+// Begin records that the job exists, and can write from now on.
+func (v *Visit) Begin(job *api.Job) {
+	if v == nil {
+		return
+	}
+	v.record.Created = job.Created
+	v.store(true)
+}
+
+// store writes the ledger, with or without the record of the job. A continued job keeps its first start.
+func (v *Visit) store(withJob bool) {
+	record := v.record
+	if earlier := v.ledger.visit(record.Job); earlier.Created == record.Created {
+		record.Start = earlier.Start
+	}
+	v.ledger.forget(record.Job)
+	if withJob {
+		v.ledger.Visits = append(v.ledger.Visits, record)
+	}
+	v.ledger.write()
+}
+
+// Follow notes files and whole folders whose change makes an input run again.
+func (v *Visit) Follow(paths ...string) {
+	for _, name := range paths {
+		if v != nil && len(v.followed) < maxUses {
+			v.followed[v.key(name)] = true
+		}
+	}
+}
+
+// followFiles is like Follow for a name that does not stand for a whole folder, and for the files that it matches.
+func (v *Visit) followFiles(name string, matches map[string]uint64) {
+	if v == nil || len(v.followed) >= maxUses {
+		return
+	}
+	if name = v.key(name); !v.followed[name] {
+		v.followed[name] = false
+	}
+	for match := range matches {
+		v.Follow(match)
+	}
+}
+
+// key returns the path under which the ledger has a file.
+func (v *Visit) key(name string) string {
+	if filepath.IsLocal(name) {
+		return filepath.Clean(name)
+	}
+	if !filepath.IsAbs(name) {
+		name = filepath.Join(v.root, name)
+	}
+	for _, root := range []string{v.root, os.Getenv("PWD")} {
+		if rest, ok := strings.CutPrefix(name, root+"/"); ok && root != "" {
+			return filepath.Clean(rest)
+		}
+	}
+	return name
+}
+
+// follows reports whether the job follows a file, or a folder above it.
+func (v *Visit) follows(name string) bool {
+	if _, isNamed := v.followed[name]; isNamed {
+		return true
+	}
+	for ; !v.followed[name]; name = filepath.Dir(name) {
+		if name == filepath.Dir(name) {
+			return false
+		}
+	}
+	return true
+}
+
+// Leave records what the job has written. origins has the jobs that have computed the results which this one has taken over,
+// each with the time of its end, or 0 if that is unknown. Leave returns sentences about the changes since these jobs.
+func (v *Visit) Leave(ctx context.Context, job *api.Job, origins map[string]int64) (doubts []string) {
+	computes := job.Total > job.Reused
+	s := &survey{}
+	if computes || job.Spec.GetKeepFiles() {
+		s = takeSurvey(ctx, v.limit, v.appended)
+	}
+	if newer := readLedger(); len(newer.Visits) > 0 { // other jobs can have come meanwhile
+		v.ledger = newer
+	}
+	v.ledger.update(s, func(at int64) visitRecord {
+		if at > v.record.Start {
+			return v.record
+		}
+		return visitRecord{}
+	})
+	newestOutput := v.markFiles()
+
+	own := v.ledger.Steps[v.record.Command]
+	own.LastJob = job.Id
+	if own.Rank == 0 {
+		own.Rank = min(v.record.Start, cmp.Or(newestOutput, v.record.Start))
+	}
+	if len(origins) > 0 {
+		doubts = v.Doubts(origins)
+		own.Told = time.Now().UnixNano()
+	}
+	if computes {
+		own.Computed = time.Now().UnixNano()
+	}
+	v.ledger.Steps[v.record.Command] = own
+	v.record.Inputs, v.record.Open = int(job.Inputs), job.Finished == 0 || !s.complete
+	v.store(computes)
+	return doubts
+}
+
+// markFiles records which files the job follows and prints to. It returns the latest Born among the outputs of the job, or 0.
+func (v *Visit) markFiles() (newestOutput int64) {
+	for name := range v.printed {
+		v.ledger.Files[name] = &entry{Printed: true}
+	}
+	for name, e := range v.ledger.Files {
+		if v.follows(name) {
+			e.Followers, e.Owners = with(e.Followers, v.record.Command), without(e.Owners, v.record.Command)
+		}
+		if e.Job == v.record.Job {
+			newestOutput = max(newestOutput, e.Born)
+		}
+	}
+	return newestOutput
+}

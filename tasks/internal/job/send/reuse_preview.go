@@ -1,0 +1,163 @@
+package send
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"farm/api"
+	"farm/internal/text"
+	"farm/internal/work/feature"
+	"farm/internal/work/here"
+	"farm/internal/work/kinds"
+	"farm/tasks/internal/conn"
+	"farm/tasks/internal/job/record"
+)
+
+// The farm compares hashes, which cannot tell why an input runs. So a preview compares each submission with the last task
+// that had the same input and command.
+
+// maxPreviewLine is the number of bytes of a command line in a preview.
+const maxPreviewLine = 200
+
+// Preview returns a sentence for each input that a new job would run. It replaces Open, and changes nothing.
+func (j *Job) Preview(ctx context.Context, progress *Progress) (sentences []string, err error) {
+	if !j.plan.Here || !j.plan.Reuse {
+		return nil, fmt.Errorf("%w: a preview needs Here and Reuse", conn.ErrInvalid)
+	}
+	j.arrive(ctx)
+	if err := cmp.Or(j.farm.Conn.Require(ctx, feature.NamedFiles), j.prepareReuse(ctx), j.recall(ctx)); err != nil {
+		return nil, err
+	}
+	jobs, err := j.jobsOfCommand(ctx)
+	if err != nil {
+		return nil, err
+	}
+	earlier, err := j.readEarlier(ctx, slices.Collect(maps.Keys(jobs)))
+	if err != nil {
+		return nil, err
+	}
+	b, origins := j.newBatcher(progress), map[string]int64{}
+	inputs, stop := b.readInputs(ctx)
+	defer stop()
+	for ; ; b.nextBatch() {
+		input, err := inputs.Next(ctx, nil)
+		if input == nil || err != nil {
+			if len(origins) > 0 {
+				j.folderDoubts = j.visit.Doubts(origins)
+			}
+			return sentences, err
+		}
+		b.extendBatch(input)
+		msg, err := b.request(ctx, false)
+		if err != nil {
+			return nil, err
+		}
+		t := earlier.find(input, msg.Work.Repeat)
+		reason := cmp.Or(j.replaced, reasonToRun(msg, t, jobs[t.GetJob()]))
+		if reason == "" {
+			if reason, err = j.otherSettings(ctx, msg, t.Id); err != nil {
+				return nil, err
+			}
+		}
+		if reason == "" {
+			j.addOrigin(ctx, origins, cmp.Or(t.ReusedFrom, t.Id))
+			continue
+		}
+		line, _ := j.plan.Template.Preview(input, int64(b.first)+1) // request has checked it
+		sentences = append(sentences, fmt.Sprintf("would run, because %s: %s", reason, text.Clip(line, maxPreviewLine)))
+	}
+}
+
+// jobsOfCommand returns the client's jobs with the same command in the current folder, by their IDs.
+func (j *Job) jobsOfCommand(ctx context.Context) (map[string]record.Job, error) {
+	folder, err := os.Getwd()
+	if err != nil {
+		return nil, conn.Invalid(err)
+	}
+	token, err := j.ownToken(ctx)
+	if err != nil {
+		return nil, err
+	}
+	jobs := map[string]record.Job{}
+	for cursor, more := "", true; more; more = cursor != "" {
+		r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_ListJobs{ListJobs: &api.ListJobs{Cursor: cursor}}}, false)
+		if err != nil {
+			return nil, err
+		}
+		for _, listed := range r.GetJobs().GetJobs() {
+			if listed.By != token || listed.Spec.GetHere().GetFolder().GetPath() != folder {
+				continue
+			}
+			job, err := j.farm.Job(ctx, listed.Id) // the list shortens the command
+			if err != nil {
+				return nil, err
+			}
+			if slices.Equal(job.Spec.GetArgv(), j.plan.Spec.Argv) {
+				jobs[job.Id] = job
+			}
+		}
+		cursor = r.GetJobs().GetNext()
+	}
+	return jobs, nil
+}
+
+// reasonToRun returns why a submission cannot get the result of a task of a job, or "". The task can be nil.
+func reasonToRun(msg *api.Submit, t *api.Task, job record.Job) string {
+	switch {
+	case t == nil:
+		return "farm has no result of this command for the input"
+	case t.State != record.Succeeded:
+		return "its last run has not succeeded"
+	case t.Superseded:
+		return "a later job has run the input with other options"
+	case t.Left.GetUnsteady() != "":
+		return fmt.Sprintf("%q has changed during its last run", t.Left.Unsteady)
+	}
+	if name := here.Changed(job.Spec.GetHere().GetEnv()); name != "" {
+		return fmt.Sprintf("the variable %s has changed", name)
+	}
+	for i, file := range msg.Work.Named {
+		if i >= len(t.Left.GetStates()) || t.Named[i].Path != file.Path {
+			return "its last run has followed other files"
+		}
+		if t.Left.States[i] != file.State || t.Named[i].Content != file.Content {
+			return fmt.Sprintf("%q has changed", file.Path)
+		}
+	}
+	if msg.ReuseJob != "" && msg.ReuseJob != t.Job {
+		return fmt.Sprintf("job %s has changed a folder that it names", msg.ReuseJob)
+	}
+	return ""
+}
+
+// otherSettings is like reasonToRun for the parts of a task that its description lacks.
+func (j *Job) otherSettings(ctx context.Context, msg *api.Submit, task string) (string, error) {
+	r, err := j.farm.Conn.Inspect(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: task}}})
+	if err != nil {
+		return "", err
+	}
+	t, err := j.farm.TaskWithOptions(ctx, task)
+	if err != nil {
+		return "", err
+	}
+	switch old := r.GetWork().GetWork(); {
+	case !slices.Equal(old.GetArgv(), msg.Work.Argv), !slices.Equal(old.GetDeclared(), msg.Work.Declared):
+		return "its command line or its declared files differ", nil
+	case !slices.Equal(old.GetEnv(), msg.Work.Env):
+		return "--env differs", nil
+	case demands(t.Options) != demands(msg):
+		return "--cpus, --resource, --label or --use differs", nil
+	}
+	return "", nil
+}
+
+// demands returns a text for what a task asks of its worker, as far as that can change its result.
+func demands(s *api.Submit) string {
+	labels := slices.DeleteFunc(slices.Clone(s.GetNeeds()), func(need string) bool { return !strings.HasPrefix(need, "label:") })
+	return fmt.Sprint(max(s.GetCpus(), 1), s.GetResources(), labels, kinds.GrantsIn(s.GetNeeds()))
+}
