@@ -98,7 +98,7 @@ func TestRun(t *testing.T) {
 		"Attributes": f.testAttributes, "OutFolders": f.testOutFolders, "Attach": f.testAttach,
 		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits,
 		"Reuse": f.testReuse, "ReuseAfterEdits": f.testReuseAfterEdits, "ReuseHere": f.testReuseHere, "ReuseOfReplicates": f.testReuseOfReplicates,
-		"ReuseWithChangedCommonFile": f.testReuseWithChangedCommonFile, "KeptOptions": f.testKeptOptions,
+		"ReuseWithChangedCommonFile": f.testReuseWithChangedCommonFile, "ReuseWithAppending": f.testReuseWithAppending, "KeptOptions": f.testKeptOptions,
 		"ReuseIsNeverStale": f.testReuseIsNeverStale, "ReuseInPipeline": f.testReuseInPipeline, "AdviceForWaitingJobs": f.testAdviceForWaitingJobs,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })

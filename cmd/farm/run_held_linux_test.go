@@ -59,6 +59,24 @@ func killedRun(t *testing.T, level int) user {
 	return u
 }
 
+// runDevUntil runs "farm dev" until it prints a message.
+func runDevUntil(t *testing.T, u user, message string) {
+	_ = os.Remove(filepath.Join(u.dir, localDir, "nodes.json")) // another test can have these ports by now
+	log, err := os.Create(filepath.Join(u.dir, "dev.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	dev := farmProcess(t.Context(), u.dir, "dev", "-n", "1")
+	dev.Env, dev.Stderr = append(dev.Env, u.env...), log
+	if err := dev.Start(); err != nil {
+		t.Fatal(err)
+	}
+	await(t, message, func() bool { return strings.Contains(readFileIn(t, u.dir, "dev.log"), message) })
+	_ = dev.Process.Signal(syscall.SIGTERM)
+	_ = dev.Wait()
+}
+
 func TestKilledJobWaitsForItsUser(t *testing.T) {
 	t.Parallel()
 	needSandbox(t)
@@ -68,19 +86,11 @@ func TestKilledJobWaitsForItsUser(t *testing.T) {
 		resume func(*testing.T, user)
 	}{
 		"ID":             {heldLevel, func(_ *testing.T, u user) { u.want(0, "done 1\ndone 2", gatedRun()...) }},
-		"WaitForRelease": {released, func(_ *testing.T, u user) { u.want(0, "continues in", "job", "wait", "killed") }},
+		"WaitForRelease": {released, func(_ *testing.T, u user) { u.want(0, "can overwrite the files of job later", "job", "wait", "killed") }},
 		"Dev": {heldLevel, func(t *testing.T, u user) {
-			if err := os.Remove(filepath.Join(u.dir, localDir, "nodes.json")); err != nil { // another test can have these ports by now
-				t.Fatal(err)
-			}
-			dev := farmProcess(t.Context(), u.dir, "dev", "-n", "1")
-			dev.Env = append(dev.Env, u.env...)
-			if err := dev.Start(); err != nil {
-				t.Fatal(err)
-			}
-			await(t, "both inputs have run", func() bool { return starts(u) >= 3 })
-			_ = dev.Process.Signal(syscall.SIGTERM)
-			_ = dev.Wait()
+			runDevUntil(t, u, "could overwrite the files of the later job later")
+			u.want(0, "is unfinished, and waits", "job", "remove", "later")
+			runDevUntil(t, u, "job killed of an earlier command continues")
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -90,7 +100,7 @@ func TestKilledJobWaitsForItsUser(t *testing.T) {
 			u.want(0, `"farm job remove --cancel killed"`, "job", "list")
 			u.want(0, `"farm job wait JOB"`, "status")
 			// The tasks of the killed job are older, so they would have had their turn.
-			u.want(0, `"--id killed"`, "run", "--here", "--", "touch", "open")
+			u.want(0, `"--id killed"`, "run", "--here", "--id", "later", "--", "touch", "open")
 			if n := starts(u); n != before {
 				t.Fatalf("%d runs have started behind the user's back", n-before)
 			}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -24,6 +25,7 @@ var (
 
 // historyScript is the program of all histories. Its arguments are an option, an input, and perhaps a file or folder for the output.
 // With "-" it chooses the file itself. While the gate exists, it stops at the second input with half an output.
+// It also reads lib/table, which no line names.
 const historyScript = `#!/bin/sh
 out=${3-}
 if [ "$out" = - ]; then out=$2.side; elif [ -d "$out" ]; then out=$out/${2##*/}; fi
@@ -34,6 +36,7 @@ if [ "${2##*/}" = b.txt ] && [ -e %[2]s/gate ]; then
 	while [ -e %[2]s/gate ]; do sleep 0.02; done
 fi
 cat "$2"
+if [ -e lib/table ]; then cat lib/table; fi
 `
 
 // historyLines are the ways to call that program. OPT stands for the option, and BIN for a folder in PATH.
@@ -61,9 +64,11 @@ type history struct {
 	lastOption int
 	changed    bool // a file has changed since the last job has begun
 	steps      []string
+	hidden     string // a file that has changed, and that the line does not name
 }
 
-// After each successful job of a generated history, the output and the folder equal those of a shell loop.
+// After each successful job of a generated history, the output and the folder equal those of a shell loop, or the job names
+// the changed file. A preview agrees with its job, and an unchanged pipeline says only that it has computed nothing.
 func TestHistories(t *testing.T) {
 	t.Parallel()
 	needTools(t, "bash", "nice")
@@ -96,6 +101,9 @@ func TestHistories(t *testing.T) {
 func (h *history) play() {
 	writeTree(h.t, h.dir, map[string]string{"bin/.keep": "", "farm/in/a.txt": "a\n", "farm/in/b.txt": "b\n", "loop/in/a.txt": "a\n", "loop/in/b.txt": "b\n"})
 	h.editScript()
+	if h.here {
+		h.edit("create the table", "mkdir lib; echo >lib/table")
+	}
 	h.run()
 	changes := []func(){h.editInput, h.editScript, h.tryOption, h.deleteOutput, h.interrupt, h.kill}
 	for range 5 {
@@ -106,10 +114,56 @@ func (h *history) play() {
 			h.run()
 		}
 	}
-	h.run()
-	if again := h.run(); !strings.Contains(again.err, "computed 0") {
-		h.fail("an unchanged job has computed something: %s", again.err)
+	if !h.here {
+		h.run()
+		h.wantSilence(h.run())
+		return
 	}
+	changes[h.random.IntN(len(changes))]()
+	h.previewAndRun()
+	h.runLaterSteps()
+	h.wantSilence(h.run())
+	h.wantSilence(h.runLaterSteps()...)
+	h.changeHiddenFile()
+	h.run()
+	h.run()
+}
+
+func (h *history) wantSilence(results ...commandResult) {
+	h.t.Helper()
+	for _, r := range results {
+		if r.code != 0 || !strings.HasSuffix(r.err, "computed 0\n") || strings.Count(r.err, "\n") != 1 {
+			h.fail("an unchanged job has computed or said something: %s", r.err)
+		}
+	}
+}
+
+// runLaterSteps runs two further jobs of a pipeline. Only the first names its outputs.
+func (h *history) runLaterSteps() (results []commandResult) {
+	h.steps = append(h.steps, "run the later steps")
+	for _, line := range []string{"cp {} {}.copy", "split {}.copy {}.part"} {
+		results = append(results, h.farm("run", "--here", "--reuse", "--bash", "--", line))
+		h.shell("loop", "for f in in/*.txt; do "+strings.ReplaceAll(line, "{}", "$f")+"; done")
+	}
+	return results
+}
+
+func (h *history) previewAndRun() {
+	preview := h.farm(slices.Insert(h.newJob(true), 1, "--preview")...)
+	want := fmt.Sprintf("computed %d\n", strings.Count(preview.err, "would run, because"))
+	if r := h.run(); !strings.Contains(r.err, want) || !strings.Contains(preview.err, "would reuse") {
+		h.fail("the preview says %s, but the job says %s", preview.err, r.err)
+	}
+}
+
+func (h *history) changeHiddenFile() {
+	h.hidden = "lib/table"
+	if strings.HasSuffix(h.line, " -") {
+		h.hidden = "in/a.txt.side"
+	}
+	scripts := []string{"echo more >>$1", "rm $1", "echo new >new; touch -r $1 new; mv new $1"}
+	script := scripts[h.random.IntN(len(scripts))]
+	h.edit(script+" for "+h.hidden, script, h.hidden)
 }
 
 func (h *history) fail(format string, args ...any) {
@@ -219,7 +273,8 @@ func (h *history) resume() {
 	h.steps = append(h.steps, "continue")
 	r := h.farm(h.last...)
 	refused := r.code == exitRefused || (!h.here && strings.Contains(r.err, "has changed since"))
-	if !h.changed || !refused {
+	namesOutput := strings.Contains(r.err, `does not restore the output "out`)
+	if !h.changed || (!refused && !namesOutput) {
 		h.compare(r)
 	}
 }
@@ -275,6 +330,9 @@ func (h *history) kill() {
 // compare runs the last job as a loop.
 func (h *history) compare(r commandResult) {
 	h.t.Helper()
+	if h.hidden != "" && r.code == 0 && strings.Contains(r.err, h.hidden) {
+		return
+	}
 	body := strings.NewReplacer("OPT", fmt.Sprint(h.lastOption), "{}", "$f", "{/}", "${f##*/}").Replace(h.line)
 	if want := h.shell("loop", "for f in in/*.txt; do ("+body+"); done"); r.code != 0 || r.out != want {
 		h.fail("%+v; want %q", r, want)

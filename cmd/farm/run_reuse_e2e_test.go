@@ -200,7 +200,7 @@ func (f commandFarm) testReuseHere(t *testing.T) {
 	}
 	writeScript(t, f.dir, "local/script", script+"echo\n")
 	check("a\nb\n", "reused 0 inputs, computed 2")
-	f.run(t, "", "run --here --reuse --shell --", "cat $(echo local/a.in)").has(t, 0, `farm cannot follow "$(echo local/a.in)"`)
+	f.run(t, "", "run --reuse --shell --", "cat $(echo /dev/null)").has(t, 0, `farm cannot follow "$(echo /dev/null)"`)
 	f.run(t, "", "run --here --reuse --file local/none -- echo").has(t, exitUsage, "local/none")
 	f.run(t, "", "run --here --speculate --grid n=1 -- echo").has(t, exitUsage, "use either --here or --speculate")
 	f.run(t, "", "run --here --files local/*.in --attach {}.none -- echo").has(t, exitUsage, "there is no file")
@@ -224,6 +224,27 @@ func (f commandFarm) testReuseInPipeline(t *testing.T) {
 	writeTree(t, f.dir, map[string]string{"pipe/in/b": "c"})
 	pipeline(1)
 	wantFile(t, f.dir+"/pipe/three/b", "cccc")
+}
+
+// Each input adds its rows to a common file once, until the user removes that file.
+func (f commandFarm) testReuseWithAppending(t *testing.T) {
+	for i, line := range []string{"echo {day} >>all", "echo {day} | tee -a all", "touch all; rows=$(cat all); printf '%s\\n' $rows {day} >all"} {
+		user := commandFarm{filepath.Join(f.dir, fmt.Sprint("appending", i))}
+		writeTree(t, user.dir, map[string]string{".keep": ""})
+		run := func(days, want string) {
+			t.Helper()
+			user.run(t, "", "run --here --reuse -j 1 --grid day="+days+" --shell --", line).has(t, 0)
+			wantFile(t, user.dir+"/all", want)
+		}
+		run("1,2", "1\n2\n")
+		run("1..3", "1\n2\n3\n")
+		run("1..4", "1\n2\n3\n4\n")
+		if err := os.Remove(user.dir + "/all"); err != nil {
+			t.Fatal(err)
+		}
+		run("1", "1\n")
+		run("1,2", "1\n2\n")
+	}
 }
 
 func (f commandFarm) testReuseIsNeverStale(t *testing.T) {
@@ -271,7 +292,7 @@ func (f commandFarm) testReuseIsNeverStale(t *testing.T) {
 	const script = "until test -e stale/$V; do sleep 0.05; done; printf $V >{}.last"
 	f.run(t, "", run+"--id orphan --detach --env V=old --shell --", script).has(t, 0)
 	write("new", "")
-	f.run(t, "", run+"--env V=new --shell --", script).has(t, 0, "job orphan still runs this command")
+	f.run(t, "", run+"--env V=new --shell --", script).has(t, 0, "job orphan still runs in this folder")
 	write("old", "")
 	f.run(t, "", "job wait orphan").has(t, 0)
 	f.run(t, "", run+"--env V=new --shell --", script).has(t, 0)

@@ -46,7 +46,7 @@ func (v *Visit) changedSince(origins map[string]int64) []string {
 	var old, added []string
 	for name, e := range l.Files {
 		switch {
-		case e.Changed <= since, e.Printed, v.printed[name], v.follows(name), !j.matters(e):
+		case e.Changed <= since, v.printed[name], v.messages[name], v.follows(name), !j.matters(e):
 		case e.Seen <= since:
 			old = append(old, name)
 		default:
@@ -83,8 +83,9 @@ func (j judge) matters(e *entry) bool {
 		return isOwn && (mayBeEdit || (byOtherInputs && isNews))
 	case isOwn: // a log or a scratch file that several steps share is no lost output
 		o := j.overlaps[e.Job]
-		return e.Job == "" || o.rewritten > 1 || (o.others == 0 && !e.Grown)
-	case e.Stamp == 0 && e.Seen > j.Computed: // it has come and gone
+		isRival := o.others == 0 && (!e.Grown || j.ledger.visit(e.Job).Open)
+		return e.Job == "" || isRival || o.rewritten > 1 || (len(o.paths) > 1 && isNews)
+	case e.Stamp == 0 && (e.Seen > j.Computed || e.Printed != 0): // it has come and gone
 		return false
 	case slices.ContainsFunc(e.Followers, func(c commandID) bool { return j.pipeline[c] }):
 		return false
@@ -129,7 +130,7 @@ type overlap struct {
 func (v *Visit) overlaps() map[string]overlap {
 	found := map[string]overlap{}
 	for name, e := range v.ledger.Files {
-		if e.Job == "" || e.Command == v.record.Command || e.Printed {
+		if e.Job == "" || e.Command == v.record.Command || e.Printed != 0 {
 			continue
 		}
 		o := found[e.Job]

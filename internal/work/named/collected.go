@@ -60,10 +60,17 @@ func (f *Finder) Restate(w *api.Work, earlier *api.Task) {
 	left := earlier.GetLeft()
 	for i, file := range w.Named {
 		c := f.common[file.Path]
-		if c == nil || !slices.Contains(c.collectors, earlier.GetJob()) || i >= len(left.GetWritten()) {
+		if c == nil || len(c.collectors) == 0 {
 			continue
 		}
-		if file.Appended || left.Written[i] {
+		if v := f.job.Visit; !v.ledger.Files[v.key(file.Path)].Handmade {
+			file.Appended = true // it is no script that somebody can edit during the run
+		}
+		switch {
+		case !slices.Contains(c.collectors, earlier.GetJob()), i >= len(left.GetWritten()):
+		case left.Unsteady == file.Path:
+			f.doubt("runs inputs again, because %.200q has changed after their last runs had read it", file.Path)
+		case c.appended, left.Written[i]:
 			file.State = left.States[i]
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"farm/internal/sys/usercache"
 )
@@ -39,7 +38,7 @@ type entry struct {
 	Seen        int64 // when the file has appeared
 	Born        int64 // when a job has first written it
 	Handmade    bool  // it has appeared while no job ran
-	Printed     bool  // a client writes its results or messages there
+	Printed     int64 // time until which a client can write its results or messages there
 
 	Changed int64
 	Job     string    // empty if no job ran
@@ -53,12 +52,13 @@ type entry struct {
 
 // visitRecord describes a job.
 type visitRecord struct {
-	Job     string
-	Created int64 // tells jobs with the same ID apart
-	Command commandID
-	Start   int64
-	Inputs  int
-	Open    bool // no client has looked since its end
+	Job        string
+	Created    int64 // tells jobs with the same ID apart
+	Command    commandID
+	Start, End int64  // time in which it can have written; End is 0 until a client has seen the job again
+	Progress   uint64 // see progressOf
+	Inputs     int
+	Open       bool // it can run inputs after End, without a client
 }
 
 // step describes all jobs with one command line, as a step of a pipeline.
@@ -105,13 +105,28 @@ func (l *ledger) visit(job string) visitRecord {
 	return visitRecord{}
 }
 
+// put makes a job the newest one.
+func (l *ledger) put(job visitRecord) {
+	l.forget(job.Job)
+	l.Visits = append(l.Visits, job)
+}
+
 func (l *ledger) forget(job string) {
 	l.Visits = slices.DeleteFunc(l.Visits, func(v visitRecord) bool { return v.Job == job })
 }
 
-// update records the changes that a look has found. writer returns the job that ran at a time, or a zero record.
-func (l *ledger) update(s *survey, writer func(at int64) visitRecord) {
-	now := time.Now().UnixNano()
+// writer returns the newest job that ran at a time, or a zero record.
+func (l *ledger) writer(at int64) visitRecord {
+	for _, job := range slices.Backward(l.Visits) {
+		if job.Start < at && at <= job.End {
+			return job
+		}
+	}
+	return visitRecord{}
+}
+
+// update records the changes that a look has found.
+func (l *ledger) update(s *survey, now int64) {
 	for name, info := range s.files {
 		_, stamp := identify(info)
 		e := l.Files[name]
@@ -119,9 +134,13 @@ func (l *ledger) update(s *survey, writer func(at int64) visitRecord) {
 		if isSame || info.IsDir() {
 			continue
 		}
+		if e != nil && stamp <= e.Printed {
+			e.Stamp, e.Size = stamp, info.Size()
+			continue
+		}
 		// The files of a moved folder keep their times, and a file server has a clock of its own.
 		at := min(max(stamp, l.Complete+1), now)
-		by := writer(at)
+		by := l.writer(at)
 		if e == nil {
 			e = &entry{Seen: at, Handmade: by.Job == ""}
 			l.Files[name] = e
@@ -132,23 +151,23 @@ func (l *ledger) update(s *survey, writer func(at int64) visitRecord) {
 		return
 	}
 	for name, e := range l.Files {
-		if e.Stamp == 0 || s.files[name] != nil {
+		if e.Stamp == 0 || e.Printed != 0 || s.files[name] != nil {
 			continue
 		}
 		if filepath.IsLocal(name) || !exists(name) {
-			e.change(0, 0, now, writer(now))
+			e.change(0, 0, now, l.writer(now))
 		}
 	}
 	l.Complete = now
 }
 
 func (e *entry) change(stamp, size, at int64, by visitRecord) {
+	if by.Job == "" || size < e.Size {
+		e.Reset = at
+	}
 	e.Grown = size > e.Size
 	e.Stamp, e.Size = stamp, size
 	e.Changed, e.Job, e.Command = at, by.Job, by.Command
-	if by.Job == "" || !e.Grown {
-		e.Reset = at
-	}
 	if by.Job == "" {
 		return
 	}

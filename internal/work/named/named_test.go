@@ -104,7 +104,7 @@ func TestEachWayToNameAFile(t *testing.T) {
 		"./fit", "sh fit", "sh <fit", "nice -n 1 ./fit", "nice solve", "solve", "timeout 9 env A=b solve", "$ROOT/fit", `"$PWD/fit"`, "sh ~/bin/solve",
 		"sh $HOME/bin/solve", "cd cases/one && sh ../../fit", "cd cases; cd one; ./run", "(cd {} && sh run)", "sh {}/run", "sh 'my fit'", `sh my\ fit`,
 		". ./fit", "source solve", "echo $(sh fit)", "cat <(sh fit)", "f=fi; sh ${f}t", "f=fit.txt; sh ${f%.txt}", "for f in f g; do sh ${f}it || :; done 2>&-",
-		"sh -c 'sh fit'", `bash -e -c 'sh "$1"/run' _ {}`, "eval sh fit", "sh fi?", "sh cases/*/run", "cat {}/*", "cat {fit,in/a.txt}", "dd if=fit status=none",
+		"sh -c 'sh fit'", `bash -e -c 'sh "$1"/run' _ {}`, "eval sh fit", "sh fi?", "sh cases/*/run", "shopt -s globstar; sh **/run", "shopt -s globstar; sh lib/**/tool", "cat {}/*", "cat {fit,in/a.txt}", "dd if=fit status=none",
 		"grep -c -ffit lib/data; :", `awk 'BEGIN { while ((getline l < "fit") > 0) print l }'`, "PATH=lib:$PATH tool", "env PATH=lib tool",
 		"export PATH=$PWD/lib:$PATH; tool", "sh $(dirname {}/x)/run", "sh $(basename lib/fit)", "grep -rh echo lib", "grep -rh echo {}",
 		"sh <<EOF\nsh fit\nEOF", "xargs sh <<<fit", "if true; then sh fit; fi", "go() { sh fit; }; go", "echo fit | xargs sh",
@@ -142,10 +142,10 @@ func TestDoubtsNameTheirCause(t *testing.T) {
 	p := newProject(t)
 	for line, want := range map[string]string{
 		"sh $(cat list)": "$(cat list)", "sh $SCRIPT": "$SCRIPT", "read f <list; sh $f": "$f", "f=a; true && f=b; sh $f.sh": "$f.sh", "for f in *; do sh $f.x; done": "$f.x",
-		"cd $(mktemp -d); sh fit": "mktemp", "cd c*; sh fit": "cd c*", "find . -name x": `folder "."`, "no-such-program": "no-such-program", "sh >$((n+1))": "n + 1",
+		"cd $(mktemp -d); sh fit": "mktemp", "cd c*; sh fit": "cd c*", "find $ROOT -name x": "contains your folder", "no-such-program": "no-such-program", "sh >$((n+1))": "n + 1",
 		"n=1; ((n++)); sh $n": "$n", "cat 'open": "open", "a=(x y); sh ${a[1]}": "${a[1]}", "sh {1..5000}": "5000", "sh ${!x} ${x@Q} ${#x}": "${!x}",
 	} {
-		f := p.finder("job", line)
+		f := NewFinder(Job{Line: line, Env: p.env})
 		p.describe(f, "a")
 		if doubts := strings.Join(f.Doubts(), "\n"); !strings.Contains(doubts, want) {
 			t.Errorf("%s: %q; want %q", line, doubts, want)
@@ -174,7 +174,8 @@ func TestChangesDuringAndAfterARun(t *testing.T) {
 		{name: "module", line: ": -m cases.fit", after: "echo pass >cases/fit.py"},
 		{name: "overwritten output", line: "cp {} out/new", after: "echo other >out/new"},
 		{name: "deleted matches", line: "split {} {}.part; cat {}.part*", after: "rm in/*.part?*"},
-		{name: "appended output", line: "cat {} >>out/log"},
+		{name: "appended output", line: "cat {} >>{}.log"},
+		{name: "output to which all inputs append", line: "cat {} >>out/log", reused: true},
 		{name: "consumed input", line: "mv {} out/new"},
 		{name: "edit in place", line: "sed -i s/a/aa/ {}", needsWatch: true},
 		{name: "edit during the run", line: "cat {}", meanwhile: "echo more >>in/a.txt", needsWatch: true},
@@ -219,7 +220,7 @@ func TestFolderOfAllInputs(t *testing.T) {
 	f.Finish(t.Context(), true)
 	check("with the journal", true, "")
 	p.sh("rm made/a.txt")
-	check("without an output", false, "made")
+	check("without an output", false, "")
 	r = job("second", "in/a.txt")
 	check("after a new job", true, "")
 	job("third", "lib/data")
@@ -235,6 +236,20 @@ func TestContinueIgnoresTheJobItself(t *testing.T) {
 		p.run(f, "lib/data", "")
 		if path, err := p.finder("job", line).Changed(t.Context(), r.task(), false); path != "" || err != nil {
 			t.Errorf("%s: %q has changed: %v", line, path, err)
+		}
+	}
+}
+
+func TestContinueNamesAMovedOutput(t *testing.T) {
+	const line = "cat {} >{}.out"
+	p := newProject(t)
+	r := p.run(p.finder("job", line), "in/a.txt", "")
+	p.sh("mv in/a.txt.out out")
+	for _, alone := range []bool{false, true} {
+		f := p.finder("job", line)
+		path, err := f.Changed(t.Context(), r.task(), alone)
+		if path != "" || err != nil || !strings.Contains(strings.Join(f.Doubts(), " "), "in/a.txt.out") {
+			t.Errorf("%q has changed: %v, with the doubts %q", path, err, f.Doubts())
 		}
 	}
 }

@@ -3,6 +3,7 @@ package named
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"os"
 	"path"
@@ -125,7 +126,8 @@ func (r *Run) isUnsteady(name *api.NamedFile, before, after sight) bool {
 	if appendsAlone || before.tooLarge || wasDeclaredFile {
 		return true
 	}
-	if name.Appended { // a look at such a file, as with tail -f, must not add its rows again
+	isMadeByJob := name.Common && wasFile && name.State == short(sha256.New()) // the client has found no file
+	if name.Appended || isMadeByJob {                                          // it collects the outputs of all inputs, so another run would add to it twice
 		return false
 	}
 	for file, old := range before.files {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,9 @@ import (
 
 	"farm/api"
 )
+
+// printTime is the time after the end of a job in which its client can still write results and messages.
+const printTime = 10 * time.Second
 
 // ClientFiles are the paths of the files that a client itself uses for a job.
 type ClientFiles struct {
@@ -35,7 +39,8 @@ type Visit struct {
 	root     string          // real path of the folder
 	appended []string        // files to which all inputs append; they can lie outside the folder
 	followed map[string]bool // paths whose change makes an input run again; true if the files below count too
-	printed  map[string]bool // as in entry
+	printed  map[string]bool // files that get the results
+	messages map[string]bool // the file that gets standard error
 	complete bool            // the first look has reached its end
 }
 
@@ -52,7 +57,7 @@ func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit 
 	}
 	sum := sha256.New()
 	_, _ = io.WriteString(sum, job.Line) // a hash has no errors
-	v := &Visit{limit: glanceTime, root: realPath("."), followed: map[string]bool{}, printed: map[string]bool{}}
+	v := &Visit{limit: glanceTime, root: realPath("."), followed: map[string]bool{}, printed: map[string]bool{}, messages: map[string]bool{}}
 	if job.Here && (job.Reuse || find(job.ID) != nil) {
 		v.limit = surveyTime
 	}
@@ -66,14 +71,11 @@ func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit 
 
 	s := takeSurvey(ctx, v.limit, v.appended)
 	v.ledger, v.complete = readLedger(), s.complete
-	v.catchUp(s, find)
-	v.record = visitRecord{Job: job.ID, Command: commandID(short(sum)), Start: time.Now().UnixNano(), Open: true}
-	if s.complete { // each change that a later look finds is then after the start, whatever the clocks say
-		v.record.Start = v.ledger.Complete
-	}
 	noteStream(s, os.Stdin, v.followed)
 	noteStream(s, os.Stdout, v.printed)
-	noteStream(s, os.Stderr, v.printed)
+	noteStream(s, os.Stderr, v.messages)
+	v.record = visitRecord{Job: job.ID, Command: commandID(short(sum)), Start: time.Now().UnixNano(), Open: true}
+	v.catchUp(s, find)
 	return v
 }
 
@@ -92,29 +94,27 @@ func noteStream(s *survey, stream *os.File, set map[string]bool) {
 
 // catchUp records the changes since the last look. They belong to the user, or to a job that has gone on without a client.
 func (v *Visit) catchUp(s *survey, find func(id string) *api.Job) {
-	l := v.ledger
-	var open []visitRecord
-	ends, lastEnd := map[string]int64{}, int64(0)
-	for i, other := range l.Visits {
+	l, now := v.ledger, v.record.Start
+	var lastEnd int64
+	for i := range l.Visits {
+		other := &l.Visits[i]
 		if !other.Open {
 			continue
 		}
 		job := find(other.Job)
-		isKnown := job.GetCreated() == other.Created
-		l.Visits[i].Open = isKnown && (job.GetFinished() == 0 || !s.complete)
-		if isKnown {
-			open, ends[other.Job] = append(open, other), job.GetFinished()
-			lastEnd = max(lastEnd, job.GetFinished())
+		if job.GetCreated() != other.Created {
+			other.Open = false
+			continue
 		}
+		isRunning := job.Succeeded+job.Failed < job.Total && job.Attendance != "held"
+		if isRunning || other.End == 0 || other.Progress != progressOf(job) {
+			other.End, other.Inputs = cmp.Or(job.Finished, now), int(job.Inputs)
+			lastEnd = max(lastEnd, other.End)
+		}
+		other.Progress, other.Open = progressOf(job), job.State != "succeeded"
 	}
-	l.update(s, func(at int64) visitRecord {
-		for _, other := range slices.Backward(open) {
-			if at > other.Start && at <= cmp.Or(ends[other.Job], at) {
-				return other
-			}
-		}
-		return visitRecord{}
-	})
+	v.expectPrinting(now)
+	l.update(s, now)
 	if lastEnd != 0 && s.complete { // an output of such a job can be gone before any look has seen it
 		for _, folder := range s.emptiedSince(lastEnd) {
 			l.Files[folder+"/"] = &entry{Changed: l.Complete}
@@ -122,25 +122,29 @@ func (v *Visit) catchUp(s *survey, find func(id string) *api.Job) {
 	}
 }
 
-// Begin records that the job exists, and can write from now on.
+// progressOf returns a number that grows when a task of a job ends, and when the job is retried.
+func progressOf(job *api.Job) uint64 { return job.Retries<<40 + job.Succeeded + job.Failed }
+
+// expectPrinting keeps the client's own writing from counting as a change by the user.
+func (v *Visit) expectPrinting(now int64) {
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(v.printed)), maps.Keys(v.messages)) {
+		if e := v.ledger.Files[name]; e == nil || e.Printed == 0 {
+			v.ledger.Files[name] = &entry{Seen: now, Born: now}
+		}
+		v.ledger.Files[name].Printed = now + int64(printTime)
+	}
+}
+
+// Begin records that the job exists, and can write from now on. A continued job keeps its first start.
 func (v *Visit) Begin(job *api.Job) {
 	if v == nil {
 		return
 	}
 	v.record.Created = job.Created
-	v.store(true)
-}
-
-// store writes the ledger, with or without the record of the job. A continued job keeps its first start.
-func (v *Visit) store(withJob bool) {
-	record := v.record
-	if earlier := v.ledger.visit(record.Job); earlier.Created == record.Created {
-		record.Start = earlier.Start
+	if earlier := v.ledger.visit(job.Id); earlier.Created == job.Created {
+		v.record.Start = earlier.Start
 	}
-	v.ledger.forget(record.Job)
-	if withJob {
-		v.ledger.Visits = append(v.ledger.Visits, record)
-	}
+	v.ledger.put(v.record)
 	v.ledger.write()
 }
 
@@ -206,12 +210,12 @@ func (v *Visit) Leave(ctx context.Context, job *api.Job, origins map[string]int6
 	if newer := readLedger(); len(newer.Visits) > 0 { // other jobs can have come meanwhile
 		v.ledger = newer
 	}
-	v.ledger.update(s, func(at int64) visitRecord {
-		if at > v.record.Start {
-			return v.record
-		}
-		return visitRecord{}
-	})
+	now := time.Now().UnixNano()
+	v.record.End, v.record.Inputs = now, int(job.Inputs)
+	v.record.Progress, v.record.Open = progressOf(job), job.State != "succeeded"
+	v.ledger.put(v.record)
+	v.expectPrinting(now)
+	v.ledger.update(s, now)
 	newestOutput := v.markFiles()
 
 	own := v.ledger.Steps[v.record.Command]
@@ -221,22 +225,24 @@ func (v *Visit) Leave(ctx context.Context, job *api.Job, origins map[string]int6
 	}
 	if len(origins) > 0 {
 		doubts = v.Doubts(origins)
-		own.Told = time.Now().UnixNano()
+		own.Told = now
 	}
 	if computes {
-		own.Computed = time.Now().UnixNano()
+		own.Computed = now
+		for name := range v.printed { // the results are new
+			e := v.ledger.Files[name]
+			e.Changed, e.Job, e.Command = now, job.Id, v.record.Command
+		}
+	} else {
+		v.ledger.forget(job.Id)
 	}
 	v.ledger.Steps[v.record.Command] = own
-	v.record.Inputs, v.record.Open = int(job.Inputs), job.Finished == 0 || !s.complete
-	v.store(computes)
+	v.ledger.write()
 	return doubts
 }
 
-// markFiles records which files the job follows and prints to. It returns the latest Born among the outputs of the job, or 0.
+// markFiles records which files the job follows. It returns the latest Born among the outputs of the job, or 0.
 func (v *Visit) markFiles() (newestOutput int64) {
-	for name := range v.printed {
-		v.ledger.Files[name] = &entry{Printed: true}
-	}
 	for name, e := range v.ledger.Files {
 		if v.follows(name) {
 			e.Followers, e.Owners = with(e.Followers, v.record.Command), without(e.Owners, v.record.Command)

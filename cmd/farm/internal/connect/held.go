@@ -117,6 +117,7 @@ func (f *Connector) ContinueHeld(ctx context.Context, client *tasks.Client, j *t
 	if j.Attendance != tasks.Held {
 		return nil
 	}
+	f.WarnOfLater(ctx, client, j)
 	if _, err := client.AttendJob(ctx, j.ID, tasks.Attended); err != nil {
 		return err
 	}
@@ -140,11 +141,19 @@ func (f *Connector) ContinueJobOf(ctx context.Context, conn *Connection, task st
 	return f.ContinueHeld(ctx, conn.Client, j)
 }
 
-// ContinueAllHeld lets all held jobs run.
+// ContinueAllHeld lets the held jobs run, except those that could overwrite the files of a later job.
 func (f *Connector) ContinueAllHeld(ctx context.Context, client *tasks.Client) error {
 	jobs, err := unfinishedHere(ctx, client)
 	for _, j := range jobs {
-		err = errors.Join(err, f.ContinueHeld(ctx, client, j))
+		switch later, listErr := laterJob(ctx, client, j); {
+		case listErr != nil:
+			return listErr
+		case later == "":
+			err = errors.Join(err, f.ContinueHeld(ctx, client, j))
+		case j.Attendance == tasks.Held:
+			f.io.Message("job %s does not continue by itself, because it could overwrite the files of the later job %s", j.ID, later)
+			f.tellOfHeld([]*tasks.Job{j})
+		}
 	}
 	return err
 }

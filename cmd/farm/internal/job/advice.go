@@ -22,14 +22,13 @@ import (
 func (a *actions) adviseBefore(ctx context.Context, conn *connect.Connection, o *jobOptions, total int64) {
 	a.tellKeptOptions(ctx, conn, o)
 	a.tellEarlierResults(ctx, conn, o)
-	a.warnOfTwin(ctx, conn, o)
+	a.warnOfOverwriting(ctx, conn, o)
 	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "job", Kind: o.kind(), Handler: o.Handler, Program: o.Program, Labels: o.Labels, Grants: o.Grants})
 	_, setsPath := o.Env["PATH"]
 	hasOtherWorkers := !conn.StartedFarm() || len(o.hosts) > 0
 	if len(o.Command) > 0 && !o.Here && !setsPath && hasOtherWorkers {
 		work.WarnOfEnvironment(a.io, o.Command, o.Shell || o.Bash)
 	}
-	work.WarnOfVariables(a.io, o.Command, work.Surroundings{Env: o.Env, Here: o.Here, Bash: o.Bash, OwnWorkers: conn.StartedFarm() && len(o.hosts) == 0})
 	a.tellFewerSlots(ctx, conn, o, total)
 }
 

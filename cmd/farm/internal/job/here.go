@@ -3,6 +3,7 @@ package job
 import (
 	"context"
 	"encoding/json"
+	"iter"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,28 +14,49 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/frontend/console"
+	"farm/internal/tables/datafile"
 	"farm/internal/work/argv"
+	"farm/internal/work/named"
 	"farm/internal/work/wording"
 	"farm/tasks"
 )
 
-// warnOfTwin warns if an unfinished job runs the same command in this folder, as after the death of its client.
-func (a *actions) warnOfTwin(ctx context.Context, conn *connect.Connection, o *jobOptions) {
+// warnOfOverwriting warns if a job with --here and another job of its folder can overwrite each other's files.
+func (a *actions) warnOfOverwriting(ctx context.Context, conn *connect.Connection, o *jobOptions) {
 	folder, err := os.Getwd()
 	if !o.Here || err != nil {
 		return
 	}
-	line := o.Command
-	if o.Shell || o.Bash {
-		line = []string{strings.Join(o.Command, " ")} // the last argument of the shell
+	a.farm.WarnOfRunning(ctx, conn.Client, folder, o.ID)
+	if o.ID == "" {
+		return
 	}
-	for _, state := range []string{"open", "running"} {
-		jobs, _ := conn.Jobs(ctx, tasks.JobFilter{State: state}) // the map itself reports a farm that does not answer
-		for _, j := range jobs {
-			isTwin := j.ID != o.ID && j.Folder == folder && strings.HasSuffix(" "+j.Command, " "+argv.Quote(line))
-			if isTwin && j.Attendance != tasks.Held {
-				a.io.Message(`warning: job %s still runs this command in this folder, so both can write the same files; `+
-					`"farm job cancel %[1]s" ends it, and "--id %[1]s" continues it instead of starting another`, j.ID)
+	if j, err := conn.Job(ctx, o.ID); err == nil {
+		a.farm.WarnOfLater(ctx, conn.Client, j)
+	}
+}
+
+// withOwnFiles returns a context that tells a job of the files of --in and --out. out can be nil.
+func (o *jobOptions) withOwnFiles(ctx context.Context, out *datafile.Output) context.Context {
+	files := named.ClientFiles{Inputs: o.inputs.Paths}
+	if out != nil {
+		files.Results = []string{o.out, out.Name()}
+	}
+	return named.WithClientFiles(ctx, files)
+}
+
+// checkVariables warns of the variables that the command of a job will lack. It returns the inputs, and does the same for each
+// when it is read.
+func (a *actions) checkVariables(conn *connect.Connection, o *jobOptions, inputs iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
+	if len(o.Command) == 0 {
+		return inputs
+	}
+	s := work.Surroundings{Env: o.Env, Here: o.Here, Bash: o.Bash, OwnWorkers: conn.StartedFarm() && len(o.hosts) == 0}
+	check := work.WarnOfVariables(a.io, o.Command, s)
+	return func(yield func(json.RawMessage, error) bool) {
+		for input, err := range inputs {
+			check.Input(input)
+			if !yield(input, err) {
 				return
 			}
 		}

@@ -40,6 +40,7 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 		}
 	}
 	defer results.discard()
+	ctx = o.withOwnFiles(ctx, results.file)
 
 	conn, err := a.connectFor(ctx, o, src)
 	if err != nil {
@@ -59,7 +60,7 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 			return err
 		}
 	}
-	run, err := o.prepare(ctx, conn, in.Lines, in.Total)
+	run, err := o.prepare(ctx, conn, a.checkVariables(conn, o, in.Lines), in.Total)
 	if err != nil {
 		return err
 	}

@@ -68,6 +68,7 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 	if err != nil {
 		return nil, err
 	}
+	a.farm.WarnOfLater(ctx, conn.Client, before)
 	j, err := conn.RetryJobWithTimeout(ctx, id, o.RetryOptions, timeout)
 	changesLimits := timeout != 0 || o.RetryOptions != tasks.RetryOptions{} || c.IsSet("retries")
 	if errors.Is(err, tasks.ErrIncomplete) && changesLimits {

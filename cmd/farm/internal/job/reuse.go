@@ -16,7 +16,8 @@ import (
 // reuseFlag returns the flag that asks for earlier results.
 func reuseFlag(to *bool) cli.Flag {
 	return &cli.BoolFlag{Name: "reuse", Usage: "run only what has changed: an input gets the result and the files of a kept task of yours " +
-		"that has succeeded with the same command or program, arguments, environment and files. The files that a command line names count too", Destination: to}
+		"that has succeeded with the same command or program, arguments, environment and files. The files that a command line names count too. " +
+		"With --here, farm warns of other changed files in the folder", Destination: to}
 }
 
 // reuseText says how many inputs of a job have got an earlier result.

@@ -77,6 +77,7 @@ func (a *actions) runCommand() *cli.Command {
 	cmdline.Reword(c.Flags, "memory", "of a cell", "of the command (default: no limit)")
 	cmdline.Reword(c.Flags, "duration", ". Without --timeout, the timeout is at least twice this time", "")
 	cmdline.Reword(c.Flags, "preview", "records as farm reads them", "command lines")
+	cmdline.Reword(c.Flags, "preview", "nothing else", "nothing else. With --here and --reuse, it also says which inputs would run, and why")
 	cmdline.Reword(c.Flags, "file", `the code. A cell reads it with farm.ReadFile("NAME"). A program or command finds`, "the command, which finds")
 	return c
 }

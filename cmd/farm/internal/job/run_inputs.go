@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"os"
 	"slices"
 
@@ -65,8 +66,19 @@ func mayHaveData(streams *console.Streams) bool {
 
 // previewRun prints the command lines of the first inputs.
 func (a *actions) previewRun(ctx context.Context, o *runOptions) error {
+	if o.Reuse && o.Here {
+		return a.previewReuse(ctx, o)
+	}
+	if o.Reuse {
+		a.io.Message("only a preview with --here can tell which inputs would run")
+	}
+	return a.printLines(o, o.inputs.first(ctx))
+}
+
+// printLines prints the command lines of some inputs, beginning with the first input of the job.
+func (a *actions) printLines(o *runOptions, inputs iter.Seq2[json.RawMessage, error]) error {
 	number := int64(0)
-	for input, err := range o.inputs.first(ctx) {
+	for input, err := range inputs {
 		if err != nil {
 			return err
 		}

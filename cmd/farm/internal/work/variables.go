@@ -1,14 +1,20 @@
 package work
 
 import (
+	"bytes"
+	"encoding/json"
+	"maps"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
 	"farm/internal/frontend/console"
 	"farm/internal/work/here"
+	"farm/internal/work/shell"
 )
 
 // Surroundings describes where a command runs.
@@ -42,19 +48,104 @@ func (s Surroundings) provides(name string) bool {
 	return s.OwnWorkers && slices.Contains(here.SearchPaths(), name)
 }
 
-// WarnOfVariables tells the user of the exported variables that a command line names, but that do not travel. It is no error,
-// because a worker can pass on a variable of its own. farm never sends one unasked, because it can be a secret.
-func WarnOfVariables(streams *console.Streams, command []string, s Surroundings) {
+const (
+	// maxScriptWords is the number of different words for which a VariableCheck looks for a script.
+	maxScriptWords = 256
+	// maxScriptBytes is the size up to which a text file can be a script.
+	maxScriptBytes = 128 << 10
+)
+
+// VariableCheck names each exported variable once that some work mentions, but that does not travel. That is no error, because
+// a worker can pass on a variable of its own. farm never sends one unasked, because it can be a secret.
+type VariableCheck struct {
+	streams *console.Streams
+	place   Surroundings
+
+	mu          sync.Mutex
+	told, tried map[string]bool // variables and words
+	ofInputs    bool            // the command line is done
+}
+
+// WarnOfVariables checks a command line and the scripts that it names. The result can check the inputs of that command.
+func WarnOfVariables(streams *console.Streams, command []string, s Surroundings) *VariableCheck {
+	c := &VariableCheck{streams: streams, place: s, told: map[string]bool{}, tried: map[string]bool{}}
+	c.check("the command", command...)
+	c.ofInputs = true
+	return c
+}
+
+// Input checks the texts in an input and the scripts that they name. It is safe for concurrent use.
+func (c *VariableCheck) Input(input json.RawMessage) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var value any
+	_ = json.Unmarshal(input, &value) // the job reports an invalid input
+	values := []any{value}
+	switch v := value.(type) {
+	case []any:
+		values = v
+	case map[string]any:
+		values = slices.Collect(maps.Values(v))
+	}
+	for _, v := range values {
+		if text, ok := v.(string); ok {
+			c.check("an input", text)
+		}
+	}
+}
+
+func (c *VariableCheck) check(source string, args ...string) {
+	line := strings.Join(args, " ")
+	c.warn(source, namedVariables(line))
+	if len(c.tried) >= maxScriptWords {
+		return
+	}
+	words := slices.Clone(args)
+	for _, w := range shell.ReadWords(line, map[string]string{"HOME": os.Getenv("HOME"), "PWD": "."}).Known {
+		words = append(words, w.Text)
+		for _, folder := range w.Folders {
+			words = append(words, shell.Join(folder, w.Text))
+		}
+	}
+	for _, word := range words {
+		if !c.tried[word] && len(c.tried) < maxScriptWords {
+			c.tried[word] = true
+			c.warn(strconv.Quote(word), c.variablesOfScript(word))
+		}
+	}
+}
+
+func (c *VariableCheck) warn(source string, mentioned []string) {
 	var names []string
-	for _, name := range namedVariables(strings.Join(command, " ")) {
-		if os.Getenv(name) != "" && !s.provides(name) && !slices.Contains(names, name) {
-			names = append(names, name)
+	for _, name := range mentioned {
+		if os.Getenv(name) != "" && !c.told[name] && !c.place.provides(name) {
+			names, c.told[name] = append(names, name), true
 		}
 	}
 	if len(names) > 0 {
-		streams.Message("warning: the command names your %s %s, which the runs do not get; add --env %s, unless a value is secret, because everybody who can see the work can read it",
-			console.Plural(len(names), "variable"), strings.Join(names, ", "), strings.Join(names, " --env "))
+		c.streams.Message("warning: %s names your %s %s, which the runs do not get; add --env %s, unless a value is secret, because everybody who can see the work can read it",
+			source, console.Plural(len(names), "variable"), strings.Join(names, ", "), strings.Join(names, " --env "))
 	}
+}
+
+// variablesOfScript is like namedVariables for the small text file or the program that a word names, if there is one.
+func (c *VariableCheck) variablesOfScript(path string) []string {
+	info, err := os.Stat(path)
+	if err != nil {
+		path, _ = exec.LookPath(path) // Stat refuses an empty path
+		info, err = os.Stat(path)
+	}
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || info.Size() > maxScriptBytes {
+		return nil
+	}
+	text, err := os.ReadFile(path)
+	if err != nil || slices.Contains(text, 0) {
+		return nil
+	}
+	if c.ofInputs && !bytes.HasPrefix(text, []byte("#!")) && !bytes.Contains(text, []byte("$")) { // most such files are data
+		return nil
+	}
+	return namedVariables(string(text))
 }
 
 var variableName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\b[A-Za-z_]\w*`) })

@@ -42,6 +42,29 @@ func TestWarnOfVariables(t *testing.T) {
 	}
 }
 
+func TestVariablesOfScriptsAndInputs(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("MINIMUM", "8")
+	for name, text := range map[string]string{"a.sh": "echo ${MINIMUM:-0}", "a b.py": `os.getenv("MINIMUM")`, "table": "MINIMUM,MAXIMUM", "binary": "\x00$MINIMUM"} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, c := range []struct{ line, input, want string }{
+		{"sh a.sh {}", `"$MINIMUM"`, `"a.sh" names`},
+		{"nice python3 'a b.py' >out", "1", `"a b.py" names`},
+		{"sh {}", `"a.sh"`, `"a.sh" names`},
+		{"sh -c {line}", `{"line":"echo $MINIMUM"}`, "an input names"},
+		{"./binary {}", `{"MINIMUM":"table"}`, ""},
+	} {
+		var messages strings.Builder
+		WarnOfVariables(&console.Streams{Err: &messages}, []string{c.line}, Surroundings{Here: true}).Input([]byte(c.input))
+		if got := messages.String(); !strings.Contains(got, c.want) || strings.Count(got, "--env MINIMUM") != min(len(c.want), 1) {
+			t.Errorf("%s with %s: %q, want %q", c.line, c.input, got, c.want)
+		}
+	}
+}
+
 func TestAddOwnPaths(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{"scripts/sim.R": "# usage: scripts/sim.R", "data/ref": "", "fit.py": `open("./data/ref")`} {

@@ -96,6 +96,18 @@ MODE=fast farm run --here --env MODE -- printenv MODE
 farm run --here --bash -- 'false | cat' # exits 1
 seq 3 | farm run --here -j 1 --shell -- 'echo {} >>journal'
 
+## reuse-appends
+#: since c3fa948
+echo "row $ROUND" >"day$ROUND.txt"
+farm run --here --reuse -j 1 --files 'day*.txt' --shell -- 'cat {} >>table'
+
+## continue-after-moved-output
+#: since c3fa948
+rm -rf parts ready; mkdir parts; echo 'test "$1" = 1 || test -e ready' >check
+farm run --here -j 1 --id "moved$ROUND" --grid n=1,2 --shell -- 'sh check {n} && echo {n} >parts/{n}' # exits 1
+mv parts/1 archived; touch ready
+farm run --here -j 1 --id "moved$ROUND" --grid n=1,2 --shell -- 'sh check {n} && echo {n} >parts/{n}' # exits 0 4
+
 ## reuse
 #: since c3fa948
 mkdir -p in; echo one >in/a.txt; echo "round $ROUND" >in/b.txt; echo note >in/a.txt.note; echo other >in/b.txt.note

@@ -7,13 +7,13 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strings"
 
 	"farm/api"
 	"farm/internal/text"
 	"farm/internal/work/feature"
 	"farm/internal/work/here"
 	"farm/internal/work/kinds"
+	"farm/internal/work/label"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
 )
@@ -158,6 +158,6 @@ func (j *Job) otherSettings(ctx context.Context, msg *api.Submit, task string) (
 
 // demands returns a text for what a task asks of its worker, as far as that can change its result.
 func demands(s *api.Submit) string {
-	labels := slices.DeleteFunc(slices.Clone(s.GetNeeds()), func(need string) bool { return !strings.HasPrefix(need, "label:") })
+	labels, _ := label.SplitCapabilities(s.GetNeeds())
 	return fmt.Sprint(max(s.GetCpus(), 1), s.GetResources(), labels, kinds.GrantsIn(s.GetNeeds()))
 }

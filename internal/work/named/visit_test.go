@@ -1,0 +1,97 @@
+package named
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"farm/api"
+)
+
+// replay carries out some events, and returns what the last job says. "run LINE" and "detach LINE" are jobs that compute two
+// inputs at once, "reuse LINE" takes the results of all such jobs with that line, and any other event is a script of the user.
+func (p *project) replay(events []string) (said string) {
+	jobs, origins := map[string]*api.Job{}, map[string]map[string]int64{}
+	for i, event := range events {
+		verb, line, _ := strings.Cut(event, " ")
+		if verb != "run" && verb != "detach" && verb != "reuse" {
+			p.sh("sleep 0.02; " + event) // the clock of a file system is coarse
+			continue
+		}
+		job := &api.Job{Id: strconv.Itoa(i), Created: 1, Total: 2, Inputs: 2}
+		described := Job{ID: job.Id, Line: line, Env: p.env, Here: true, Reuse: true}
+		v := Arrive(p.t.Context(), described, func(id string) *api.Job { return jobs[id] })
+		described.Visit, jobs[job.Id] = v, job
+		said = v.Replaced()
+		v.Begin(job)
+		p.describe(NewFinder(described), "")
+		if verb == "reuse" {
+			job.Reused, job.State = 2, "succeeded"
+			said += strings.Join(v.Leave(p.t.Context(), job, origins[line]), " ")
+			continue
+		}
+		if verb == "detach" {
+			v.Leave(p.t.Context(), job, nil)
+		}
+		p.sh(line)
+		job.Succeeded, job.State, job.Finished = 2, "succeeded", time.Now().UnixNano()
+		if verb == "run" {
+			v.Leave(p.t.Context(), job, nil)
+		}
+		if origins[line] == nil {
+			origins[line] = map[string]int64{}
+		}
+		origins[line][job.Id] = job.Finished
+	}
+	return said
+}
+
+func TestChangesInTheFolder(t *testing.T) {
+	// The script writes two outputs and a log, which no line names.
+	const script = `echo 'for n in 1 2; do echo "$@" >out/$1$n; done; echo $1 >>log' >step; chmod +x step`
+	const pipeline = "run ./step a, run ./step b, run ./step c, "
+	for _, c := range []struct{ name, events, want string }{
+		{"first step", pipeline + "reuse ./step a", ""},
+		{"second step after new runs", pipeline + pipeline + "reuse ./step b", ""},
+		{"edited step", pipeline + "run ./step b -v, run ./step c, reuse ./step b -v", ""},
+		{"earlier step", pipeline + "run ./step a -v, reuse ./step b, reuse ./step b", `"out/a1"`},
+		{"other settings", pipeline + "run ./step b -v, reuse ./step b", "has replaced outputs"},
+		{"edit", pipeline + "echo >>lib/data, reuse ./step a, reuse ./step a", `"lib/data"`},
+		{"edit before the run", "run ./step a, echo >>lib/data, run ./step b, reuse ./step b", ""},
+		{"edit by a later job", "run ./step a, run echo >>lib/data, reuse ./step a", `"lib/data"`},
+		{"edit during the run", "echo 'echo >>lib/data' >edit, run sh edit, reuse sh edit", `"lib/data"`},
+		{"removal beside a new file", pipeline + "rm out/a1; touch out/new, reuse ./step a", `"out/a1"`},
+		{"old file moved in", "mkdir ~/old; echo >~/old/f, run ./step a, mv ~/old ., reuse ./step a", `"old/f"`},
+		{"linked folder", "mkdir ~/far; ln -s ~/far . ; ln -s . ~/far/loop, run ./step a, echo >~/far/f, reuse ./step a", `: "far/f";`},
+		{"many files", "run ./step a, touch f{1..9}, reuse ./step a", "and 6 more"},
+		{"passing file", "run ./step a, touch f, reuse ./step a, rm f, reuse ./step a", ""},
+		{"followed folder", "run ls lib, touch lib/new, reuse ls lib", ""},
+		{"entered folder", "run cd lib, touch lib/new, reuse cd lib", `"lib/new"`},
+		{"current folder", "run ls ., touch new, reuse ls .", `"new"`},
+		{"input of the pipeline", "run cp lib/data x, run cat x, echo >>lib/data, reuse cat x", ""},
+		{"input of another job", "run cat lib/data, run ./step a, echo >>lib/data, reuse ./step a", `"lib/data"`},
+		{"detached jobs", "detach ./step a, detach ./step b, reuse ./step a", ""},
+		{"edit after a detached job", "detach ./step a, echo >>lib/data, reuse ./step a", `"lib/data"`},
+		{"removal after a detached job", "detach ./step a, rm out/a1, reuse ./step a", `"out/"`},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			p := newProject(t)
+			p.sh(script)
+			if got := p.replay(strings.Split(c.events, ", ")); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+				t.Errorf("%q; want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestUnfinishedLookSaysSo(t *testing.T) {
+	newProject(t)
+	late, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	v := Arrive(late, Job{Line: "true", Here: true, Reuse: true}, nil)
+	if doubts := v.Doubts(nil); len(doubts) != 1 || !strings.Contains(doubts[0], "could not finish") {
+		t.Errorf("%q", doubts)
+	}
+}
