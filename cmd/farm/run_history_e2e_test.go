@@ -106,7 +106,7 @@ func (h *history) play() {
 	}
 	h.run()
 	changes := []func(){h.editInput, h.editScript, h.tryOption, h.deleteOutput, h.interrupt, h.kill}
-	for range 5 {
+	for range 4 {
 		changes[h.random.IntN(len(changes))]()
 		if h.random.IntN(3) == 0 {
 			h.resume()

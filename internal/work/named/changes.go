@@ -160,7 +160,7 @@ func (v *Visit) Replaced() string {
 		if job.Command == v.record.Command {
 			break
 		}
-		if o.others == 0 && len(o.paths) >= max(job.Inputs, 1) {
+		if o.others == 0 && len(o.paths) >= max(job.Inputs, 1) && v.ledger.ranAlone(job) {
 			return fmt.Sprintf("job %s has replaced outputs of this command, such as %.200q", job.Job, slices.Min(o.paths))
 		}
 	}

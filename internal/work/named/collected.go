@@ -63,7 +63,8 @@ func (f *Finder) Restate(w *api.Work, earlier *api.Task) {
 		if c == nil || len(c.collectors) == 0 {
 			continue
 		}
-		if v := f.job.Visit; !v.ledger.Files[v.key(file.Path)].Handmade {
+		v := f.job.Visit
+		if e := v.ledger.Files[v.key(file.Path)]; e != nil && !e.Handmade {
 			file.Appended = true // it is no script that somebody can edit during the run
 		}
 		switch {

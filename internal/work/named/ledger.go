@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxLedgers is the number of folders that the user's cache has a ledger for.
+	// maxLedgers is the number of folders that the user's cache has a ledger and its lock for.
 	maxLedgers = 256
 	// maxVisits is the number of jobs in a ledger.
 	maxVisits = 2000
@@ -69,7 +69,7 @@ type step struct {
 	LastJob  string // its last job, even if that has run nothing
 }
 
-func ledgerCache() usercache.Folder { return usercache.Folder{Name: "folders", Files: maxLedgers} }
+func ledgerCache() usercache.Folder { return usercache.Folder{Name: "folders", Files: 2 * maxLedgers} }
 
 func ledgerKey() string { return fmt.Sprintf("%x", sha256.Sum256([]byte(realPath(".")))) }
 
@@ -123,6 +123,13 @@ func (l *ledger) writer(at int64) visitRecord {
 		}
 	}
 	return visitRecord{}
+}
+
+// ranAlone reports whether no other job has run at the same time as a job, so that the ledger knows its outputs.
+func (l *ledger) ranAlone(job visitRecord) bool {
+	return !slices.ContainsFunc(l.Visits, func(other visitRecord) bool {
+		return other.Job != job.Job && other.Start < job.End && job.Start < other.End
+	})
 }
 
 // update records the changes that a look has found.

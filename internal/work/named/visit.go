@@ -69,6 +69,7 @@ func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit 
 	}
 	v.Follow(files.Inputs...)
 
+	defer lockLedger(ctx)()
 	s := takeSurvey(ctx, v.limit, v.appended)
 	v.ledger, v.complete = readLedger(), s.complete
 	noteStream(s, os.Stdin, v.followed)
@@ -76,6 +77,7 @@ func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit 
 	noteStream(s, os.Stderr, v.messages)
 	v.record = visitRecord{Job: job.ID, Command: commandID(short(sum)), Start: time.Now().UnixNano(), Open: true}
 	v.catchUp(s, find)
+	v.ledger.write()
 	return v
 }
 
@@ -136,16 +138,25 @@ func (v *Visit) expectPrinting(now int64) {
 }
 
 // Begin records that the job exists, and can write from now on. A continued job keeps its first start.
-func (v *Visit) Begin(job *api.Job) {
+func (v *Visit) Begin(ctx context.Context, job *api.Job) {
 	if v == nil {
 		return
 	}
+	defer lockLedger(ctx)()
+	v.reread()
 	v.record.Created = job.Created
 	if earlier := v.ledger.visit(job.Id); earlier.Created == job.Created {
 		v.record.Start = earlier.Start
 	}
 	v.ledger.put(v.record)
 	v.ledger.write()
+}
+
+// reread takes over what other jobs have recorded meanwhile, unless the user has no cache.
+func (v *Visit) reread() {
+	if newer := readLedger(); len(newer.Visits) > 0 {
+		v.ledger = newer
+	}
 }
 
 // Follow notes files and whole folders whose change makes an input run again.
@@ -202,14 +213,13 @@ func (v *Visit) follows(name string) bool {
 // Leave records what the job has written. origins has the jobs that have computed the results which this one has taken over,
 // each with the time of its end, or 0 if that is unknown. Leave returns sentences about the changes since these jobs.
 func (v *Visit) Leave(ctx context.Context, job *api.Job, origins map[string]int64) (doubts []string) {
+	defer lockLedger(ctx)()
 	computes := job.Total > job.Reused
 	s := &survey{}
 	if computes || job.Spec.GetKeepFiles() {
 		s = takeSurvey(ctx, v.limit, v.appended)
 	}
-	if newer := readLedger(); len(newer.Visits) > 0 { // other jobs can have come meanwhile
-		v.ledger = newer
-	}
+	v.reread()
 	now := time.Now().UnixNano()
 	v.record.End, v.record.Inputs = now, int(job.Inputs)
 	v.record.Progress, v.record.Open = progressOf(job), job.State != "succeeded"
@@ -230,8 +240,9 @@ func (v *Visit) Leave(ctx context.Context, job *api.Job, origins map[string]int6
 	if computes {
 		own.Computed = now
 		for name := range v.printed { // the results are new
-			e := v.ledger.Files[name]
-			e.Changed, e.Job, e.Command = now, job.Id, v.record.Command
+			if e := v.ledger.Files[name]; e.Size > 0 {
+				e.Changed, e.Job, e.Command = now, job.Id, v.record.Command
+			}
 		}
 	} else {
 		v.ledger.forget(job.Id)

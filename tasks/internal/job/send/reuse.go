@@ -282,7 +282,7 @@ func (j *Job) doubts() (sentences []string) {
 	if paths := j.unfollowed.get(); paths != nil {
 		sentences = append(sentences, fmt.Sprintf("farm does not notice changes of %.200q, which the request has not supplied", paths))
 	}
-	continuesHere := j.plan.Here && j.opened.Done > 0
+	continuesHere := j.plan.Here && j.opened.GetDone() > 0
 	if j.finder != nil && (j.plan.Reuse || continuesHere) {
 		sentences = append(sentences, j.finder.Doubts()...)
 	}
