@@ -132,7 +132,8 @@ func (h *history) play() {
 func (h *history) wantSilence(results ...commandResult) {
 	h.t.Helper()
 	for _, r := range results {
-		if r.code != 0 || !strings.HasSuffix(r.err, "computed 0\n") || strings.Count(r.err, "\n") != 1 {
+		saysMore := h.here && strings.Count(r.err, "\n") != 1 // --out-dir has a message of its own
+		if r.code != 0 || !strings.Contains(r.err, "computed 0\n") || saysMore {
 			h.fail("an unchanged job has computed or said something: %s", r.err)
 		}
 	}

@@ -102,6 +102,7 @@ func (f commandFarm) testReuseAfterEdits(t *testing.T) {
 
 // One input writes a file that all inputs name. The other input reads it, and has got its earlier result by then.
 func (f commandFarm) testReuseWithChangedCommonFile(t *testing.T) {
+	f.dir = filepath.Join(f.dir, "changed-common") // the files of other tests would count as outputs
 	const warning = `all inputs name "common/db"`
 	writeTree(t, f.dir, map[string]string{"common/build": "echo 1 >$1", "common/report": "cat $1", "common/db": ""})
 	run := func(id string, warns bool) {
@@ -182,6 +183,7 @@ func (f commandFarm) testReuseOfReplicates(t *testing.T) {
 }
 
 func (f commandFarm) testReuseHere(t *testing.T) {
+	f.dir = filepath.Join(f.dir, "reuse-here") // the files of other tests would count as outputs
 	writeTree(t, f.dir, map[string]string{"local/a.in": "a", "local/b.in": "b", "local/a.in.idx": "", "local/b.in.idx": ""})
 	script := "#!/bin/sh\ncat $1 $1.idx | tee $1.out\n"
 	writeScript(t, f.dir, "local/script", script)
@@ -248,6 +250,7 @@ func (f commandFarm) testReuseWithAppending(t *testing.T) {
 }
 
 func (f commandFarm) testReuseIsNeverStale(t *testing.T) {
+	f.dir = filepath.Join(f.dir, "never-stale") // the files of other tests would count as outputs
 	const run = "run --here --reuse --files stale/in "
 	write := func(name, text string) { writeTree(t, f.dir, map[string]string{"stale/" + name: text}) }
 

@@ -6,9 +6,11 @@ import (
 	"encoding/gob"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 
+	"farm/internal/sys/filelock"
 	"farm/internal/sys/usercache"
 )
 
@@ -72,6 +74,17 @@ type step struct {
 func ledgerCache() usercache.Folder { return usercache.Folder{Name: "folders", Files: 2 * maxLedgers} }
 
 func ledgerKey() string { return fmt.Sprintf("%x", sha256.Sum256([]byte(realPath(".")))) }
+
+// lockLedger lets the clients of the current folder take turns, so that none replaces a newer look with its own.
+func lockLedger() (unlock func()) {
+	ledgerCache().MakeRoom()
+	f, err := os.OpenFile(ledgerCache().Path(ledgerKey()+".lock"), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return func() {}
+	}
+	_ = filelock.Await(f, 2*surveyTime) // a stopped client must not stop the others
+	return func() { _ = f.Close() }     // it has no content
+}
 
 // readLedger returns the ledger of the current folder, or an empty one.
 func readLedger() *ledger {

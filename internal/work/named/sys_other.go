@@ -2,11 +2,6 @@
 
 package named
 
-import (
-	"context"
-	"io/fs"
-)
-
-func lockLedger(context.Context) (unlock func()) { return func() {} }
+import "io/fs"
 
 func identify(info fs.FileInfo) (inode uint64, changed int64) { return 0, info.ModTime().UnixNano() }

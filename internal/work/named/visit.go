@@ -69,7 +69,7 @@ func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit 
 	}
 	v.Follow(files.Inputs...)
 
-	defer lockLedger(ctx)()
+	defer lockLedger()()
 	s := takeSurvey(ctx, v.limit, v.appended)
 	v.ledger, v.complete = readLedger(), s.complete
 	noteStream(s, os.Stdin, v.followed)
@@ -138,11 +138,11 @@ func (v *Visit) expectPrinting(now int64) {
 }
 
 // Begin records that the job exists, and can write from now on. A continued job keeps its first start.
-func (v *Visit) Begin(ctx context.Context, job *api.Job) {
+func (v *Visit) Begin(job *api.Job) {
 	if v == nil {
 		return
 	}
-	defer lockLedger(ctx)()
+	defer lockLedger()()
 	v.reread()
 	v.record.Created = job.Created
 	if earlier := v.ledger.visit(job.Id); earlier.Created == job.Created {
@@ -213,7 +213,7 @@ func (v *Visit) follows(name string) bool {
 // Leave records what the job has written. origins has the jobs that have computed the results which this one has taken over,
 // each with the time of its end, or 0 if that is unknown. Leave returns sentences about the changes since these jobs.
 func (v *Visit) Leave(ctx context.Context, job *api.Job, origins map[string]int64) (doubts []string) {
-	defer lockLedger(ctx)()
+	defer lockLedger()()
 	computes := job.Total > job.Reused
 	s := &survey{}
 	if computes || job.Spec.GetKeepFiles() {

@@ -25,7 +25,7 @@ func (p *project) replay(events []string) (said string) {
 		v := Arrive(p.t.Context(), described, func(id string) *api.Job { return jobs[id] })
 		described.Visit, jobs[job.Id] = v, job
 		said = v.Replaced()
-		v.Begin(p.t.Context(), job)
+		v.Begin(job)
 		p.describe(NewFinder(described), "")
 		if verb == "reuse" {
 			job.Reused, job.State = 2, "succeeded"

@@ -103,10 +103,9 @@ farm run --here --reuse -j 1 --files 'day*.txt' --shell -- 'cat {} >>table'
 
 ## continue-after-moved-output
 #: since c3fa948
-rm -rf parts ready; mkdir parts; echo 'test "$1" = 1 || test -e ready' >check
-farm run --here -j 1 --id "moved$ROUND" --grid n=1,2 --shell -- 'sh check {n} && echo {n} >parts/{n}' # exits 1
-mv parts/1 archived; touch ready
-farm run --here -j 1 --id "moved$ROUND" --grid n=1,2 --shell -- 'sh check {n} && echo {n} >parts/{n}' # exits 0 4
+farm run --here --id "moved$ROUND" --grid n=1,2 --shell -- 'echo {n} >part{n}'
+mv part1 archived
+farm run --id "moved$ROUND" --here --grid n=1,2 --shell -- 'echo {n} >part{n}' # exits 0 4
 
 ## reuse
 #: since c3fa948

@@ -82,7 +82,7 @@ func (j *Job) Open(ctx context.Context) error {
 	if err := j.recall(ctx); err != nil {
 		return err
 	}
-	j.visit.Begin(ctx, j.opened.Job)
+	j.visit.Begin(j.opened.Job)
 	if err := j.attend(ctx); err != nil {
 		return err
 	}
