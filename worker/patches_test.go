@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"runtime"
 	"slices"
 	"testing"
 
@@ -77,6 +78,23 @@ func TestChildSendsPatches(t *testing.T) {
 	resp := e.run(t.Context(), &request{namespace: "s", source: "x[7]++", mayPatch: true})
 	if n := len(resp.append(nil)); len(resp.patches) != 1 || n > 1000 {
 		t.Errorf("the response has %d patches and %d bytes", len(resp.patches), n)
+	}
+}
+
+// A new list is copied into a buffer, a unit, an item and a frame. Further garbage would exhaust the child's memory.
+func TestNewListsLeaveLittleGarbage(t *testing.T) {
+	const size = 3 * 9e6
+	e := newLiveEngine(host{})
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	body := e.run(t.Context(), &request{namespace: "s", source: "a, b, c := make([]byte, 9e6), make([]byte, 9e6), make([]byte, 9e6)"}).append(nil)
+	runtime.ReadMemStats(&after)
+	limit := 5.5 * size
+	if raceDetector {
+		limit += 2 * size // there, slices.Grow allocates twice
+	}
+	if n := after.TotalAlloc - before.TotalAlloc; len(body) < size || float64(n) > limit {
+		t.Errorf("a response of %d bytes allocates %d bytes", len(body), n)
 	}
 }
 

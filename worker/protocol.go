@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"slices"
+
 	"farm/internal/agent/attempts"
 	"farm/internal/nsimport"
 	"farm/internal/resources"
@@ -224,11 +226,25 @@ func (resp *response) append(b []byte) []byte {
 	b = wire.AppendBytes(wire.AppendString(b, resp.valueMissing), resp.valueShown)
 	b = appendInputErrors(b, resp.results.Missing)
 	b = wire.AppendString(frame.AppendBlobs(b, resp.results.Encoded), resp.results.Type)
+	b = slices.Grow(b, resp.changedBytes()) // growing step by step would leave much garbage
 	b = wire.AppendUint(resp.delta.append(b), uint64(len(resp.imported)))
 	for name, d := range resp.imported {
 		b = delta(d).append(wire.AppendString(b, name))
 	}
 	return frame.AppendMap(b, resp.patches, appendItemPatch)
+}
+
+// changedBytes estimates the encoded size of the delta and the patches.
+func (resp *response) changedBytes() int {
+	const lengthBytes = 16 // enough for the numbers of an item or an edit
+	n := namespace.Delta(resp.delta).Size() + lengthBytes*len(resp.delta.Put)
+	for key, p := range resp.patches {
+		n += len(key) + lengthBytes
+		for _, e := range p.edits {
+			n += len(e.Bytes) + lengthBytes
+		}
+	}
+	return n
 }
 
 func readResponse(body []byte) (*response, error) {

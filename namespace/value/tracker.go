@@ -61,7 +61,8 @@ func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) 
 	if changes.Verifying {
 		verifyRevisions(c, roots, list)
 	}
-	for _, r := range list {
+	for i, r := range list {
+		list[i] = revision{} // frees its data as soon as that is stored
 		size := len(r.Data) + r.patch.Growth()
 		stored := store(r.Unit, r.patch)
 		if r.outline != nil {
