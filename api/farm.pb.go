@@ -4166,7 +4166,10 @@ type SetKey struct {
 	Unit bool `protobuf:"varint,151,opt,name=unit,proto3" json:"unit,omitempty"`
 	// The beginning of id that stands for the caller's request; the rest stands for the content. A task of the
 	// namespace that has this beginning and other content is a conflict. From feature level 4.
-	Request       string `protobuf:"bytes,152,opt,name=request,proto3" json:"request,omitempty"`
+	Request string `protobuf:"bytes,152,opt,name=request,proto3" json:"request,omitempty"`
+	// The next two fields are from feature level 6.
+	Mode          uint32 `protobuf:"varint,153,opt,name=mode,proto3" json:"mode,omitempty"`      // with unit: the rules by which the value gets its type, a Mode of package namespace/value
+	Example       []byte `protobuf:"bytes,154,opt,name=example,proto3" json:"example,omitempty"` // JSON from which a new variable gets its type; empty: the value decides
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4255,6 +4258,20 @@ func (x *SetKey) GetRequest() string {
 		return x.Request
 	}
 	return ""
+}
+
+func (x *SetKey) GetMode() uint32 {
+	if x != nil {
+		return x.Mode
+	}
+	return 0
+}
+
+func (x *SetKey) GetExample() []byte {
+	if x != nil {
+		return x.Example
+	}
+	return nil
 }
 
 type DeleteKey struct {
@@ -13126,7 +13143,7 @@ type Attachments struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Program []*Executable          `protobuf:"bytes,1,rep,name=program,proto3" json:"program,omitempty"` // sorted by architecture
 	Shared  *Manifest              `protobuf:"bytes,2,opt,name=shared,proto3" json:"shared,omitempty"`   // bundle of the files that all inputs can read; workers cache it
-	Input   *Manifest              `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`     // bundle of the files of this task's input
+	Input   *Manifest              `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`     // bundle of the files of this task's input; for a large message: a Work with its inputs and encoded
 	// The same files without attributes, for workers below level 4. From feature level 5.
 	PlainShared   *Manifest `protobuf:"bytes,1020,opt,name=plain_shared,json=plainShared,proto3" json:"plain_shared,omitempty"`
 	PlainInput    *Manifest `protobuf:"bytes,1021,opt,name=plain_input,json=plainInput,proto3" json:"plain_input,omitempty"`
@@ -13906,24 +13923,25 @@ type Assign struct {
 	Order              uint64                 `protobuf:"varint,12,opt,name=order,proto3" json:"order,omitempty"`
 	Encoded            [][]byte               `protobuf:"bytes,150,rep,name=encoded,proto3" json:"encoded,omitempty"` // encoded results, as in Outcome
 	ResultType         string                 `protobuf:"bytes,151,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`
-	LargeResult        *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`                         // instead of results, encoded and result_type: as in Complete
-	Last               bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                                          // if this attempt fails, the task has failed for good
-	Left               int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                                          // time from the assignment to the task's deadline; 0: no deadline
-	After              []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                                        // results of the tasks that a cell depends on
-	Trace              string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                                        // W3C traceparent of the attempt's span; empty without tracing
-	Kind               string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                                          // as in Submit
-	MayCheckpoint      bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`                  // the farm has feature level 3, so every leader answers a CheckpointRequest
-	HasCheckpoint      bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`                  // the task has a checkpoint
-	Resources          *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                                // what the task has asked for; nil if nothing
-	Duration           int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                                 // as in Submit
-	Attached           *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                  // as in Submit
-	By                 string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                              // for programs and commands: token whose rights the task has, with a suffix if another token has had a part in it; empty in an open farm
-	Grants             []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                                      // those of the task's needs that begin with "grant:"
-	MayBlameWorker     bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"`             // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
-	MayCheckpointFiles bool                   `protobuf:"varint,690,opt,name=may_checkpoint_files,json=mayCheckpointFiles,proto3" json:"may_checkpoint_files,omitempty"` // for programs: the farm has feature level 4, so every leader stores CheckpointRequest.files
-	MayKeepLargeFiles  bool                   `protobuf:"varint,1280,opt,name=may_keep_large_files,json=mayKeepLargeFiles,proto3" json:"may_keep_large_files,omitempty"` // the farm has feature level 5, so Complete.files can have more than 1 GiB of content
-	Folder             string                 `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`                                                      // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
-	Cluster            string                 `protobuf:"bytes,1000,opt,name=cluster,proto3" json:"cluster,omitempty"`                                                   // for programs and commands: ID of the farm, whose data the worker keeps from them
+	LargeResult        *Manifest              `protobuf:"bytes,152,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"`                          // instead of results, encoded and result_type: as in Complete
+	Last               bool                   `protobuf:"varint,80,opt,name=last,proto3" json:"last,omitempty"`                                                           // if this attempt fails, the task has failed for good
+	Left               int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                                           // time from the assignment to the task's deadline; 0: no deadline
+	After              []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                                         // results of the tasks that a cell depends on
+	Trace              string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                                         // W3C traceparent of the attempt's span; empty without tracing
+	Kind               string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                                           // as in Submit
+	MayCheckpoint      bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`                   // the farm has feature level 3, so every leader answers a CheckpointRequest
+	HasCheckpoint      bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`                   // the task has a checkpoint
+	Resources          *Resources             `protobuf:"bytes,460,opt,name=resources,proto3" json:"resources,omitempty"`                                                 // what the task has asked for; nil if nothing
+	Duration           int64                  `protobuf:"varint,461,opt,name=duration,proto3" json:"duration,omitempty"`                                                  // as in Submit
+	Attached           *Attachments           `protobuf:"bytes,500,opt,name=attached,proto3" json:"attached,omitempty"`                                                   // as in Submit
+	By                 string                 `protobuf:"bytes,501,opt,name=by,proto3" json:"by,omitempty"`                                                               // for programs and commands: token whose rights the task has, with a suffix if another token has had a part in it; empty in an open farm
+	Grants             []string               `protobuf:"bytes,502,rep,name=grants,proto3" json:"grants,omitempty"`                                                       // those of the task's needs that begin with "grant:"
+	MayBlameWorker     bool                   `protobuf:"varint,600,opt,name=may_blame_worker,json=mayBlameWorker,proto3" json:"may_blame_worker,omitempty"`              // the farm has feature level 4, so every leader knows the endings UNFIT and DISTURBED
+	MayCheckpointFiles bool                   `protobuf:"varint,690,opt,name=may_checkpoint_files,json=mayCheckpointFiles,proto3" json:"may_checkpoint_files,omitempty"`  // for programs: the farm has feature level 4, so every leader stores CheckpointRequest.files
+	MayAttachArguments bool                   `protobuf:"varint,1640,opt,name=may_attach_arguments,json=mayAttachArguments,proto3" json:"may_attach_arguments,omitempty"` // the farm has feature level 6, so a message can have its arguments in Attachments.input
+	MayKeepLargeFiles  bool                   `protobuf:"varint,1280,opt,name=may_keep_large_files,json=mayKeepLargeFiles,proto3" json:"may_keep_large_files,omitempty"`  // the farm has feature level 5, so Complete.files can have more than 1 GiB of content
+	Folder             string                 `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`                                                       // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
+	Cluster            string                 `protobuf:"bytes,1000,opt,name=cluster,proto3" json:"cluster,omitempty"`                                                    // for programs and commands: ID of the farm, whose data the worker keeps from them
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -14164,6 +14182,13 @@ func (x *Assign) GetMayBlameWorker() bool {
 func (x *Assign) GetMayCheckpointFiles() bool {
 	if x != nil {
 		return x.MayCheckpointFiles
+	}
+	return false
+}
+
+func (x *Assign) GetMayAttachArguments() bool {
+	if x != nil {
+		return x.MayAttachArguments
 	}
 	return false
 }
@@ -16628,7 +16653,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xce\x01\n" +
+	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xfe\x01\n" +
 	"\x06SetKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -16637,7 +16662,9 @@ const file_farm_proto_rawDesc = "" +
 	"\x05parts\x18\x05 \x01(\v2\x11.farm.v1.ManifestR\x05parts\x12\x17\n" +
 	"\x06strict\x18\x96\x01 \x01(\bR\x06strict\x12\x13\n" +
 	"\x04unit\x18\x97\x01 \x01(\bR\x04unit\x12\x19\n" +
-	"\arequest\x18\x98\x01 \x01(\tR\arequest\"K\n" +
+	"\arequest\x18\x98\x01 \x01(\tR\arequest\x12\x13\n" +
+	"\x04mode\x18\x99\x01 \x01(\rR\x04mode\x12\x19\n" +
+	"\aexample\x18\x9a\x01 \x01(\fR\aexample\"K\n" +
 	"\tDeleteKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -17527,7 +17554,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\x96\b\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xc9\b\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -17560,7 +17587,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x02by\x18\xf5\x03 \x01(\tR\x02by\x12\x17\n" +
 	"\x06grants\x18\xf6\x03 \x03(\tR\x06grants\x12)\n" +
 	"\x10may_blame_worker\x18\xd8\x04 \x01(\bR\x0emayBlameWorker\x121\n" +
-	"\x14may_checkpoint_files\x18\xb2\x05 \x01(\bR\x12mayCheckpointFiles\x120\n" +
+	"\x14may_checkpoint_files\x18\xb2\x05 \x01(\bR\x12mayCheckpointFiles\x121\n" +
+	"\x14may_attach_arguments\x18\xe8\f \x01(\bR\x12mayAttachArguments\x120\n" +
 	"\x14may_keep_large_files\x18\x80\n" +
 	" \x01(\bR\x11mayKeepLargeFiles\x12\x17\n" +
 	"\x06folder\x18\xe4\x05 \x01(\tR\x06folder\x12\x19\n" +

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"go/types"
+	"maps"
 	"slices"
 	"strings"
 
@@ -124,56 +125,55 @@ type Given struct {
 	Value  []byte // JSON, or an encoded Go value
 	Unit   bool   // Value is a unit that value.FromGo returned
 	Strict bool   // refuse unknown fields, and arrays of another length than the variable's type
+
+	Mode    value.Mode // rules for a unit
+	Example []byte     // if it is not empty: JSON from which a new variable gets its type
+	// HasVariable reports whether the namespace has a variable that is not among the items. It can be nil.
+	HasVariable func(name string) bool
 }
 
-// JSON returns the value as JSON.
+// JSON returns the value as JSON, or an error if that would lose a part of it.
 func (x Given) JSON() ([]byte, error) {
 	if !x.Unit {
 		return x.Value, nil
 	}
+	if err := value.CheckJSON(x.Value, 0); err != nil {
+		return nil, err
+	}
 	return value.Marshal(x.Value, 0, value.MarshalOptions{})
 }
 
-// Set returns the delta that sets a variable to the value. It has the rules and errors of SetJSON.
+// Set returns the delta that sets a variable to the value. It has the rules and errors of SetJSON. For a unit,
+// the delta can also declare the types of the value.
 func (x Given) Set(items Items, name string) (Delta, error) {
 	if err := checkVariableName(items, name); err != nil {
 		return Delta{}, err
 	}
 	v, _, err := lookupVariable(items, name)
-	var data []byte
+	var a assignment
 	switch {
 	case errors.Is(err, ErrNoVariable):
-		infer := value.InferJSON
-		if x.Unit {
-			infer = value.InferUnit
-		}
-		data, v.Type, err = infer(x.Value)
+		a, err = x.first(items, name)
 	case err != nil:
 		return Delta{}, err
 	case v.Owner != "" || len(v.Shares) > 0:
 		return Delta{}, fmt.Errorf("%w: %s shares memory with other variables", ErrNeedsEngine, name)
-	case x.isExact():
-		data, err = x.Value, checkExact(v.Data, x.Value)
 	default:
-		opt := value.ReadOptions{Strict: x.Strict, Methods: declaredMethods(items)}
-		read := opt.FromJSON
-		if x.Unit {
-			read = opt.FromUnit
-		}
-		data, err = read(v.Data, 0, x.Value)
+		a, err = x.next(items, name, v)
 	}
 	if err != nil {
 		return Delta{}, wrapSetError(name, err)
 	}
 	lim := (Limits{}).WithDefaults()
-	if len(data) > lim.Value {
-		return Delta{}, &LimitError{What: "value of " + name, Limit: int64(lim.Value), Got: int64(len(data))}
+	if len(a.data) > lim.Value {
+		return Delta{}, &LimitError{What: "value of " + name, Limit: int64(lim.Value), Got: int64(len(a.data))}
 	}
-	key, b := item.VarPrefix+name, item.Var{Type: v.Type, Data: data}.Encode()
-	if string(items[key]) == string(b) {
+	key, b := item.VarPrefix+name, item.Var{Type: a.typ, Data: a.data}.Encode()
+	if string(items[key]) == string(b) && len(a.declared) == 0 {
 		return Delta{}, nil
 	}
 	d := Delta{Put: map[string][]byte{key: b}}
+	maps.Copy(d.Put, a.declared)
 	if !item.HoldsFuncs(items[key]) {
 		return d, nil
 	}

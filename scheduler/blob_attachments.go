@@ -199,7 +199,7 @@ func (b *blobStore) admitAttachments(a *Attachments, k *kinds.Kind, added *newFi
 	if a == nil {
 		return Result{Code: OK}
 	}
-	if a.parts() == 0 || !k.Has(a.parts()) {
+	if a.parts() == 0 || !(k.Has(a.parts()) || a.areArguments(k, level)) {
 		return refuse(Invalid, "work of the kind %s cannot have these attachments", k.Name)
 	}
 	for i := range a.Program {
@@ -221,6 +221,11 @@ func (b *blobStore) admitAttachments(a *Attachments, k *kinds.Kind, added *newFi
 		return r
 	}
 	return b.files.admit(a.Input, maxBundle(level), "the input files", added)
+}
+
+// areArguments reports whether the attachments of work of a kind are the arguments of a message. a can be nil.
+func (a *Attachments) areArguments(k *kinds.Kind, level uint64) bool {
+	return level >= LargeMessages && k.Name == kinds.Cell && len(a.Manifests()) == 1 && a.Input != nil
 }
 
 // hold adds a reference to each value of the attachments, which can be nil.

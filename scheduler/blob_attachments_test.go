@@ -562,3 +562,27 @@ func TestWhoSubmitsPrograms(t *testing.T) {
 		}
 	}
 }
+
+// The chunks of a large message can disappear before the report of its sender arrives. The worker then sends them again.
+func TestArgumentsOfMessages(t *testing.T) {
+	s := newSecuredState(t)
+	message := &Submit{ID: "m", Namespace: "to", Kind: Run, Options: &TaskOptions{Attached: &Attachments{Input: manifestOf("weights")}}}
+	s.want(OK, "", &RaiseLevel{LargeMessages - 1})
+	s.want(Invalid, "", message)
+	s.want(OK, "", &RaiseLevel{LargeMessages})
+	s.want(OK, "", &WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+	s.want(OK, "", &Submit{ID: "sender", Kind: Run})
+	success := func(id string, submits ...*Submit) *Complete {
+		return &Complete{Task: id, Attempt: 1, Worker: "w", Incarnation: 1, Epoch: s.Task(id).Epoch, Status: Success, Submits: submits}
+	}
+	s.want(Missing, "", success("sender", message))
+	s.want(OK, "", uploadOf("weights"))
+	s.want(OK, "", success("sender", message))
+	if !mustLoad(s.settled()).Task("m").holds() {
+		t.Error("the waiting message does not hold its arguments")
+	}
+	s.want(OK, "", success("m"))
+	if err := checkFiles(s.State); err != nil || s.Task("m").holds() {
+		t.Errorf("the delivered message still holds its arguments, or: %v", err)
+	}
+}

@@ -201,6 +201,8 @@ const (
 	// askedSpeculation is the level from which only jobs that have asked get second attempts, and only for tasks that cannot
 	// write to a granted folder. See job_speculation.go.
 	askedSpeculation = 6
+	// LargeMessages is the level from which a cell can have an attached input: the arguments of a message.
+	LargeMessages = 6
 )
 
 // RaiseLevel raises the feature level.

@@ -78,7 +78,10 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 			take = append(take, c)
 		case Duplicate:
 			b.duplicates[c.ID] = r.Detail
-		case Missing: // the worker could not send the chunks again
+		case Missing:
+			if c.Options.attached().areArguments(c.Options.workKind(), s.Level) { // the worker can send only those again
+				return nil, r
+			}
 			return nil, refuse(Conflict, "%s: the farm no longer has its program or its files: %s", nameSubmission(i, c), r.Detail)
 		default:
 			return nil, refuse(r.Code, "%s: %s", nameSubmission(i, c), r.Detail)

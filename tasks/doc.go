@@ -21,7 +21,7 @@
 //   - [Client.Build] compiles a Go package for [Task].Program and [Map].Program, and [Map].Command
 //     runs a command line for each input. [MapRun.ResultsWith] writes their files into a folder.
 //   - [Client.Namespace] gives access to the variables of a namespace, and [Client.Select] to
-//     several namespaces at once.
+//     several namespaces at once. [DeclareVar] declares a variable with its type.
 //   - [Client.Schedule] submits a task again and again.
 //   - Package farm/tasks/taskstest runs a farm in memory for tests of handlers.
 //

@@ -2,69 +2,61 @@ package tasks
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"reflect"
 
+	"farm/api"
+	"farm/internal/chunk"
 	"farm/internal/work/feature"
 	"farm/namespace/value"
 )
 
-// mayExceedJSON reports whether a value of type t can contain something that JSON loses: two
-// pointers to one value, one map twice, the concrete type in an interface, or the type of a
-// whole float such as 2.0.
-func mayExceedJSON(t reflect.Type) bool {
-	if t == nil {
-		return false
-	}
-	refs := 0
-	seen := map[reflect.Type]bool{}
-	var look func(t reflect.Type, many bool)
-	look = func(t reflect.Type, many bool) {
-		switch t.Kind() {
-		case reflect.Interface, reflect.Float32, reflect.Float64:
-			refs = 2
-			return
-		case reflect.Pointer, reflect.Map:
-			refs++
-			if many {
-				refs = 2
-			}
-		}
-		if refs > 1 || seen[t] {
-			return
-		}
-		seen[t] = true
-		switch t.Kind() {
-		case reflect.Pointer:
-			look(t.Elem(), many)
-		case reflect.Slice, reflect.Array, reflect.Map:
-			look(t.Elem(), true)
-		case reflect.Struct:
-			for f := range t.Fields() {
-				look(f.Type, many)
-				delete(seen, f.Type) // another field of this type counts again
-			}
-		}
-	}
-	look(t, false)
-	return refs > 1
+// sentValue is a value on its way to one or more variables.
+type sentValue struct {
+	data []byte // JSON or a unit
+	unit bool
+	mode value.Mode
+
+	// If the value travels in chunks:
+	manifest *api.Manifest
+	chunks   []chunk.Chunk
 }
 
-// encodeValue returns the encoding of a Go value. It returns nil if JSON must be used instead: the
-// value has no encoding, its type has its own JSON methods, or the farm does not accept the
-// encoding yet.
-func (n *Namespace) encodeValue(ctx context.Context, v any) ([]byte, error) {
-	if v == nil || value.ReadsJSON(v) {
-		return nil, nil
+// fill adds the value to a request.
+func (x *sentValue) fill(q *api.SetKey) {
+	q.Unit, q.Mode, q.Parts = x.unit, uint32(x.mode), x.manifest
+	if x.manifest == nil {
+		q.Json = x.data
 	}
-	unit, err := value.FromGo(v)
+}
+
+// encode encodes a Go value for any call that sets variables.
+func (c *Client) encode(ctx context.Context, v reflect.Value, mode value.Mode) (*sentValue, error) {
+	if mode == value.Loose && v.IsValid() && value.ReadsJSON(v.Interface()) {
+		mode = value.Plain // cells expect all of such a value in the form of its JSON
+	}
+	data, err := mode.Encode(v)
+	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+		return nil, fmt.Errorf("%w: value%s is %s", ErrInvalid, e.Path, e.Reason)
+	}
 	if err != nil {
-		return nil, nil //nolint:nilerr // JSON leaves out what cannot be encoded, or says why there is none
+		return nil, fmt.Errorf("%w: %w", ErrLimit, err)
 	}
-	known, err := n.c.conn.SeemsToHave(ctx, feature.EncodedValues)
-	if !known {
-		return nil, err
+	x := &sentValue{data: data, unit: true, mode: mode}
+	if exact, err := c.conn.Has(ctx, feature.ExactValues); exact || err != nil {
+		return x, err
 	}
-	return unit, nil
+	return c.forOlderFarm(ctx, v, x)
+}
+
+// decode sets the Go variable behind a pointer, for any call that reads variables. stored describes the unit, and can be nil.
+func decode(unit []byte, stored *api.Variable, to any, mode value.Mode) error {
+	root := int(stored.GetRoot())
+	if mode == value.Exact {
+		return valueError(mode.Decode(value.Codec{}, unit, root, value.Root{Value: reflect.ValueOf(to).Elem()}))
+	}
+	return valueError(value.ToGo(unit, root, to, marshalOptions(stored)))
 }
 
 // wireEngine returns the name that the API has for an engine.

@@ -14,12 +14,14 @@ import (
 
 // Limits of large values, which travel in chunks.
 const (
-	// MaxSetBytes is the greatest size of the JSON of one Set, in bytes.
+	// MaxSetBytes is the greatest size of the encoded value or the JSON of one Set, in bytes.
 	MaxSetBytes = 64 << 20
 	// MaxItemBytes is the greatest size of one variable in an Import or Export, encoded, in bytes.
 	MaxItemBytes = conn.MaxValueBytes
-	// maxPlainSet is the greatest size of JSON that travels in the request itself, in bytes.
+	// maxPlainSet is the greatest size of a value that travels in the request itself, in bytes.
 	maxPlainSet = 1 << 20
+	// maxPlainPush is maxPlainSet for a value that goes to several namespaces.
+	maxPlainPush = 32 << 10
 	// maxImportChange is the greatest size of the keys, small values and manifests of an import, in bytes.
 	maxImportChange = 1 << 20
 	// maxExportTries is how often Export starts again because the namespace has changed.
@@ -34,26 +36,17 @@ func (c *Client) uploadChunks(ctx context.Context, chunks []chunk.Chunk) error {
 	return c.conn.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error { return transfer.Upload(ctx, pc, "", chunks) })
 }
 
-// setCall completes the request that sets a variable. q has its options. setCall uploads a large
-// value first.
-func (n *Namespace) setCall(ctx context.Context, key string, value []byte, q *api.SetKey) (*api.Call, error) {
-	q.Namespace, q.Key = n.name, key
-	if q.Id == "" {
-		q.Id = NewID()
+// uploadValue uploads a value that has more than maxPlain bytes. Later calls for the same value send only the chunks
+// that have expired, and can run at the same time.
+func (c *Client) uploadValue(ctx context.Context, x *sentValue, maxPlain int) error {
+	if len(x.data) > MaxSetBytes {
+		return fmt.Errorf("%w: the value has %d bytes, the limit is %d", ErrLimit, len(x.data), MaxSetBytes)
 	}
-	switch {
-	case len(value) > MaxSetBytes:
-		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d", ErrLimit, len(value), MaxSetBytes)
-	case len(value) <= maxPlainSet:
-		q.Json = value
-	default:
-		m, chunks := transfer.Split(value)
-		if err := n.c.uploadChunks(ctx, chunks); err != nil {
-			return nil, err
-		}
-		q.Parts = transfer.EncodeManifest(&m)
+	if x.manifest == nil && len(x.data) > maxPlain {
+		m, chunks := transfer.Split(x.data)
+		x.manifest, x.chunks = transfer.EncodeManifest(&m), chunks
 	}
-	return &api.Call{Op: &api.Call_Set{Set: q}}, nil
+	return c.uploadChunks(ctx, x.chunks)
 }
 
 // importItems returns the items for an import. It uploads large ones first.

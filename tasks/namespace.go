@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/text/plainjson"
 	"farm/internal/work/feature"
+	"farm/namespace/value"
 )
 
 // Namespace refers to a durable namespace. Creating a Namespace value makes no request; the first
@@ -60,32 +60,25 @@ func (n *Namespace) Exec(ctx context.Context, source string) (*Info, error) {
 	return n.c.Run(ctx, Task{Namespace: n.name, Source: source})
 }
 
-// Set sets a variable to v. An existing variable keeps its type. A new one gets the type that fits
-// the JSON of v.
+// Set sets a variable to v. An existing variable keeps its type; if that cannot hold v, the error is ErrInvalid and
+// names the field. A new variable gets the type of the JSON of v if that type holds it, so cells see a struct as a map.
+// Use a [Var] to keep the Go type.
 //
-// farm also receives values that JSON does not have: NaN, infinities, complex numbers, the types of
-// values in interfaces, and pointers or maps that refer to the same value, even in a cycle. This
-// needs feature level 2, and does not apply if a type in v has its own JSON methods.
+// Get into the same type returns an equal value, with unexported fields, NaN and any bytes in strings. The JSON methods and tags of
+// a type define what is stored of it. Locks stay behind, and so do unexported functions, channels and files.
 func (n *Namespace) Set(ctx context.Context, key string, v any) error {
-	value, unit, err := n.encode(ctx, v)
+	return n.set(ctx, key, reflect.ValueOf(v), value.Loose)
+}
+
+func (n *Namespace) set(ctx context.Context, key string, v reflect.Value, mode value.Mode) error {
+	if err := n.check(); err != nil {
+		return err
+	}
+	x, err := n.c.encode(ctx, v, mode)
 	if err != nil {
 		return fmt.Errorf("set %s in %s: %w", key, n.name, err)
 	}
-	return n.setValue(ctx, key, value, &api.SetKey{Unit: unit})
-}
-
-// encode returns a value as JSON or, if that could lose something, as an encoded unit.
-func (n *Namespace) encode(ctx context.Context, v any) (value []byte, unit bool, err error) {
-	j, err := plainjson.MarshalExact(v)
-	if err != nil || mayExceedJSON(reflect.TypeOf(v)) {
-		if value, err := n.encodeValue(ctx, v); err != nil || value != nil {
-			return value, true, err
-		}
-	}
-	if err != nil {
-		return nil, false, fmt.Errorf("%w: %w", ErrInvalid, err)
-	}
-	return j, false, nil
+	return n.setValue(ctx, key, x, &api.SetKey{})
 }
 
 // SetJSON sets a variable to a JSON value of at most MaxSetBytes. It waits for its turn among the
@@ -104,7 +97,7 @@ func (n *Namespace) SetJSONStrict(ctx context.Context, key string, value json.Ra
 // that names this change. Another call with the same request, key and value has no effect, even if the variable
 // has changed since, for as long as farm keeps the task of the first call.
 func (n *Namespace) SetJSONOnce(ctx context.Context, request, key string, value json.RawMessage) error {
-	return n.setValue(ctx, key, value, &api.SetKey{Id: n.changeID(request, key, value)})
+	return n.setValue(ctx, key, &sentValue{data: value}, &api.SetKey{Id: n.changeID(request, key, value)})
 }
 
 // changeID returns the ID of a change. The farm does not compare the values of two changes with one ID, so the
@@ -130,23 +123,27 @@ func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value js
 			return err
 		}
 	}
-	return n.setValue(ctx, key, value, q)
+	return n.setValue(ctx, key, &sentValue{data: value}, q)
 }
 
 func (n *Namespace) setJSON(ctx context.Context, key string, value json.RawMessage, strict bool) error {
-	return n.setValue(ctx, key, value, &api.SetKey{Strict: strict})
+	return n.setValue(ctx, key, &sentValue{data: value}, &api.SetKey{Strict: strict})
 }
 
 // setValue sets a variable. q has the options.
-func (n *Namespace) setValue(ctx context.Context, key string, value []byte, q *api.SetKey) error {
+func (n *Namespace) setValue(ctx context.Context, key string, x *sentValue, q *api.SetKey) error {
 	if err := n.check(); err != nil {
 		return err
 	}
-	msg, err := n.setCall(ctx, key, value, q)
-	if err != nil {
+	if err := n.c.uploadValue(ctx, x, maxPlainSet); err != nil {
 		return fmt.Errorf("set %s in %s: %w", key, n.name, err)
 	}
-	return n.write(ctx, "set "+key+" in", msg)
+	x.fill(q)
+	q.Namespace, q.Key = n.name, key
+	if q.Id == "" {
+		q.Id = NewID()
+	}
+	return n.write(ctx, "set "+key+" in", &api.Call{Op: &api.Call_Set{Set: q}})
 }
 
 // SetJSONAsync is like SetJSON, but does not wait. It is for programs with thousands of calls in

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"golang.org/x/sync/semaphore"
+
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/nsimport"
@@ -140,6 +142,9 @@ func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
 	return info, err
 }
 
+// viewReadBytes limits the large values that a view downloads and decodes at the same time. Two values always fit.
+const viewReadBytes = 12 << 20
+
 // snapshotTries is the number of tries to read a view at one moment.
 const snapshotTries = 5
 
@@ -159,11 +164,17 @@ func (v *View) eachValue(ctx context.Context, key string, fn func(i int, n *Name
 			changed, err = v.eachUnchanged(ctx, fn)
 			outdated = func() bool { return changed }
 		case !outdated():
+			room := semaphore.NewWeighted(viewReadBytes)
 			err = v.each(func(i int, n *Namespace) error {
 				n.snapshot = s
 				if err != nil {
 					return fmt.Errorf("get %s in %s: %w", key, n.name, err)
 				}
+				size := int64(min(s.values[variableName{n.name, key}].GetVariable().GetParts().GetSize(), viewReadBytes/2))
+				if room.Acquire(ctx, size) != nil {
+					return conn.ContextError(ctx)
+				}
+				defer room.Release(size)
 				return fn(i, n)
 			})
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -183,26 +184,32 @@ func (tx *Tx) Namespace(name string) TxNamespace { return TxNamespace{tx, name} 
 
 // Get is Namespace.Get in the transaction, whose own writes it sees. It returns ErrConflict if an
 // earlier read is outdated. Return that error: the function or handler then runs again.
-func (n TxNamespace) Get(key string, v any) error {
+func (n TxNamespace) Get(key string, v any) error { return n.get(n.tx.ctx, key, v, value.Loose) }
+
+func (n TxNamespace) get(ctx context.Context, key string, v any, mode value.Mode) error {
 	tx := n.tx
 	return tx.do(func() error {
 		if q := tx.sets[variableName{n.name, key}]; q.GetUnit() {
-			return valueError(value.ToGo(q.Json, 0, v, value.MarshalOptions{}))
+			return decode(q.Json, nil, v, mode)
 		} else if q != nil {
 			return json.Unmarshal(q.Json, v)
 		}
-		if err := tx.snapshot.load(tx.ctx, key, []string{n.name}); err != nil {
+		if err := tx.snapshot.load(ctx, key, []string{n.name}); err != nil {
 			return err
 		}
-		return (&Namespace{c: tx.snapshot.c, name: n.name, snapshot: tx.snapshot}).Get(tx.ctx, key, v)
+		return (&Namespace{c: tx.snapshot.c, name: n.name, snapshot: tx.snapshot}).get(ctx, key, v, mode)
 	})
 }
 
 // Set is Namespace.Set in the transaction. If the value does not fit the variable, or if a method of
 // the variable's type must decode it, the commit fails with ErrInvalid.
 func (n TxNamespace) Set(key string, v any) error {
+	return n.set(n.tx.ctx, key, reflect.ValueOf(v), value.Loose)
+}
+
+func (n TxNamespace) set(ctx context.Context, key string, v reflect.Value, mode value.Mode) error {
 	tx := n.tx
-	err := tx.do(func() (err error) {
+	err := tx.do(func() error {
 		if tx.readOnly {
 			return fmt.Errorf("%w: the transaction can only read: use Update", ErrInvalid)
 		}
@@ -210,9 +217,11 @@ func (n TxNamespace) Set(key string, v any) error {
 		if err := text.Check(q); err != nil {
 			return fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
-		if q.Json, q.Unit, err = tx.snapshot.c.Namespace(n.name).encode(tx.ctx, v); err != nil {
+		x, err := tx.snapshot.c.encode(ctx, v, mode)
+		if err != nil {
 			return err
 		}
+		x.fill(q)
 		size := tx.setBytes + setBytes(q) - setBytes(tx.sets[name])
 		if size > MaxTxBytes {
 			return fmt.Errorf("%w: one transaction can set %d bytes: use a cell for more", ErrLimit, MaxTxBytes)

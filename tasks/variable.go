@@ -12,6 +12,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/namespace/value"
+	"farm/tasks/internal/conn"
 )
 
 const (
@@ -55,11 +56,18 @@ func (n *Namespace) variable(ctx context.Context, key string) (v *Variable, err 
 	return v, err
 }
 
-// Get reads a variable into v, like json.Unmarshal. It also reads NaN and infinities, and pointers
-// that refer to one value still do in v.
+// Get reads a variable into v, like json.Unmarshal. It also reads unexported fields, NaN and infinities, and pointers
+// that refer to one value still do in v. See also [Var].
 func (n *Namespace) Get(ctx context.Context, key string, v any) error {
+	return n.get(ctx, key, v, value.Loose)
+}
+
+func (n *Namespace) get(ctx context.Context, key string, v any, mode value.Mode) error {
 	err := n.readVariable(ctx, key, func(r *api.Reply) error {
 		a := r.GetVariable()
+		if a.GetJson() != nil && mode == value.Exact {
+			return conn.ErrOlderFarm
+		}
 		if a.GetJson() != nil {
 			return errors.Join(checkWhole(a.GetJson()), json.Unmarshal(a.GetJson(), v))
 		}
@@ -67,9 +75,9 @@ func (n *Namespace) Get(ctx context.Context, key string, v any) error {
 		if err != nil {
 			return err
 		}
-		err = value.ToGo(unit, int(a.GetRoot()), v, marshalOptions(a))
+		err = decode(unit, a, v, mode)
 		if _, ok := errors.AsType[*value.MethodError](err); !ok {
-			return valueError(err)
+			return err
 		}
 		j, err := n.evaluate(ctx, key)
 		if err != nil {
@@ -165,9 +173,13 @@ func (n *Namespace) evaluate(ctx context.Context, key string) (json.RawMessage, 
 // valueError converts an error of package value to one of this package.
 func valueError(err error) error {
 	if e, ok := errors.AsType[*value.LimitError](err); ok {
+		if e.What != "MaxBytes" {
+			return fmt.Errorf("%w: %w", ErrLimit, err)
+		}
 		return fmt.Errorf("%w: its JSON has more than %d bytes", ErrLimit, e.Limit)
 	}
-	if _, ok := errors.AsType[*value.CycleError](err); ok {
+	_, mismatch := errors.AsType[*value.MismatchError](err)
+	if _, cycle := errors.AsType[*value.CycleError](err); cycle || mismatch {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	return err

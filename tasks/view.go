@@ -1,11 +1,7 @@
 package tasks
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"encoding"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -13,7 +9,8 @@ import (
 	"strings"
 	"sync"
 
-	"farm/internal/text/plainjson"
+	"farm/api"
+	"farm/namespace/value"
 )
 
 // viewParallel is how many namespaces of a view are processed at the same time.
@@ -141,13 +138,26 @@ func (v *View) Exec(ctx context.Context, source string) ([]*Info, error) {
 	return out, err
 }
 
-// Push sets a variable to the same value in each namespace. See Namespace.Set.
-func (v *View) Push(ctx context.Context, key string, value any) error {
-	j, err := plainjson.MarshalExact(value)
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrInvalid, err)
+// Push sets a variable to the same value in each namespace, like Namespace.Set. But values in interfaces get the types of
+// their JSON too: an int becomes a float64. A large value travels only once.
+func (v *View) Push(ctx context.Context, key string, x any) error {
+	return v.push(ctx, key, reflect.ValueOf(x), value.Plain)
+}
+
+func (v *View) push(ctx context.Context, key string, from reflect.Value, mode value.Mode) error {
+	x, err := v.c.encode(ctx, from, mode)
+	if errors.Is(err, ErrInvalid) {
+		return err
 	}
-	return v.each(func(_ int, n *Namespace) error { return n.SetJSON(ctx, key, j) })
+	if err == nil && len(v.names) > 1 {
+		err = v.c.uploadValue(ctx, x, maxPlainPush)
+	}
+	return v.each(func(_ int, n *Namespace) error {
+		if err != nil {
+			return fmt.Errorf("set %s in %s: %w", key, n.name, err)
+		}
+		return n.setValue(ctx, key, x, &api.SetKey{})
+	})
 }
 
 // Delete removes a variable or declaration from each namespace.
@@ -175,162 +185,17 @@ func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 // Pull reads a variable from each namespace of a view, like Namespace.Get. The values are in the
 // order of the view. After an error there are none.
 func Pull[T any](ctx context.Context, v *View, key string) ([]T, error) {
+	return pull[T](ctx, v, key, value.Loose)
+}
+
+func pull[T any](ctx context.Context, v *View, key string, mode value.Mode) ([]T, error) {
 	out := make([]T, len(v.names))
 	err := v.eachValue(ctx, key, func(i int, n *Namespace) error {
 		clear(out[i : i+1]) // an earlier try may have filled it
-		return n.Get(ctx, key, &out[i])
+		return n.get(ctx, key, &out[i], mode)
 	})
 	if err != nil {
 		return nil, err
 	}
 	return out, nil
-}
-
-// Scatter distributes a slice over the namespaces of a view. Each namespace gets a contiguous part
-// of it as variable key, in the order of the view. Parts differ in length by at most one; the first
-// ones are longer. If there are fewer values than namespaces, the last parts are empty. A repeated
-// call has the same effect.
-//
-// An existing variable keeps its type. A new one gets the same slice type in each namespace: the
-// type that fits T or, if T is an interface, all values.
-func Scatter[T any](ctx context.Context, v *View, key string, values []T) error {
-	list := make([]json.RawMessage, len(values))
-	for i, x := range values {
-		j, err := plainjson.MarshalExact(x)
-		if err != nil {
-			return fmt.Errorf("%w: value %d: %w", ErrInvalid, i, err)
-		}
-		list[i] = j
-	}
-	return v.scatter(ctx, key, list, cmp.Or(exampleFor(reflect.TypeFor[T]()), exampleOf(list)))
-}
-
-// ScatterJSON is Scatter for values that are JSON already.
-func (v *View) ScatterJSON(ctx context.Context, key string, values []json.RawMessage) error {
-	return v.scatter(ctx, key, values, exampleOf(values))
-}
-
-func (v *View) scatter(ctx context.Context, key string, values []json.RawMessage, example string) error {
-	k := max(len(v.names), 1)
-	size, longer := len(values)/k, len(values)%k
-	return v.each(func(i int, n *Namespace) error {
-		from := i*size + min(i, longer)
-		to := from + size
-		if i < longer {
-			to++
-		}
-		// One part could lead to another type than all values: [1] of [1, 2.5], or an empty part.
-		// So set a new variable to an example of the right type first.
-		_, err := n.Variable(ctx, key)
-		if errors.Is(err, ErrNotFound) {
-			err = n.SetJSON(ctx, key, json.RawMessage(example))
-		}
-		if err != nil && !errors.Is(err, ErrLimit) { // after ErrLimit the variable exists, but is too large to read
-			return err
-		}
-		return n.SetJSON(ctx, key, jsonArray(values[from:to]))
-	})
-}
-
-// jsonArray returns a JSON array of the values.
-func jsonArray(values []json.RawMessage) json.RawMessage {
-	var b bytes.Buffer
-	b.WriteByte('[')
-	for i, j := range values {
-		if i > 0 {
-			b.WriteByte(',')
-		}
-		b.Write(j)
-	}
-	b.WriteByte(']')
-	return b.Bytes()
-}
-
-// The JSON arrays from which a namespace creates variables, one for each slice type.
-const (
-	exampleInts    = `[0]`
-	exampleFloats  = `[0.5]`
-	exampleStrings = `[""]`
-	exampleBools   = `[false]`
-	exampleAny     = `[0,""]`
-)
-
-// exampleFor returns the example for values of type t, or "" if only their JSON shows the type.
-func exampleFor(t reflect.Type) string {
-	if t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]()) || t == reflect.TypeFor[json.Number]() {
-		return ""
-	}
-	switch k := t.Kind(); {
-	case k == reflect.Bool:
-		return exampleBools
-	case k == reflect.String:
-		return exampleStrings
-	case k == reflect.Float32 || k == reflect.Float64:
-		return exampleFloats
-	case k >= reflect.Int && k <= reflect.Uint64:
-		return exampleInts
-	case k != reflect.Interface:
-		return exampleAny
-	}
-	return ""
-}
-
-// exampleOf returns the example for JSON values: exampleAny, unless all values have one kind.
-// Integers and floats together are floats.
-func exampleOf(values []json.RawMessage) string {
-	kind := ""
-	for _, j := range values {
-		k := exampleAny
-		switch c := append(bytes.TrimLeft(j, " \t\r\n"), 0)[0]; {
-		case c == '"':
-			k = exampleStrings
-		case c == 't' || c == 'f':
-			k = exampleBools
-		case (c == '-' || '0' <= c && c <= '9') && bytes.ContainsAny(j, ".eE"):
-			k = exampleFloats
-		case c == '-' || '0' <= c && c <= '9':
-			k = exampleInts
-		}
-		switch {
-		case kind == "" || kind == k:
-			kind = k
-		case kind == exampleInts && k == exampleFloats || kind == exampleFloats && k == exampleInts:
-			kind = exampleFloats
-		default:
-			return exampleAny
-		}
-	}
-	return cmp.Or(kind, exampleAny)
-}
-
-// GatherJSON returns the elements of a slice that is distributed over the namespaces of a view, in
-// the order of the view. It returns all elements or an error, such as ErrInvalid if a variable is
-// not a slice or array.
-func (v *View) GatherJSON(ctx context.Context, key string) ([]json.RawMessage, error) {
-	runs := make([][]json.RawMessage, len(v.names))
-	err := v.eachValue(ctx, key, func(i int, n *Namespace) error {
-		runs[i] = nil // an earlier try may have filled it
-		x, err := n.Variable(ctx, key)
-		if err != nil {
-			return err
-		}
-		if err := json.Unmarshal(x.JSON, &runs[i]); err != nil {
-			return fmt.Errorf("%w: %s has type %s, which is not a slice or array", ErrInvalid, key, x.Type)
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return slices.Concat(runs...), nil
-}
-
-// Gather returns the elements of a slice that is distributed over the namespaces of a view, in the
-// order of the view. It is the opposite of Scatter.
-func Gather[T any](ctx context.Context, v *View, key string) ([]T, error) {
-	runs, err := Pull[[]T](ctx, v, key)
-	if err != nil {
-		return nil, err
-	}
-	return slices.Concat(runs...), nil
 }

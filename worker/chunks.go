@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 
+	"google.golang.org/protobuf/proto"
+
 	"farm/api"
 	"farm/internal/agent"
 	"farm/internal/chunk"
@@ -58,19 +60,27 @@ func chunkLargeItems(items []*api.Item, smallBytes int64, memo chunkMemo) (chunk
 	return chunks
 }
 
-// fetchInputs fetches the large results that an attempt needs: the inputs of a fold, and
+// fetchInputs fetches the large results that an attempt needs: the inputs of a fold or message, and
 // the results of the tasks on which a cell depends. If the attempt ends first, ready is
 // false and res is its result.
 func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, ready bool) {
 	in := cr.attempt.Assign
-	if in.LargeResult == nil && len(in.After) == 0 {
+	arguments := in.GetAttached().GetInput()
+	if arguments == nil && in.LargeResult == nil && len(in.After) == 0 {
 		return res, true
 	}
 	ctx, cancel := context.WithTimeout(e.runContext, cr.timeout)
 	defer cancel()
+	if arguments != nil {
+		w := &api.Work{}
+		if res, ok := e.fetch(ctx, p, in.Task, arguments, w); !ok {
+			return res, false
+		}
+		cr.request.inputs, cr.request.encoded = w.Inputs, w.Encoded
+	}
 	if in.LargeResult != nil {
-		o, res := e.fetchResult(ctx, p, in.Task, in.LargeResult)
-		if o == nil {
+		o := &api.Outcome{}
+		if res, ok := e.fetch(ctx, p, in.Task, in.LargeResult, o); !ok {
 			return res, false
 		}
 		a := &api.Assign{}
@@ -81,8 +91,8 @@ func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, re
 		if d.LargeResult == nil {
 			continue
 		}
-		o, res := e.fetchResult(ctx, p, in.Task, d.LargeResult)
-		if o == nil {
+		o := &api.Outcome{}
+		if res, ok := e.fetch(ctx, p, in.Task, d.LargeResult, o); !ok {
 			return res, false
 		}
 		cr.request.results = putItem(cr.request.results, d.Task, o.Value)
@@ -90,38 +100,37 @@ func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, re
 	return res, true
 }
 
-// fetchResult fetches a large result for a task. It repeats failed transfers until the
-// attempt ends. Then it returns nil and the result of the attempt.
-func (e *cellExecutor) fetchResult(ctx context.Context, p *process, task string, m *api.Manifest) (*api.Outcome, result) {
+// fetch fetches a large result or message for a task. It repeats failed transfers until the
+// attempt ends. Then it returns the result of the attempt, and false.
+func (e *cellExecutor) fetch(ctx context.Context, p *process, task string, m *api.Manifest, into proto.Message) (result, bool) {
 	for delay := agent.TransferDelayMin; ; {
-		o, err := e.fetchOutcome(ctx, m)
+		err := e.fetchOnce(ctx, m, into)
 		if err == nil {
-			return o, result{}
+			return result{}, true
 		}
 		if reason := p.link.End(); reason != subprocess.NotInterrupted {
-			return nil, result{interruption: reason}
+			return result{interruption: reason}, false
 		}
 		e.Log.Warn("cannot fetch a large result that a task needs; retrying", "task", task, "error", err, "retry_in", delay)
 		if !agent.WaitAndDouble(ctx, &delay) {
-			return nil, result{interruption: subprocess.TimedOut}
+			return result{interruption: subprocess.TimedOut}, false
 		}
 	}
 }
 
-func (e *cellExecutor) fetchOutcome(ctx context.Context, m *api.Manifest) (*api.Outcome, error) {
+func (e *cellExecutor) fetchOnce(ctx context.Context, m *api.Manifest, into proto.Message) error {
 	x, err := transfer.DecodeManifest(m)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if e.cfg.Parts == nil {
-		return nil, errors.New("the worker cannot read chunks")
+		return errors.New("the worker cannot read chunks")
 	}
 	b, err := transfer.Assemble(*x, maxResponse, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		return e.cfg.Parts.Get(ctx, hashes, have)
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	o := &api.Outcome{}
-	return o, bulk.Unmarshal(b, o)
+	return bulk.Unmarshal(b, into)
 }

@@ -12,6 +12,7 @@ import (
 
 	"farm/api"
 	"farm/internal/agent/attempts"
+	"farm/internal/chunk"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
@@ -86,9 +87,16 @@ func succeededInChild(res result) bool { return res.response != nil && res.respo
 func (e *cellExecutor) buildReport(a *runner.Attempt, res result, memo chunkMemo) attempts.Report {
 	r := a.NewReport()
 	f := e.failureOf(a, res)
+	var arguments []chunk.Chunk
 	switch {
 	case f == nil:
 		f = e.fillSuccess(r, a, res.response)
+		if f == nil {
+			arguments, f = e.attachArguments(a.Assign, r.Submits)
+		}
+		if f != nil {
+			r.Put, r.Delete, r.Submits = nil, nil, nil
+		}
 	case res.response != nil && f == res.response.failure:
 		e.Stored.FillPartial(r.Outcome, &res.response.results)
 	}
@@ -96,6 +104,7 @@ func (e *cellExecutor) buildReport(a *runner.Attempt, res result, memo chunkMemo
 		a.Reserved = res.response.reservedBytes
 	}
 	report := a.Seal(r, f)
+	report.Chunks = append(report.Chunks, arguments...)
 	report.Chunks = append(report.Chunks, e.addAccess(r, a.Shared, res.response)...)
 	addCondition(r, res.response)
 	switch {
@@ -165,13 +174,12 @@ func (e *cellExecutor) fillSuccess(r *api.Complete, a *runner.Attempt, resp *res
 		n += d.Size()
 	}
 	if limit := e.cfg.Limits.DeltaBytes; int64(n) > limit {
-		r.Put, r.Delete, r.Submits = nil, nil, nil
 		return &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("changes to the namespace: %d bytes is over the limit of %d", n, limit)}
 	}
 	return nil
 }
 
-// maxSubmits is the maximum size of the tasks that an attempt submits, encoded, in bytes. A
+// maxSubmits is the maximum size of the tasks that an attempt submits, encoded and without the arguments of messages. A
 // child that keeps the limits of package namespace stays below it.
 const maxSubmits = namespace.MaxSubmissionBytes + namespace.MaxSubmissions*256
 
@@ -179,18 +187,16 @@ const maxSubmits = namespace.MaxSubmissionBytes + namespace.MaxSubmissions*256
 // the worker does not trust the child.
 func decodeSubtasks(submits [][]byte) (subtasks []*api.Submit, f *outcome.Failure) {
 	size := 0
-	for _, b := range submits {
-		size += len(b)
-	}
-	if len(submits) > namespace.MaxSubmissions || size > maxSubmits {
-		return nil, &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the cell submits %d tasks with %d bytes; the limits are %d tasks and %d bytes", len(submits), size, namespace.MaxSubmissions, maxSubmits)}
-	}
-	for _, b := range submits {
+	for _, b := range submits[:min(len(submits), namespace.MaxSubmissions)] {
 		s := &api.Submit{}
 		if err := proto.Unmarshal(b, s); err != nil || s.Work == nil {
 			return nil, &outcome.Failure{Kind: outcome.Internal, Message: "the worker cannot decode a task that the cell submits"}
 		}
 		subtasks = append(subtasks, s)
+		size += len(b) - argumentBytes(s)
+	}
+	if len(submits) > namespace.MaxSubmissions || size > maxSubmits {
+		return nil, &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the cell submits %d tasks with %d bytes; the limits are %d tasks and %d bytes", len(submits), size, namespace.MaxSubmissions, maxSubmits)}
 	}
 	return subtasks, nil
 }

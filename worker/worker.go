@@ -8,6 +8,8 @@ import (
 	"farm/internal/agent"
 	"farm/internal/leaderstream"
 	"farm/internal/sandbox"
+	"farm/internal/work/feature"
+	"farm/internal/work/kinds"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
 	"farm/worker/internal/workdir"
@@ -47,6 +49,9 @@ func New(cfg Setup) (*Worker, error) {
 		ReturnAfter: l.ReturnAfter, DrainTimeout: l.DrainTimeout, ItemBytes: uint64(l.DeltaBytes), CacheBytes: l.CacheBytes}
 	c.Patience, c.Offers, c.Host = l.Patience, cfg.offer(), hostHash()
 	c.Has = slices.Sorted(slices.Values(slices.Concat(cfg.Has, allowed.capabilities())))
+	if cfg.Node != "" && cfg.Parts != nil { // the leader adds the levels only for worker machines
+		c.Has = kinds.WithLevel(c.Has, feature.LargeMessages.Level())
+	}
 	if cfg.Parts != nil {
 		c.Chunks = crashableParts{cfg.Parts}
 	}

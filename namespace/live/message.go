@@ -3,6 +3,7 @@ package live
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"go/types"
 	"reflect"
@@ -14,9 +15,12 @@ import (
 	"farm/namespace/value"
 )
 
-// A message carries each argument twice. The encoded value is exact, but fits only a type with the
-// same name and structure. The JSON serves all other types. If the messages of a task would
-// exceed their limit, they lose the JSON that their receivers can write themselves.
+// A message carries each argument as an encoded value, which the receiver converts to the type of its parameter. The
+// JSON of an argument travels too if methods write it, and for the workers of earlier releases if it is small. If the
+// messages of a task become large, they lose the JSON that their receivers can write themselves.
+
+// maxTwiceBytes is the greatest size of an encoded argument that also travels as JSON without a need.
+const maxTwiceBytes = ns.MaxSubmissionBytes / 2
 
 // send is farm.Send.
 func (s *hostPackages) send(namespace, function string, args ...any) string {
@@ -25,11 +29,9 @@ func (s *hostPackages) send(namespace, function string, args ...any) string {
 	}
 	t, encoded := farm.Task{Namespace: namespace, Call: function}, make([][]byte, len(args))
 	for i, arg := range args {
-		encoded[i], _ = value.FromGo(arg) // JSON may omit the part that cannot be encoded
-		j, err := plainjson.Marshal(arg)
-		if err != nil && encoded[i] != nil {
-			j, err = value.Marshal(encoded[i], 0, value.MarshalOptions{})
-		}
+		var j []byte
+		var err error
+		encoded[i], j, err = encodeArgument(s.submissions.Load().withoutBoxes(arg), s.submissions.Load().lim.Value)
 		if err != nil {
 			panic(fmt.Sprintf("farm.Send: argument %d: %v", i+1, err))
 		}
@@ -38,16 +40,76 @@ func (s *hostPackages) send(namespace, function string, args ...any) string {
 	return s.submissions.Load().submitWith("farm.Send", t, farm.Needs{}, farm.Options{}, encoded)
 }
 
-// dropSecondForms removes the JSON that follows from an encoded value, in the submitted messages and
-// in the next one.
-func (s *submissions) dropSecondForms(next *ns.Submission) {
-	dropSecondForm(next)
-	for i := range s.list {
-		s.bytes -= dropSecondForm(&s.list[i])
+// withoutBoxes returns an argument without the boxes that yaegi keeps in interfaces.
+func (s *submissions) withoutBoxes(arg any) any {
+	s.checkpointMu.Lock()
+	onYaegi := s.scope.yaegi
+	s.checkpointMu.Unlock()
+	if !onYaegi || arg == nil || !misleadsReflection(reflect.TypeOf(arg), map[reflect.Type]bool{}) {
+		return arg
 	}
+	opener := boxOpener{followsNested: true}
+	opener.replace = func(b box, depth int) any { return opener.opened(b.value, depth+1) }
+	return opener.opened(arg, 0)
 }
 
-// dropSecondForm does this for one message, and returns the number of removed bytes.
+// encodeArgument returns the two forms of an argument. The JSON can be empty.
+func encodeArgument(arg any, limit int) (encoded, j []byte, err error) {
+	encoded, err = value.FromGo(arg)
+	if _, refused := errors.AsType[*value.UnserializableError](err); refused { // perhaps only for a lock or an unexported function
+		encoded, err = value.Loose.Encode(reflect.ValueOf(arg))
+	}
+	if e, refused := errors.AsType[*value.UnserializableError](err); refused {
+		return nil, nil, fmt.Errorf("value%s is %s", e.Path, e.Reason)
+	}
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case len(encoded) > limit:
+		return nil, nil, &ns.LimitError{What: "encoded value", Limit: int64(limit), Got: int64(len(encoded))}
+	}
+	hasMethods := value.ReadsJSON(arg)
+	if !hasMethods && len(encoded) > maxTwiceBytes {
+		return encoded, nil, nil
+	}
+	if !hasMethods {
+		j, _ = value.Marshal(encoded, 0, value.MarshalOptions{}) // fails for some types of the standard library
+	}
+	if j == nil {
+		j, _ = plainjson.Marshal(arg) // a value with a cycle has no JSON, and needs none
+	}
+	return encoded, j, nil
+}
+
+// argumentBytes returns the size of the arguments of a message, and 0 for other tasks.
+func argumentBytes(x *ns.Submission) (size int) {
+	for i, encoded := range x.Encoded {
+		size += len(encoded) + len(x.Inputs[i])
+	}
+	return size
+}
+
+// sizeWith returns the bytes of the submitted tasks together with the next one, without the arguments of messages. Those
+// can travel apart from the tasks, so they have the limit of the changes of a namespace.
+func (s *submissions) sizeWith(next *ns.Submission) (int, error) {
+	if s.bytes+next.Size() > ns.MaxSubmissionBytes {
+		dropSecondForm(next)
+		for i := min(s.shortened, len(s.list)); i < len(s.list); i++ {
+			s.bytes -= dropSecondForm(&s.list[i])
+		}
+		s.shortened = len(s.list)
+	}
+	arguments := argumentBytes(next)
+	for i := range s.list {
+		arguments += argumentBytes(&s.list[i])
+	}
+	if arguments > s.lim.Delta {
+		return 0, &ns.LimitError{What: "bytes of the messages of a task", Limit: int64(s.lim.Delta), Got: int64(arguments)}
+	}
+	return s.bytes + next.Size() - arguments, nil
+}
+
+// dropSecondForm removes the JSON that follows from the encoded values of a message, and returns the number of removed bytes.
 func dropSecondForm(x *ns.Submission) (removed int) {
 	for i, encoded := range x.Encoded {
 		if encoded == nil || len(x.Inputs[i]) == 0 {
@@ -87,18 +149,46 @@ func (t *tx) setMessageArgs(ctx context.Context, u *unit) error {
 			to.Set(reflect.Append(to, reflect.Zero(to.Type().Elem())))
 			v, to = cell.Var{Type: v.Type.(*types.Slice).Elem()}, to.Index(i-fixed)
 		}
-		if t.setExactly(v.Type, to, t.encodedInput(i)) {
-			continue
-		}
-		j, err := t.messageJSON(i)
-		if err == nil {
-			err = t.setFromJSON(ctx, v, to, j)
-		}
-		if err != nil {
+		if err := t.setArgument(ctx, v, to, i); err != nil {
 			return fmt.Errorf("%w: argument %d of %s: %w", ns.ErrBadValue, i+1, t.run.Call, err)
 		}
 	}
 	return nil
+}
+
+// setArgument sets a parameter from argument i of a message.
+func (t *tx) setArgument(ctx context.Context, v cell.Var, to reflect.Value, i int) error {
+	encoded := t.encodedInput(i)
+	if t.setExactly(v.Type, to, encoded) {
+		return nil
+	}
+	parameter := value.Root{Name: "argument", Type: v.Type, Value: to}
+	if !t.needsJSON(v, parameter, i) {
+		return value.Argument.Decode(t.codec(t.env, t.live.lim.Value), encoded, 0, parameter)
+	}
+	j, err := t.messageJSON(i)
+	if err != nil {
+		return err
+	}
+	return t.setFromJSON(ctx, v, to, j)
+}
+
+// needsJSON reports whether the JSON methods of the sender or of the receiver convert argument i to another type.
+func (t *tx) needsJSON(v cell.Var, parameter value.Root, i int) bool {
+	encoded, sent := t.encodedInput(i), t.run.Inputs[i]
+	if len(encoded) == 0 { // from a worker of an earlier release
+		return true
+	}
+	byMethods := t.live.jsonMethodsOf(t.env) != nil && value.ReadsJSON(parameter.Value.Interface())
+	if !byMethods && len(sent) > 0 {
+		j, err := value.Marshal(encoded, 0, value.MarshalOptions{})
+		byMethods = err != nil || !bytes.Equal(j, sent)
+	}
+	if !byMethods {
+		return false
+	}
+	isSameType := hasTypeOf(encoded, v) || value.SameStructure(encoded, parameter)
+	return !isSameType || value.CheckJSON(encoded, 0) == nil
 }
 
 // setExactly sets a parameter from an encoded value, and reports whether the types agree.

@@ -19,11 +19,12 @@ type submissions struct {
 	notes   // how the code waits
 	checkpointLink
 
-	mu     sync.Mutex // guards the following fields and sources
-	closed bool
-	list   []ns.Submission
-	bytes  int
-	err    *ns.SubmitError // the first error; the run fails with it
+	mu        sync.Mutex // guards the following fields and sources
+	closed    bool
+	list      []ns.Submission
+	bytes     int
+	shortened int             // number of tasks in list that dropSecondForm has seen
+	err       *ns.SubmitError // the first error; the run fails with it
 }
 
 // submit implements farm.Submit. If the task is invalid, submit panics, and the run fails.
@@ -54,20 +55,13 @@ func (s *submissions) add(t farm.Task, n farm.Needs, o farm.Options, encoded [][
 	optionsOfTask.Copy(&next.Values, &t)
 	optionsOfNeeds.Copy(&next.Values, &n)
 	furtherOptions.Copy(&next.Values, &o)
-	var total int
 	submitter := subtask.Submitter{ID: s.task.ID, Job: s.task.Job, Limits: s.lim, Submitted: len(s.list), CheckSource: s.sources.Check}
-	submitter.SizeWith = func(x *ns.Submission) (int, error) {
-		if s.bytes+x.Size() > ns.MaxSubmissionBytes {
-			s.dropSecondForms(x)
-		}
-		total = s.bytes + x.Size()
-		return total, nil
-	}
+	submitter.SizeWith = s.sizeWith
 	x, err := submitter.Check(&next)
 	if err != nil {
 		return "", err
 	}
-	s.list, s.bytes = append(s.list, x), total
+	s.list, s.bytes = append(s.list, x), s.bytes+x.Size()
 	return x.ID, nil
 }
 

@@ -33,6 +33,8 @@ func recoverError(err *error) {
 		*err = e
 	case *JSONError:
 		*err = e
+	case *MismatchError:
+		*err = e
 	case *ChangedError:
 		*err = e
 	case *CycleError:

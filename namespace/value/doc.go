@@ -15,9 +15,17 @@
 // another machine keeps its offset and abbreviation instead of the zone.
 //
 // Marshal writes encoded values as encoding/json does. It returns the complete JSON or an error.
-// ToGo sets Go variables from encoded values. FromJSON, InferJSON, DecodeJSON and FromGo encode
-// or set values from JSON and from plain Go values. View returns a shortened JSON form for
-// people, which nothing reads back. Display adds the parts that JSON omits to the result of Marshal.
+// FromJSON, InferJSON and DecodeJSON encode or set values from JSON. View returns a shortened JSON
+// form for people, which nothing reads back. Display adds the parts that JSON omits to the result of
+// Marshal.
+//
+// # From Go to Go
+//
+// Each value that a client sets or a cell sends takes the same road, whatever its size. Mode.Encode
+// encodes it with the sender's type. The receiver has a type of its own, so Mode.Convert encodes the
+// value again with that type, or returns a *MismatchError with the path of the part that would be
+// lost. Mode.Decode converts a value and sets a variable. ToGo reads the same parts, but fills a variable
+// as json.Unmarshal does.
 //
 // # Assumptions
 //
@@ -41,7 +49,7 @@
 //
 // # Guarantees
 //
-// The package never calls methods of user types, never imports an interpreter, and never panics
+// Encode and Decode never call methods of user types. The package never imports an interpreter, and never panics
 // on malformed data: Decode, View, TypeString and FromJSON return *CorruptError. The memory that
 // they use is bounded by a multiple of the data's length.
 //

@@ -63,3 +63,16 @@ type JSONError struct {
 }
 
 func (e *JSONError) Error() string { return fmt.Sprintf("JSON at %s: %s", e.Path, e.Reason) }
+
+// MismatchError is returned if a type cannot hold a value without a loss.
+type MismatchError struct {
+	Path   string // Go-like path to the part that does not fit, for example ".Rows[2]"; empty for the whole value
+	Reason string
+}
+
+func (e *MismatchError) Error() string {
+	if e.Path == "" {
+		return e.Reason
+	}
+	return "at " + e.Path + ": " + e.Reason
+}

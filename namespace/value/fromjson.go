@@ -7,35 +7,9 @@ import (
 	"fmt"
 	"go/types"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 )
-
-// FromGo encodes a plain Go value, such as the result of a handler, as a unit with a single root.
-// It encodes structs of any package by their fields. Therefore interfaces can contain types that
-// only View, Marshal and TypeString can read. The error is an *UnserializableError or a
-// *LimitError.
-func FromGo(v any) (data []byte, err error) {
-	rv := reflect.ValueOf(v)
-	if !rv.IsValid() {
-		rv = reflect.Zero(anyType)
-	}
-	c := reflect.New(rv.Type())
-	c.Elem().Set(rv)
-	g := newGraph(Codec{}, nil, nil)
-	g.allowUnfindable = true
-	g.roots = []*region{{addr: c.UnsafePointer(), plan: planOfReflect(rv.Type()), count: 1, id: -1}}
-	g.names, g.groups = []string{""}, []int{0}
-	if err := g.walk(); err != nil {
-		return nil, err
-	}
-	units, err := g.units()
-	if err != nil {
-		return nil, err
-	}
-	return units[0].Data, nil
-}
 
 // InferJSON encodes a JSON value as a Go value whose type follows from the JSON. typ is this type
 // as Go source. Integers are int and other numbers float64. Arrays and objects with elements of
@@ -45,11 +19,7 @@ func FromGo(v any) (data []byte, err error) {
 // It returns a *JSONError for null and for an integer that does not fit an int.
 func InferJSON(j []byte) (data []byte, typ string, err error) {
 	defer recoverError(&err)
-	return inferTree(parseJSON(j))
-}
-
-// inferTree is InferJSON for parsed JSON.
-func inferTree(t *jsonTree) (data []byte, typ string, err error) {
+	t := parseJSON(j)
 	if t.isNull(0) {
 		return nil, "", &JSONError{"$", "null has no type"}
 	}
@@ -84,11 +54,20 @@ type ReadOptions struct {
 // FromJSON is the function FromJSON with options.
 func (opt ReadOptions) FromJSON(sample []byte, index int, j []byte) (data []byte, err error) {
 	defer recoverError(&err)
-	return opt.fromTree(sample, index, parseJSON(j))
+	t := parseJSON(j)
+	pl, err := opt.planOfSample(sample, index)
+	if err != nil {
+		return nil, err
+	}
+	if t.isNull(0) && !acceptsNull(pl.kind) {
+		jsonFail("$", "null does not fit %s", describeType(pl))
+	}
+	b := jsonBuilder{json: t, opt: opt}
+	return b.unit(pl.singleTable()), nil
 }
 
-// fromTree is FromJSON for parsed JSON.
-func (opt ReadOptions) fromTree(sample []byte, index int, t *jsonTree) ([]byte, error) {
+// planOfSample returns the type of a root. It reads only the header of the unit.
+func (opt ReadOptions) planOfSample(sample []byte, index int) (*plan, error) {
 	r := reader{data: sample}
 	descs, roots := r.readHeader()
 	if index < 0 || index >= len(roots) {
@@ -98,12 +77,7 @@ func (opt ReadOptions) fromTree(sample []byte, index int, t *jsonTree) ([]byte, 
 		return nil, err
 	}
 	m := descPlanner{r: &r, descs: descs, made: make([]*plan, len(descs))}
-	pl := m.plan(roots[index], 0)
-	b := jsonBuilder{json: t, opt: opt}
-	if b.json.isNull(0) && !acceptsNull(pl.kind) {
-		jsonFail("$", "null does not fit %s", describeType(pl))
-	}
-	return b.unit(pl.singleTable()), nil
+	return m.plan(roots[index], 0), nil
 }
 
 // checkMethods returns a *MethodError if one of the types has a method that reads its JSON.
@@ -201,10 +175,6 @@ func (t *jsonTree) inferType(n int) *plan {
 // scalarType returns the type for a value that is not an array or object. It returns any for
 // null, arrays and objects.
 func (t *jsonTree) scalarType(n int) *plan {
-	n = t.target(n)
-	if pl := t.odd[n]; pl != nil {
-		return pl
-	}
 	switch t.firstByte(n) {
 	case 't', 'f':
 		return boolPlan
@@ -221,30 +191,41 @@ func (t *jsonTree) scalarType(n int) *plan {
 
 func isInteger(n []byte) bool { return !bytes.ContainsAny(n, ".eE") }
 
-// commonType returns the scalar type that all values have, or any. Integers and other numbers
+// commonType returns the type of the elements of a list with the given nodes.
+func (t *jsonTree) commonType(nodes []int) *plan {
+	var common commonScalar
+	for _, n := range nodes {
+		pl := t.scalarType(n)
+		common.add(pl, pl != intPlan || exactFloat(t.raw(n)))
+	}
+	return common.plan()
+}
+
+// commonScalar finds the scalar type that all elements of a list have, or any. Integers and other numbers
 // together are float64 if that represents all integers exactly.
-func (t *jsonTree) commonType(vals []int) *plan {
-	if len(vals) == 0 {
+type commonScalar struct {
+	found       *plan
+	losesDigits bool
+}
+
+func (c *commonScalar) add(pl *plan, fitsFloat bool) {
+	isNumber := func(pl *plan) bool { return pl == intPlan || pl == floatPlan }
+	c.losesDigits = c.losesDigits || !fitsFloat
+	switch {
+	case c.found == nil || c.found == pl:
+		c.found = pl
+	case isNumber(c.found) && isNumber(pl):
+		c.found = floatPlan
+	default:
+		c.found = anyPlan
+	}
+}
+
+func (c *commonScalar) plan() *plan {
+	if slicePlans[c.found] == nil || (c.found == floatPlan && c.losesDigits) {
 		return anyPlan
 	}
-	var pl *plan
-	for i, v := range vals {
-		p := t.scalarType(v)
-		if slicePlans[p] == nil {
-			return anyPlan
-		}
-		if i > 0 && p != pl && (p == intPlan && pl == floatPlan || p == floatPlan && pl == intPlan) {
-			p, pl = floatPlan, floatPlan
-		}
-		if p == anyPlan || i > 0 && p != pl {
-			return anyPlan
-		}
-		pl = p
-	}
-	if pl == floatPlan && slices.ContainsFunc(vals, func(v int) bool { return t.odd[v] == nil && !exactFloat(t.raw(v)) }) {
-		return anyPlan
-	}
-	return pl
+	return c.found
 }
 
 // exactFloat reports whether a float64 represents an integer exactly. It also reports true for
@@ -260,9 +241,6 @@ func exactFloat(n []byte) bool {
 // interfaceType returns the type of a value in an interface. It is the type that encoding/json
 // chooses, or json.Number for a number that a float64 cannot represent.
 func (t *jsonTree) interfaceType(n int) *plan {
-	if pl := t.held[n]; pl != nil {
-		return pl
-	}
 	switch c := t.firstByte(n); {
 	case c == '[':
 		return slicePlans[anyPlan]

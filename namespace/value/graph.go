@@ -49,14 +49,13 @@ type regionKey struct {
 
 // graph finds the memory that the roots refer to, and the roots that share memory.
 type graph struct {
-	engine   Engine
-	host     Host
-	clip     bool // see Codec.ClipSlices
-	lim      CodecLimits
-	extended []bool // for each root: whether its types may include extendedTypes
-	// Interfaces may hold types that a decoder cannot find; used by FromGo, whose results nobody
-	// decodes.
-	allowUnfindable bool
+	engine          Engine
+	host            Host
+	clip            bool // see Codec.ClipSlices
+	lim             CodecLimits
+	extended        []bool            // for each root: whether its types may include extendedTypes
+	allowUnfindable bool              // interfaces may hold types that a decoder cannot find
+	adapt           func(*plan) *plan // changes the type of a value in an interface; can be nil
 	roots           []*region
 	names           []string
 	byKey           map[regionKey]*region
@@ -476,6 +475,9 @@ func (g *graph) interfaceContent(pl *plan, p unsafe.Pointer) (content, error) {
 	}
 	if h.plan == nil {
 		h.plan = planOfReflect(v.Type())
+		if g.adapt != nil {
+			h.plan = g.adapt(h.plan)
+		}
 		switch h.plan.kind {
 		case kFunc:
 			return content{}, g.refuse("a func value")

@@ -25,7 +25,6 @@ type jsonBuilder struct {
 	objs    []pendingObject
 	current int // JSON node being read, for error messages
 	fields  map[*plan][]jsonField[*plan]
-	made    map[madeNode]int // numbers of the objects that were made from nodes
 }
 
 // absent is the node of a value that the JSON does not have. The value becomes the zero value.
@@ -96,7 +95,6 @@ func (b *jsonBuilder) value(pl *plan, n int) {
 		b.zero(pl)
 		return
 	}
-	n = b.json.target(n)
 	b.current = n
 	if b.json.isNull(n) && pl.kind != kOpaque && !isRawMessage(pl) {
 		b.zero(pl)
@@ -307,9 +305,7 @@ func (b *jsonBuilder) pointer(pl *plan, n int) {
 		return
 	}
 	b.out = append(b.out, tagWhole)
-	if !b.again(pl, n) {
-		b.object(pendingObject{plan: pl.elem, form: formSingle, vals: []int{n}})
-	}
+	b.object(pendingObject{plan: pl.elem, form: formSingle, vals: []int{n}})
 }
 
 func (b *jsonBuilder) slice(pl *plan, n int) {
@@ -323,7 +319,7 @@ func (b *jsonBuilder) slice(pl *plan, n int) {
 	}
 	b.requireFit(b.json.firstByte(n) == '[', pl, n)
 	vals := b.json.children(n)
-	if b.sliceExtent(pl, len(vals)) && !b.again(pl, n) {
+	if b.sliceExtent(pl, len(vals)) {
 		b.object(pendingObject{plan: pl.elem, form: formArray, vals: vals})
 	}
 }
@@ -416,9 +412,7 @@ func (b *jsonBuilder) mapObject(pl *plan, n int) {
 		t.keys, t.vals = append(t.keys, p.key), append(t.vals, p.val)
 	}
 	b.out = append(b.out, tagWhole)
-	if !b.again(pl, n) {
-		b.object(t)
-	}
+	b.object(t)
 }
 
 // keyFromText encodes the key of a JSON object as a map key of a type.

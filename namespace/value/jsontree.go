@@ -16,18 +16,6 @@ const maxJSONDepth = maxMarshalDepth
 type jsonTree struct {
 	text  []byte
 	nodes []jsonNode
-
-	// Of a Go value, by the numbers of nodes: as in valueLinks. nil: there are none.
-	same      map[int]int
-	held, odd map[int]*plan
-}
-
-// target returns the node that a node stands for: itself, unless the value is elsewhere.
-func (t *jsonTree) target(n int) int {
-	if to, there := t.same[n]; there {
-		return to
-	}
-	return n
 }
 
 type jsonNode struct {

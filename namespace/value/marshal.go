@@ -118,11 +118,9 @@ type jsonWriter struct {
 	out          []byte
 	types        []*jsonTypeInfo // by type number; filled when first needed
 	depth        int
-	followedRefs int         // number of references followed
-	nonstandard  bool        // some value has a notation that encoding/json does not read
-	display      bool        // the output is for Display
-	links        *valueLinks // collects information that JSON cannot represent; nil if it is not needed
-	export       *exporter   // nil unless the output is for Export
+	followedRefs int       // number of references followed
+	display      bool      // the output is for Display
+	export       *exporter // nil unless the output is for Export
 
 	// The following fields are set only during the second attempt, which reports the place of a
 	// cycle.
@@ -144,9 +142,6 @@ func (w *jsonWriter) write(data []byte, index int) (j json.RawMessage, err error
 		return nil, fmt.Errorf("value: root %d of %d", index, len(roots))
 	}
 	w.types = make([]*jsonTypeInfo, len(w.descs))
-	if w.links != nil {
-		w.links.plans = descPlanner{r: &w.reader, descs: w.descs, made: make([]*plan, len(w.descs))}
-	}
 	w.out = make([]byte, 0, 64)
 	w.off = w.objs[index].offset
 	if w.open != nil {
@@ -268,9 +263,6 @@ func (w *jsonWriter) value(t int, addressable bool) {
 
 // heldValue writes the value in an interface.
 func (w *jsonWriter) heldValue(t int) {
-	if w.links != nil {
-		w.holds(t)
-	}
 	if w.export == nil {
 		w.value(t, false)
 		return
@@ -310,21 +302,15 @@ func (w *jsonWriter) float(k kind) float64 {
 }
 
 func (w *jsonWriter) number(f float64, bits int) {
-	w.nonstandard = w.nonstandard || math.IsNaN(f) || math.IsInf(f, 0)
-	w.oddNumber(floatPlan, f)
 	w.out = plainjson.AppendFloat(w.out, f, bits)
 }
 
 func (w *jsonWriter) complex(d *typeDesc) {
-	w.nonstandard = true
 	half, bits := kFloat64, 128
 	if d.kind == kComplex64 {
 		half, bits = kFloat32, 64
 	}
 	re := w.float(half)
-	if w.links != nil {
-		w.links.odd[len(w.out)] = complexPlan
-	}
 	w.put(`"` + strconv.FormatComplex(complex(re, w.float(half)), 'g', -1, bits) + `"`)
 }
 
@@ -502,12 +488,6 @@ func (w *jsonWriter) referenceTarget(d *typeDesc) {
 // withCycleCheck writes the target of a reference. It panics with a *CycleError if that value is
 // already being written.
 func (w *jsonWriter) withCycleCheck(r valueKey, write func()) {
-	if w.links != nil {
-		if !w.link(r) {
-			write()
-		}
-		return
-	}
 	if w.open == nil {
 		write()
 		return
@@ -608,11 +588,9 @@ func (w *jsonWriter) mapObject(obj int) {
 	w.off = o.offset
 	keys, ok := w.keyReader(d.key)
 	if !ok {
-		w.nonstandard = true
 		w.mapPairs(o, d)
 		return
 	}
-	w.nonstandard = w.nonstandard || w.descs[d.key].kind == kBool || w.descs[d.key].kind == kFloat32 || w.descs[d.key].kind == kFloat64
 	entries := make([]jsonMapEntry, o.count)
 	for i := range entries {
 		entries[i].key = keys(d.key)
@@ -666,6 +644,9 @@ func (w *jsonWriter) keyReader(t int) (read func(t int) string, ok bool) {
 	d := &w.descs[t]
 	if d.kind == kString {
 		return func(int) string { return string(w.checkText(w.bytes(w.count(1)))) }, true
+	}
+	if d.isMarshaled() {
+		return func(int) string { return w.string() }, true
 	}
 	if w.hasMethod(t, false, "MarshalText") {
 		return w.keyByMethod, true
@@ -806,8 +787,7 @@ func (w *jsonWriter) typeInfo(t int) *jsonTypeInfo {
 	dt := &jsonTypeInfo{}
 	w.types[t] = dt
 	d := &w.descs[t]
-	dt.special = d.pkg == "encoding/json" && (d.name == "Number" || d.name == "RawMessage") ||
-		w.hasMethod(t, true, "MarshalJSON") || w.hasMethod(t, true, "MarshalText")
+	dt.special = d.holdsJSON() || w.hasMethod(t, true, "MarshalJSON") || w.hasMethod(t, true, "MarshalText")
 	if d.kind != kStruct {
 		return dt
 	}
@@ -851,6 +831,10 @@ func (w *jsonWriter) specialValue(t int, addressable bool) bool {
 // jsonPackageValue writes a json.Number or json.RawMessage. If encoding/json would refuse its
 // content, it writes a string.
 func (w *jsonWriter) jsonPackageValue(d *typeDesc) bool {
+	if d.isMarshaled() {
+		w.out = append(w.out, w.bytes(w.count(1))...)
+		return true
+	}
 	if d.name == "Number" {
 		s := w.string()
 		if s == "" {
@@ -1038,7 +1022,9 @@ func (w *jsonWriter) omitsEmpty(t int) bool {
 	switch d := &w.descs[t]; d.kind {
 	case kArray:
 		return d.len == 0
-	case kStruct, kOpaque, kFunc, kChan, kComplex64, kComplex128, kUnsafePointer:
+	case kOpaque:
+		return d.isMarshaled() && w.count(1) == 0
+	case kStruct, kFunc, kChan, kComplex64, kComplex128, kUnsafePointer:
 		return false
 	case kMap:
 		r := w.readRef(d)

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"go/types"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // kind is the kind of a type in type descriptions. The numbers are part of the format.
@@ -75,6 +77,8 @@ type plan struct {
 
 	tableOnce sync.Once
 	table     *typeTable
+
+	sentExactly, sentLoosely atomic.Pointer[plan] // results of Mode.sentPlan
 
 	unfindableOnce sync.Once
 	unfindableID   string // result of unfindable
@@ -238,6 +242,39 @@ var basicPlans = func() (a [types.UnsafePointer + 1]*plan) {
 type planBuilder struct {
 	memo     map[planKey]*plan // plans built so far, also unfinished ones
 	extended bool              // whether the types may include extendedTypes
+	// namesStructs gives each unnamed struct its text as a name, so that it can mention itself.
+	namesStructs bool
+}
+
+// recursiveID is the id of a type that mentions itself although it has no name, as the recursive types of yaegi do.
+const recursiveID = "recursive"
+
+// withNamedStructs returns a plan that can encode such types. It returns other plans unchanged.
+func withNamedStructs(pl *plan) *plan {
+	if !slices.ContainsFunc(pl.singleTable().plans, func(p *plan) bool { return p.id == recursiveID }) {
+		return pl
+	}
+	b := planBuilder{memo: map[planKey]*plan{}, extended: true, namesStructs: true}
+	pl = b.ofReflect(pl.rt)
+	finishAll(b.memo)
+	return pl
+}
+
+// anchorWithin returns the type behind a pointer, slice, array or map type through which that type can mention
+// itself, or nil.
+func (b *planBuilder) anchorWithin(t reflect.Type) reflect.Type {
+	for range maxTypeDepth {
+		k := t.Kind()
+		if t.Name() != "" || (k != reflect.Pointer && k != reflect.Slice && k != reflect.Array && k != reflect.Map) {
+			break
+		}
+		t = t.Elem()
+		isOwn := t.Name() != "" && !isLibrary(t.PkgPath())
+		if isOwn || (b.namesStructs && t.Kind() == reflect.Struct) {
+			return t
+		}
+	}
+	return nil
 }
 
 // refuse turns p into the plan of a type whose values cannot be stored.
@@ -297,6 +334,10 @@ const declaredPath = "main"
 
 // libraryPath is the import path of the library whose types the engine makes in the same way.
 const libraryPath = "farm/coord"
+
+// isLibrary reports whether a package belongs to the standard library or to gonum. Stored values describe its types, so
+// their plans must not change.
+func isLibrary(pkg string) bool { return isStdPackage(pkg) || strings.HasPrefix(pkg, "gonum.org/") }
 
 // isLocal reports whether a type is declared inside a function.
 func isLocal(o *types.TypeName) bool {
@@ -387,10 +428,13 @@ func IsStandIn(rt reflect.Type) bool {
 
 // ofReflect builds a plan from a reflect type alone.
 func (b *planBuilder) ofReflect(rt reflect.Type) *plan {
+	if anchor := b.anchorWithin(rt); anchor != nil {
+		b.ofReflect(anchor) // first, because it can mention rt
+	}
 	k := planKey{nil, rt, b.extended}
 	if p := b.memo[k]; p != nil {
 		if p.unnamed { // only engines make such types: in Go, recursive types have names
-			return b.refuse(&plan{rt: rt}, "recursive", "of a recursive type without a name")
+			return b.refuse(&plan{rt: rt}, recursiveID, "of a recursive type without a name")
 		}
 		return p
 	}
@@ -411,6 +455,8 @@ func (b *planBuilder) ofReflect(rt reflect.Type) *plan {
 		if useStdEncoding(p, b.extended) {
 			return p
 		}
+	case b.namesStructs && p.kind == kStruct:
+		p.id, p.name = rt.String(), rt.String()
 	default:
 		p.unnamed = true
 	}

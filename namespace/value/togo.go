@@ -5,58 +5,72 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"reflect"
+	"slices"
+	"strconv"
 	"strings"
+	"unsafe"
+
+	"farm/internal/text/plainjson"
 )
 
-// ToGo sets the Go variable that v points to from root index of a unit. The result is the same as
-// if json.Unmarshal read the JSON of Marshal, with two additions: it sets NaN, infinities,
-// complex numbers and maps with any keys, and pointers with the same target have the same target
-// again, even in a cycle.
+// ToGo sets the Go variable that v points to from root index of a unit. It matches names, calls methods and keeps
+// the parts that the unit does not have as json.Unmarshal does. It also sets all that JSON lacks: unexported fields, NaN,
+// any bytes in strings, and maps with any keys. Pointers with the same target have the same target again, even in a cycle.
 func ToGo(data []byte, index int, v any, opt MarshalOptions) error {
-	j, w, err := marshal(data, index, opt)
-	_, cycle := errors.AsType[*CycleError](err)
-	if err != nil && !cycle {
-		return err
-	}
-	if err == nil && !w.nonstandard && w.followedRefs < len(w.objs) {
-		return json.Unmarshal(j, v)
-	}
 	to := reflect.ValueOf(v)
 	if to.Kind() != reflect.Pointer || to.IsNil() {
 		return &json.InvalidUnmarshalError{Type: reflect.TypeOf(v)}
 	}
-	g := goSetter{w: &jsonWriter{opt: opt.withDefaults()}, shared: map[sharedKey]reflect.Value{}, fields: map[reflect.Type][]jsonField[*plan]{}}
-	return g.root(data, index, to.Elem())
+	err := new(goSetter).root(data, index, to.Elem(), opt)
+	_, needsMethod := errors.AsType[*MethodError](err)
+	if root := (Root{Value: to.Elem()}); needsMethod && SameStructure(data, root) && CheckJSON(data, index) != nil {
+		return Exact.Decode(Codec{}, data, index, root)
+	}
+	return err
 }
 
-// goSetter sets Go values from the values of a unit.
+// goSetter fills Go values from the parts of a unit.
 type goSetter struct {
-	w      *jsonWriter
-	shared map[sharedKey]reflect.Value // values that pointers and maps refer to
-	fields map[reflect.Type][]jsonField[*plan]
+	shared map[identity]reflect.Value // pointers, maps and slices that were made
+	types  map[reflect.Type]goType
+	filled map[visit]bool // see isFilled
 	depth  int
 }
 
-// sharedKey identifies a value in the unit, and the Go type that it was converted to.
-type sharedKey struct {
-	off int
-	typ reflect.Type
+// goType has the properties of a type that goSetter fills.
+type goType struct {
+	*plan
+	unmarshals bool // json.Unmarshal calls a method of the type
+	whole      bool // neither methods nor tags decide about its content
 }
 
-// root sets a Go value from root index of the unit.
-func (g *goSetter) root(data []byte, index int, to reflect.Value) (err error) {
+func (g *goSetter) typeOf(rt reflect.Type) goType {
+	return cached(&g.types, rt, func() goType {
+		t := goType{plan: planOfReflect(rt), unmarshals: implementsUnmarshaler(rt)}
+		t.whole = !t.unmarshals && (t.kind != kArray || g.typeOf(rt.Elem()).whole)
+		for _, f := range t.fields {
+			t.whole = t.whole && g.typeOf(f.plan.rt).whole && !omitsSometimes(f.tag)
+		}
+		return t
+	})
+}
+
+// omitsSometimes reports whether a field's tag has options, or excludes the field.
+func omitsSometimes(tag string) bool {
+	text := reflect.StructTag(tag).Get("json")
+	return text == "-" || strings.Contains(text, ",")
+}
+
+func (g *goSetter) root(data []byte, index int, to reflect.Value, opt MarshalOptions) (err error) {
 	defer recoverError(&err)
-	g.w.data = data
-	roots := g.w.indexObjects()
-	g.w.types = make([]*jsonTypeInfo, len(g.w.descs))
-	g.w.off = g.w.objs[index].offset
-	return g.set(roots[index], to)
-}
-
-func mismatch(what string, to reflect.Value) error {
-	return &json.UnmarshalTypeError{Value: what, Type: to.Type()}
+	p := openRoot(data, index, opt)
+	if p.desc().name == "error" && to.Type() != errorType {
+		p.read().errorText(p.typ)
+		return json.Unmarshal(p.out, to.Addr().Interface())
+	}
+	g.shared, g.filled = map[identity]reflect.Value{}, map[visit]bool{}
+	return g.set(p, to)
 }
 
 // implementsUnmarshaler reports whether a type has methods that json.Unmarshal calls.
@@ -65,348 +79,320 @@ func implementsUnmarshaler(t reflect.Type) bool {
 	return p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
-// set sets a Go value from the value of type t at the current offset, and moves to its end.
-func (g *goSetter) set(t int, to reflect.Value) error {
-	d := &g.w.descs[t]
+// step is set for a part inside the current one.
+func (g *goSetter) step(s pathStep, p part, to reflect.Value) error {
+	if err := g.set(p, to); err != nil {
+		return fmt.Errorf("%s: %w", s, err)
+	}
+	return nil
+}
+
+func (g *goSetter) set(p part, to reflect.Value) error {
 	g.depth++
-	if g.depth > maxMarshalDepth {
-		return &CycleError{}
-	}
 	defer func() { g.depth-- }()
-	switch d.kind {
-	case kInterface:
-		if held, ok := g.w.interfaceType(); ok {
-			return g.set(held, to)
-		}
-		setNull(to)
-		return nil
-	case kPointer:
-		return g.pointer(d, to)
+	if g.depth > maxMarshalDepth {
+		panic(&CycleError{})
 	}
+	t, x := g.typeOf(to.Type()), p.content()
+	special := x.typeInfo(x.typ).special
 	switch {
-	case to.Kind() == reflect.Pointer:
-		if d.kind == kMap {
-			return g.pointerToMap(t, d, to)
-		}
-		to.Set(reflect.New(to.Type().Elem()))
-		return g.set(t, to.Elem())
-	case implementsUnmarshaler(to.Type()) || g.w.typeInfo(t).special:
-		return g.viaJSON(t, to)
-	case to.Kind() == reflect.Interface && to.NumMethod() == 0:
-		return g.emptyInterface(t, d, to)
-	}
-	switch d.kind {
-	case kFloat32, kFloat64, kComplex64, kComplex128, kInt, kInt16, kInt32, kInt64, kString:
-		return g.basic(t, d, to)
-	case kStruct:
-		return g.structObject(t, to)
-	case kSlice, kArray:
-		return g.list(t, d, to)
-	case kMap:
-		return g.mapObject(d, to)
-	}
-	return g.viaJSON(t, to)
-}
-
-// setNull sets a value as json.Unmarshal does for null.
-func setNull(to reflect.Value) {
-	switch to.Kind() {
-	case reflect.Interface, reflect.Pointer, reflect.Map, reflect.Slice:
-		to.SetZero()
-	}
-}
-
-// viaJSON writes a value as JSON and lets encoding/json read it.
-func (g *goSetter) viaJSON(t int, to reflect.Value) error {
-	from := len(g.w.out)
-	g.w.value(t, true)
-	err := json.Unmarshal(g.w.out[from:], to.Addr().Interface())
-	g.w.out = g.w.out[:from]
-	return err
-}
-
-func (g *goSetter) basic(t int, d *typeDesc, to reflect.Value) error {
-	at := g.w.off
-	switch {
-	case d.kind == kString && to.Kind() == reflect.String:
-		to.SetString(g.w.string())
+	case x.kind() == kOpaque && x.copiesTo(t.plan), x.kind() <= kString && t.whole && !special && x.copiesTo(t.plan):
+		decodeRun(x, 1, t.plan, to)
 		return nil
-	case d.kind >= kInt && d.kind <= kInt64 && to.CanInt():
-		if n := g.w.varint(); !to.OverflowInt(n) {
-			to.SetInt(n)
-			return nil
-		}
-	case (d.kind == kFloat32 || d.kind == kFloat64) && to.CanFloat():
-		f := g.w.float(d.kind)
-		// A float32 goes through its decimal text, so that 0.1 stays 0.1.
-		short := d.kind == kFloat32 && to.Kind() == reflect.Float64 && !math.IsNaN(f) && !math.IsInf(f, 0)
-		if !short && !to.OverflowFloat(f) {
+	case x.isNil(), x.desc().isMarshaled() && t.kind != kInterface:
+		return setByText(x, to)
+	case t.kind == kInterface:
+		return g.setInterface(p, to)
+	case t.kind == kPointer && x.plan().id == t.id && (x.resolved().isStdState() || !x.hasPointee()):
+		return Exact.decode(Codec{}, x, Root{Value: to})
+	case t.kind == kPointer:
+		return g.setPointer(x, t.plan, to)
+	case x.hasPointee():
+		return g.set(x.pointee(), to)
+	case special && x.inheritsStdMethod() && t.kind == kStruct && x.match(t.plan).direct:
+	case special, t.unmarshals && !storesGoForm(x, t.plan):
+		return setByText(x, to)
+	}
+	return g.setContent(x, t.plan, to)
+}
+
+// inheritsStdMethod reports whether a struct has the JSON of an embedded type of the standard library, such as a time.
+func (p part) inheritsStdMethod() bool {
+	path, own, ok := p.findMethod(p.typ, true, "MarshalJSON")
+	return ok && !own && len(path) > 0
+}
+
+// storesGoForm reports whether a part has the fields of a type with JSON methods, and not the form of its JSON.
+func storesGoForm(p part, to *plan) bool {
+	return p.desc().name == to.name && p.kind() == to.kind && implementsMarshaler(to.rt) && (to.kind != kStruct || p.match(to).direct)
+}
+
+// decodeRun decodes n consecutive values, for which copiesTo is true, into the memory that begins with first.
+func decodeRun(p part, n int, pl *plan, first reflect.Value) {
+	d := decoder{reader: reader{data: p.data, off: p.at}, lim: sentLimits}
+	d.elements(pl, first.Addr().UnsafePointer(), n, 0)
+}
+
+// setByText lets encoding/json set a value. It calls methods, reads the texts of times and bytes, and describes a mismatch.
+func setByText(p part, to reflect.Value) error {
+	return json.Unmarshal(p.json(), to.Addr().Interface())
+}
+
+// setContent is set for a part and a type that are neither pointers nor interfaces.
+func (g *goSetter) setContent(p part, t *plan, to reflect.Value) error {
+	switch {
+	case p.kind() <= kString && p.copiesTo(t):
+		decodeRun(p, 1, t, to)
+		return nil
+	case isReal(p.kind()) && setNumber(p, t.kind, to):
+		return nil
+	case to.CanComplex():
+		return Exact.decode(Codec{}, p, Root{Value: to})
+	case p.isList() && (t.kind == kSlice || t.kind == kArray):
+		return g.setList(p, t, to)
+	case p.hasNames() && t.kind == kStruct:
+		return g.setStruct(p, t, to)
+	case (p.kind() == kMap || p.kind() == kStruct) && t.kind == kMap:
+		return g.setMap(p, t, to)
+	}
+	return setByText(p, to)
+}
+
+// setNumber sets a value from a real number, and reports whether it fits.
+func setNumber(p part, k kind, to reflect.Value) bool {
+	if isFloatKind(k) {
+		f, _ := p.asFloat()
+		fits := !to.OverflowFloat(f)
+		if fits {
 			to.SetFloat(f)
-			return nil
 		}
-	case (d.kind == kComplex64 || d.kind == kComplex128) && to.CanComplex():
-		half := kFloat64
-		if d.kind == kComplex64 {
-			half = kFloat32
-		}
-		re := g.w.float(half)
-		to.SetComplex(complex(re, g.w.float(half)))
-		return nil
+		return fits
 	}
-	g.w.off = at
-	return g.viaJSON(t, to)
-}
-
-func (g *goSetter) pointer(d *typeDesc, to reflect.Value) error {
-	r := g.w.readRef(d)
-	behind := g.w.off
-	defer func() { g.w.off = behind }()
-	switch r.tag {
-	case tagNil:
-		setNull(to)
-		return nil
-	case tagStd: // an error or a time zone
-		return json.Unmarshal([]byte("{}"), to.Addr().Interface())
-	case tagEmpty: // pointer to a value of size zero
-		if to.Kind() == reflect.Pointer {
-			to.Set(reflect.New(to.Type().Elem()))
-			to = to.Elem()
-		}
-		return g.set(d.elem, to)
-	}
-	g.w.seekPointee(d, r)
-	if to.Kind() != reflect.Pointer {
-		return g.set(d.elem, to)
-	}
-	key := sharedKey{g.w.off, to.Type()}
-	if was, there := g.shared[key]; there {
-		to.Set(was)
-		return nil
-	}
-	p := reflect.New(to.Type().Elem())
-	g.shared[key] = p
-	to.Set(p)
-	return g.set(d.elem, p.Elem())
-}
-
-// pointerToMap sets a pointer from a map, which can represent a struct. References to the same map
-// get the same pointer.
-func (g *goSetter) pointerToMap(t int, d *typeDesc, to reflect.Value) error {
-	begin := g.w.off
-	if r := g.w.readRef(d); r.tag != tagNil {
-		key := sharedKey{-r.object, to.Type()}
-		if was, there := g.shared[key]; there {
-			to.Set(was)
-			return nil
-		}
-		g.shared[key] = reflect.New(to.Type().Elem())
-		to.Set(g.shared[key])
-	} else {
-		to.Set(reflect.New(to.Type().Elem()))
-	}
-	g.w.off = begin
-	return g.set(t, to.Elem())
-}
-
-// emptyInterface sets an empty interface to the value that json.Unmarshal would store in it.
-func (g *goSetter) emptyInterface(t int, d *typeDesc, to reflect.Value) error {
-	var v reflect.Value
-	switch d.kind {
-	case kStruct, kMap:
-		v = reflect.ValueOf(map[string]any{})
-		if d.kind == kMap {
-			if _, ok := g.w.keyReader(d.key); !ok {
-				return g.viaJSON(t, to)
-			}
-		}
-	case kSlice, kArray:
-		if g.w.descs[d.elem].kind == kUint8 && d.kind == kSlice {
-			return g.viaJSON(t, to)
-		}
-		v = reflect.ValueOf([]any{})
-	case kFloat32, kFloat64:
-		v = reflect.ValueOf(0.0)
+	bits, fits := p.asInteger(k)
+	switch {
+	case !fits || !isIntegerKind(k):
+		return false
+	case to.CanInt():
+		to.SetInt(int64(bits))
 	default:
-		return g.viaJSON(t, to)
+		to.SetUint(bits)
 	}
-	x := reflect.New(v.Type()).Elem()
-	if err := g.set(t, x); err != nil {
-		return err
+	return true
+}
+
+// reuse sets a reference to the Go value that the same part has become before. It reports false if there is none.
+func (g *goSetter) reuse(id identity, to reflect.Value) bool {
+	was, known := g.shared[id]
+	if known {
+		to.Set(was)
 	}
-	if k := x.Kind(); k != reflect.Float64 && x.IsNil() {
+	return known
+}
+
+func (g *goSetter) setPointer(p part, t *plan, to reflect.Value) error {
+	id := p.identityAs(t)
+	if p.hasPointee() {
+		p = p.pointee()
+		id = identity{part: p, to: t}
+	}
+	if g.reuse(id, to) {
+		return nil
+	}
+	if to.IsNil() || g.isFilled(to) {
+		to.Set(reflect.New(t.elem.rt))
+	}
+	g.shared[id] = to.Elem().Addr()
+	return g.set(p, to.Elem())
+}
+
+// isFilled reports whether the target of an existing pointer or map has received another part already. That happens
+// if an earlier call has made two references equal.
+func (g *goSetter) isFilled(reference reflect.Value) bool {
+	at := visit{reference.Pointer(), reference.Type()}
+	filled := g.filled[at]
+	g.filled[at] = true
+	return filled
+}
+
+// setInterface gives an empty interface the type that json.Unmarshal would choose, if that type holds the value.
+func (g *goSetter) setInterface(p part, to reflect.Value) error {
+	if old := to.Elem(); old.Kind() == reflect.Pointer && !old.IsNil() && to.Type() != errorType {
+		return g.set(p, old.Elem())
+	}
+	if to.NumMethod() > 0 {
+		return Exact.decode(Codec{}, p, Root{Value: to})
+	}
+	p = p.resolved()
+	t := p.looseType()
+	switch {
+	case t == nil:
 		to.SetZero()
 		return nil
+	case t == numberPlan && isIntegerKind(p.kind()):
+		t = planOfReflect(basicTypes[p.kind()])
+	case t != numberPlan && (t.rt == nil || t.kind == kOpaque || p.typeInfo(p.typ).special):
+		return setByText(p, to)
 	}
-	to.Set(x)
-	return nil
-}
-
-// structObject sets a struct or map from a struct.
-func (g *goSetter) structObject(t int, to reflect.Value) error {
-	if k := to.Kind(); k != reflect.Struct && (k != reflect.Map || to.Type().Key().Kind() != reflect.String) {
-		return mismatch("object", to)
-	}
-	if to.Kind() == reflect.Map && to.IsNil() {
-		to.Set(reflect.MakeMap(to.Type()))
-	}
-	var err error
-	g.w.eachField(t, func(f *jsonFieldInfo) bool {
-		if err != nil || f.omitEmpty && g.w.omitsEmpty(f.typ) || f.omitZero && g.w.omitsZero(f.typ) {
-			return false
-		}
-		at := g.w.off
-		err = g.setMember(f.name, to, func(x reflect.Value) error {
-			if f.quoted && x.Kind() == reflect.Interface {
-				return g.quoted(f, x)
-			}
-			return g.set(f.typ, x)
-		})
-		g.w.off = at
-		return false
-	})
-	return err
-}
-
-// quoted sets a value whose tag requires quotes.
-func (g *goSetter) quoted(f *jsonFieldInfo, to reflect.Value) error {
-	from := len(g.w.out)
-	g.w.out = append(g.w.out, '{')
-	g.w.field(f, true)
-	err := json.Unmarshal(g.w.out[from+1+len(f.text):], to.Addr().Interface())
-	g.w.out = g.w.out[:from]
-	return err
-}
-
-// setMember sets the field or map entry with a JSON name.
-func (g *goSetter) setMember(name string, to reflect.Value, set func(to reflect.Value) error) error {
-	if to.Kind() == reflect.Map {
-		x := reflect.New(to.Type().Elem()).Elem()
-		err := set(x)
-		to.SetMapIndex(reflect.ValueOf(name).Convert(to.Type().Key()), x)
+	v := reflect.New(t.rt).Elem()
+	if err := g.set(p, v); err != nil {
 		return err
 	}
-	fields, known := g.fields[to.Type()]
-	if !known {
-		fields = jsonFields(planOfReflect(to.Type()), planShape)
-		g.fields[to.Type()] = fields
-	}
-	var found *jsonField[*plan]
-	for i := range fields {
-		if f := &fields[i]; f.name == name {
-			found = f
-			break
-		} else if found == nil && strings.EqualFold(f.name, name) {
-			found = f
-		}
-	}
-	if found == nil {
-		return nil
-	}
-	for _, i := range found.path {
-		if to.Kind() == reflect.Pointer {
-			if to.IsNil() {
-				if !to.CanSet() {
-					return fmt.Errorf("json: cannot set embedded pointer to unexported struct: %v", to.Type().Elem())
-				}
-				to.Set(reflect.New(to.Type().Elem()))
-			}
-			to = to.Elem()
-		}
-		to = to.Field(i)
-	}
-	if err := set(to); err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
+	to.Set(v)
 	return nil
 }
 
-// list sets a slice or array from a slice or array.
-func (g *goSetter) list(t int, d *typeDesc, to reflect.Value) error {
-	if to.Kind() != reflect.Slice && to.Kind() != reflect.Array {
-		return mismatch("array", to)
-	}
-	if g.w.descs[d.elem].kind == kUint8 && to.Kind() == reflect.Slice && to.Type().Elem().Kind() == reflect.Uint8 {
-		return g.viaJSON(t, to)
-	}
-	elem, n := d.elem, d.len
-	if d.kind == kSlice {
-		r := g.w.readRef(d)
-		behind := g.w.off
-		defer func() { g.w.off = behind }()
-		if r.tag == tagNil {
-			setNull(to)
+func (g *goSetter) setList(p part, t *plan, to reflect.Value) error {
+	first, n := p.span()
+	if t.kind == kSlice {
+		id := identity{first, n, t}
+		if g.reuse(id, to) {
 			return nil
 		}
-		n = r.len
-		if r.tag == tagEmpty && g.w.descs[elem].minSize > 0 {
-			n = 0
-		}
-		if r.tag != tagEmpty {
-			g.w.off = g.w.objs[r.object].offset
-			room := g.w.objs[r.object].count
-			if r.tag == tagInterior {
-				_, room = g.w.seekRef(r)
-			}
-			if n > room {
-				g.w.fail("a slice of %d elements where there are %d", n, room)
-			}
-		}
+		g.shared[id] = reflect.MakeSlice(t.rt, n, n)
+		to.Set(g.shared[id])
 	}
-	if to.Kind() == reflect.Slice {
-		to.Set(reflect.MakeSlice(to.Type(), n, n))
+	for i := n; i < to.Len(); i++ {
+		to.Index(i).SetZero()
 	}
-	for i := range n {
-		if i >= to.Len() {
-			g.w.skip(elem, 0)
-			continue
-		}
-		if err := g.set(elem, to.Index(i)); err != nil {
-			return fmt.Errorf("[%d]: %w", i, err)
-		}
-	}
-	return nil
-}
-
-// mapObject sets a map or struct from a map.
-func (g *goSetter) mapObject(d *typeDesc, to reflect.Value) error {
-	if to.Kind() != reflect.Map && to.Kind() != reflect.Struct {
-		return mismatch("object", to)
-	}
-	r := g.w.readRef(d)
-	behind := g.w.off
-	defer func() { g.w.off = behind }()
-	if r.tag == tagNil {
-		setNull(to)
+	n = min(n, to.Len())
+	if n > 0 && g.typeOf(t.elem.rt).whole && first.copiesTo(t.elem) && !first.hasSpecial() {
+		decodeRun(first, n, t.elem, to.Index(0))
 		return nil
 	}
-	o := &g.w.objs[r.object]
-	if to.Kind() == reflect.Map {
-		key := sharedKey{-r.object, to.Type()} // negative, because an empty map has the same offset as the next object
-		if was, there := g.shared[key]; there {
-			to.Set(was)
-			return nil
-		}
-		to.Set(reflect.MakeMapWithSize(to.Type(), o.count))
-		g.shared[key] = reflect.ValueOf(to.Interface())
-	}
-	g.w.off = o.offset
-	keys, text := g.w.keyReader(d.key)
-	for range o.count {
-		if to.Kind() == reflect.Map && to.Type().Key().Kind() != reflect.String {
-			k := reflect.New(to.Type().Key()).Elem()
-			x := reflect.New(to.Type().Elem()).Elem()
-			if err := errors.Join(g.set(d.key, k), g.set(d.elem, x)); err != nil {
-				return err
-			}
-			to.SetMapIndex(k, x)
-			continue
-		}
-		if !text {
-			return mismatch("map whose keys have no text", to)
-		}
-		if err := g.setMember(keys(d.key), to, func(x reflect.Value) error { return g.set(d.elem, x) }); err != nil {
+	for i, x := range first.run(n) {
+		if err := g.step(pathStep{index: i}, x, to.Index(i)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// hasSpecial reports whether a method writes the JSON of a part without references, or of something in it.
+func (p part) hasSpecial() bool {
+	if p.typeInfo(p.typ).special || (p.kind() == kArray && p.part(p.desc().elem, 0).hasSpecial()) {
+		return true
+	}
+	return slices.ContainsFunc(p.desc().fields, func(f fieldDesc) bool { return p.part(f.typ, 0).hasSpecial() })
+}
+
+func (g *goSetter) setStruct(p part, t *plan, to reflect.Value) error {
+	match := p.match(t)
+	if match.direct && match.sameTags {
+		return g.setFields(p, t, to)
+	}
+	for _, x := range p.named() {
+		m := findMember(match.members, x)
+		if m == nil {
+			continue
+		}
+		inner, field := t, to
+		for _, i := range m.path {
+			if inner.kind == kPointer {
+				if field.IsNil() {
+					field.Set(reflect.New(inner.elem.rt))
+				}
+				inner, field = inner.elem, field.Elem()
+			}
+			inner, field = inner.fields[i].plan, inner.fields[i].in(field)
+		}
+		if err := g.step(pathStep{name: x.name}, x.value.receivedBy(m), field); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// setFields is setStruct for a struct whose fields the Go type has too.
+func (g *goSetter) setFields(p part, t *plan, to reflect.Value) error {
+	targets := p.match(t).targets
+	for i, x := range p.structFields() {
+		f := t.fields[targets[i]]
+		isData := f.plan.pkg != "sync" && f.plan.kind != kFunc && f.plan.kind != kChan && f.name != "_"
+		if !isData || (omitsSometimes(f.tag) && isOmitted(f.tag, x)) {
+			continue
+		}
+		if err := g.step(pathStep{name: f.name}, x, f.in(to)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isOmitted reports whether a tag keeps a zero value from replacing the content of a field.
+func isOmitted(tag string, p part) bool {
+	text := reflect.StructTag(tag).Get("json")
+	return (text == "-" || strings.Contains(text, ",omit")) && p.isZero()
+}
+
+// in returns the field of an addressable struct. It can be set even if it is unexported.
+func (f field) in(v reflect.Value) reflect.Value {
+	return reflect.NewAt(f.plan.rt, unsafe.Add(v.Addr().UnsafePointer(), f.offset)).Elem()
+}
+
+func (g *goSetter) setMap(p part, t *plan, to reflect.Value) error {
+	if g.reuse(p.identityAs(t), to) {
+		return nil
+	}
+	if to.IsNil() || g.isFilled(to) {
+		to.Set(reflect.MakeMap(t.rt))
+	}
+	g.shared[p.identityAs(t)] = reflect.ValueOf(to.Interface())
+	put := func(s pathStep, key reflect.Value, x part) error {
+		v := reflect.New(t.elem.rt).Elem()
+		if !key.Comparable() {
+			return fmt.Errorf("%s: the key does not fit %v", s, t.key.rt)
+		}
+		err := g.step(s, x, v)
+		to.SetMapIndex(key, v)
+		return err
+	}
+	key := reflect.New(t.key.rt).Elem()
+	if p.kind() == kMap && (!p.hasNames() || t.key.kind == kInterface || p.part(p.desc().key, 0).copiesTo(t.key)) {
+		for k, x := range p.entries() {
+			key.SetZero()
+			if err := errors.Join(g.setKey(k, key), put(pathStep{key: k}, key, x)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	for _, x := range p.named() {
+		if x.hidden { // a map shows a struct as its JSON does
+			continue
+		}
+		key.SetZero()
+		if err := setKeyByText(x.name, key); err != nil {
+			return fmt.Errorf("the key %q: %w", shorten(x.name), err)
+		}
+		if err := put(pathStep{name: x.name}, key, x.value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// setKey sets the key of a map. A key in an interface keeps its type, so that different keys stay different.
+func (g *goSetter) setKey(p part, key reflect.Value) error {
+	if key.Kind() == reflect.Interface {
+		return Exact.decode(Codec{}, p, Root{Value: key})
+	}
+	return g.set(p, key)
+}
+
+func setKeyByText(text string, key reflect.Value) error {
+	to := key.Addr().Interface()
+	if u, ok := to.(encoding.TextUnmarshaler); ok {
+		return u.UnmarshalText([]byte(text))
+	}
+	if key.Kind() == reflect.String {
+		key.SetString(text)
+		return nil
+	}
+	j := []byte(text)
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil { // also "007"
+		j = strconv.AppendInt(nil, n, 10)
+	} else if !json.Valid(j) {
+		j = plainjson.AppendText(nil, text)
+	}
+	return DecodeJSON(nil, key, j)
 }

@@ -33,6 +33,7 @@ func TestClientsKnowTheLevelsOfTheScheduler(t *testing.T) {
 		feature.HeldJobs:      scheduler.HeldJobs,
 		feature.RaisedRetries: scheduler.RaisedRetries,
 		feature.Speculation:   scheduler.Speculation,
+		feature.LargeMessages: scheduler.LargeMessages,
 		feature.TokenHandOver: scheduler.InheritedWork,
 	} {
 		if f.Level() != level {

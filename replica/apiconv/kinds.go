@@ -28,10 +28,14 @@ func kindOf(o *scheduler.TaskOptions) *kinds.Kind {
 func checkKind(s *api.Submit) error {
 	w := s.Work
 	k := kinds.Of(s.Kind, w.Handler)
+	attached := attachedParts(s.Attached)
+	if w.IsMessage && slices.Contains(s.Needs, kinds.LevelCapability(scheduler.LargeMessages)) {
+		attached = 0 // the scheduler checks that they are only the arguments
+	}
 	err := k.Check(kinds.Code.If(w.Source != "" || w.Set != nil) | kinds.Function.If(w.Call != "") | kinds.Namespace.If(s.Namespace != "") |
 		kinds.Files.If(len(w.Files) > 0) | kinds.Batch.If(len(w.Inputs) > 0) | kinds.HandlerName.If(w.Handler != "") | kinds.Input.If(len(w.Input) > 0) |
 		kinds.Argv.If(len(w.Argv) > 0) | kinds.Env.If(len(w.Env) > 0) | kinds.KeptFiles.If(w.KeepFiles || w.KeepFailedFiles) | kinds.Grants.If(len(kinds.GrantsIn(s.Needs)) > 0) |
-		attachedParts(s.Attached) | k.Needs&kinds.Executables) // only the scheduler knows whether the task inherits a program
+		attached | k.Needs&kinds.Executables) // only the scheduler knows whether the task inherits a program
 	switch {
 	case err != nil:
 		return err

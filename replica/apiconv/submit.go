@@ -35,7 +35,7 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 	}
 	c := &scheduler.Submit{ID: s.Id, Namespace: s.Namespace, Job: s.Job, Kind: scheduler.Run, Body: body, Options: optionsOf(s)}
 	toCommand.Copy(c, s)
-	if attachedParts(s.Attached) != 0 { // then the options state its kind
+	if attachedParts(s.Attached) != 0 { // then the options state its kind, or the level of a large message
 		if c.Options.Attached, err = attachmentsOf(s.Attached); err != nil {
 			return nil, err
 		}

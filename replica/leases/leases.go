@@ -507,11 +507,13 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a.Last = t.Failures >= t.Retries
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
 	a.MayBlameWorker = s.Level >= scheduler.SickWorkers
+	a.MayAttachArguments = s.Level >= scheduler.LargeMessages
 	a.MayCheckpointFiles = s.Level >= scheduler.CheckpointFiles && isProgram(t)
 	if t.Options != nil {
 		a.Kind, a.Folder = t.Options.Work, kinds.FolderIn(t.Options.Needs)
+		a.Attached = apiconv.AttachmentsFor(s.Worker(t.Worker), t.Options.Attached)
 		if a.Kind != "" {
-			a.Attached, a.By, a.Grants = apiconv.AttachmentsFor(s.Worker(t.Worker), t.Options.Attached), t.Requester(), kinds.GrantsIn(t.Options.Needs)
+			a.By, a.Grants = t.Requester(), kinds.GrantsIn(t.Options.Needs)
 			a.Cluster = s.Cluster()
 			a.MayKeepLargeFiles = s.Level >= scheduler.LargeFiles
 		}

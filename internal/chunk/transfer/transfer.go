@@ -180,10 +180,28 @@ func Assemble(m chunk.Manifest, limit uint64, get func(hashes []chunk.Hash, have
 			distinct = append(distinct, h)
 		}
 	}
-	if err := get(distinct, func(h chunk.Hash, b []byte) { held[h] = b }); err != nil {
+	// Each chunk moves into the value as soon as those before it are there, so that the bytes are in memory only once.
+	value, rest := make([]byte, 0, m.Size), m.Chunks
+	err := get(distinct, func(h chunk.Hash, b []byte) {
+		held[h] = b
+		for ; len(rest) > 0; rest = rest[1:] {
+			next, from := held[rest[0]], len(value)
+			if next == nil || len(next) > cap(value)-from {
+				break
+			}
+			value = append(value, next...)
+			held[rest[0]] = value[from:]
+		}
+	})
+	switch {
+	case err != nil:
 		return nil, err
+	case len(rest) > 0:
+		return nil, fmt.Errorf("%w: chunk %x is missing or too long", chunk.ErrMismatch, rest[0][:6])
+	case len(value) != cap(value):
+		return nil, fmt.Errorf("%w: the value has %d bytes, but its chunks have %d", chunk.ErrMismatch, m.Size, len(value))
 	}
-	return chunk.Join(m, limit, func(h chunk.Hash) []byte { return held[h] })
+	return value, nil
 }
 
 // EncodeManifest converts a manifest for a message. The result for nil is nil.

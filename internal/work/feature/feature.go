@@ -49,6 +49,8 @@ const (
 	TokenHandOver // tokens can be handed over
 
 	AskedSpeculation // only jobs that ask for them get second attempts
+	ExactValues      // nodes convert Go values without JSON, and declare their types
+	LargeMessages    // the arguments of a message can travel in chunks
 
 	count
 )
@@ -97,6 +99,8 @@ var table = [count]struct {
 	TokenHandOver: {level: 5},
 
 	AskedSpeculation: {level: 6},
+	ExactValues:      {level: 6},
+	LargeMessages:    {6, "messages of more than 1MiB need", ""},
 }
 
 // Level returns the first feature level that has the feature.

@@ -115,6 +115,9 @@ func (s *Submitter) checkFields(t *Task) error {
 	if err := t.Values.Check(); err != nil {
 		return invalid("%v", err)
 	}
+	if t.Encoded != nil { // the arguments of a message need no JSON
+		return nil
+	}
 	if i := slices.IndexFunc(t.Inputs, func(in string) bool { return !json.Valid([]byte(in)) }); i >= 0 {
 		return invalid("input %d is not valid JSON: encode it with farm.Input", i+1)
 	}

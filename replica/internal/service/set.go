@@ -1,6 +1,7 @@
 package service
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 
@@ -15,7 +16,7 @@ import (
 	"farm/scheduler"
 )
 
-// MaxSetBytes is the largest JSON text that a client can assign to a variable.
+// MaxSetBytes is the largest JSON text or encoded value that a client can assign to a variable.
 const MaxSetBytes = 64 << 20
 
 // planSet plans to set a variable. It reserves memory for all large values at once, so that
@@ -46,7 +47,7 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 		return nil, err
 	}
 	if err != nil {
-		return nil, x.refuse(fmt.Errorf("the JSON text was not sent, or has expired: %w", err))
+		return nil, x.refuse(fmt.Errorf("the value was not sent, or has expired: %w", err))
 	}
 	for _, it := range list {
 		if now.items[it.Key], err = n.values.LoadItem(it); err != nil {
@@ -71,7 +72,7 @@ func givenText(q *api.SetKey) (scheduler.Item, error) {
 	case err != nil:
 		return scheduler.Item{}, errs.Final(api.Code_INVALID, "%v", err)
 	case m.Size > MaxSetBytes:
-		return scheduler.Item{}, errs.Final(api.Code_LIMIT, "the JSON text has %d bytes, the limit is %d", m.Size, MaxSetBytes)
+		return scheduler.Item{}, errs.Final(api.Code_LIMIT, "the value has %d bytes, the limit is %d", m.Size, MaxSetBytes)
 	}
 	return scheduler.Item{Manifest: m}, nil
 }
@@ -85,7 +86,8 @@ type content struct {
 // planWith plans to set a variable to the given text. It changes the content in the same way, so
 // that the next change can be planned before this one is applied.
 func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) {
-	given := namespace.Given{Value: text, Unit: x.q.Unit, Strict: x.q.Strict}
+	given := values.GivenBy(x.q, text)
+	given.HasVariable = x.hasVariable
 	d, err := given.Set(now.items, x.q.Key)
 	if errors.Is(err, namespace.ErrReadsItself) {
 		return x.planByWorker(given)
@@ -99,9 +101,9 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 		// The change also fits if the variable gets another value of the same type first.
 		delta.Require = []scheduler.Item{{Key: "v/" + x.q.Key, Value: namespace.UnsharedHead(old)}}
 	}
-	// Another task may take the name, or need a function that this change removes. So the
-	// change fits only this version.
-	if old == nil || len(d.Delete) > 0 {
+	// Another task may take a name, need a function that this change removes, or rely on a type that it
+	// changes. So the change fits only this version.
+	if old == nil || len(d.Delete) > 0 || changesTypes(d, old) {
 		delta.At = now.version + 1
 	}
 	if !d.Empty() {
@@ -109,6 +111,21 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 		d.Apply(now.items)
 	}
 	return x.n.patchTask(x.q.Namespace, &delta)
+}
+
+// changesTypes reports whether a delta does more than give the variable in an item another value of its type.
+func changesTypes(d namespace.Delta, old []byte) bool {
+	for _, b := range d.Put {
+		if !bytes.HasPrefix(b, namespace.UnsharedHead(old)) {
+			return true
+		}
+	}
+	return false
+}
+
+func (x *change) hasVariable(name string) (exists bool) {
+	x.n.store.FSM.View(func(s *scheduler.State) { _, _, exists = s.Stored(x.q.Namespace, "v/"+name) })
+	return exists
 }
 
 // planByWorker returns a task with which a worker sets the variable, because a method of its type

@@ -9,6 +9,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/work/names"
 	"farm/namespace"
+	"farm/namespace/value"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"
 	"farm/scheduler"
@@ -112,7 +113,7 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int)
 	}
 	after := before.Clone()
 	for _, q := range sets {
-		d, err := namespace.Given{Value: q.Json, Unit: q.Unit, Strict: q.Strict}.Set(after, q.Key)
+		d, err := GivenBy(q, q.Json).Set(after, q.Key)
 		if err != nil { // not a conflict, because another try would fail too
 			return errs.Final(api.Code_INVALID, "%s", NamespaceError(w.Namespace, q.Key, err).Message)
 		}
@@ -128,6 +129,11 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int)
 	}
 	w.Delete = d.Delete
 	return nil
+}
+
+// GivenBy returns the value of a request. content has the bytes that the request contains or refers to.
+func GivenBy(q *api.SetKey, content []byte) namespace.Given {
+	return namespace.Given{Value: content, Unit: q.Unit, Strict: q.Strict, Mode: value.Mode(q.Mode), Example: q.Example}
 }
 
 // NamespaceError converts an error of package namespace for a reply.

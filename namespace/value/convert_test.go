@@ -205,3 +205,33 @@ func TestWholeFloatsStayFloats(t *testing.T) {
 		}
 	}
 }
+
+// A node converts what clients send. So for any pair of types, and for damaged bytes, a conversion must end with an error or
+// with a unit. The unit of an intact value must be one that Decode accepts.
+func TestConvertBetweenAnyTypes(t *testing.T) {
+	converted := 0
+	for seed := range seeds.Range(2_000, 20_000) {
+		r := rand.New(rand.NewPCG(seed, 2))
+		mode, from, to := Mode(r.IntN(4)), randomJSONValue(seed), randomJSONValue(seed+r.Uint64N(2))
+		unit, err := mode.Encode(from)
+		sample, sampleErr := FromGo(to.Addr().Interface())
+		if err != nil || sampleErr != nil {
+			continue
+		}
+		if data, err := mode.Convert(sample, unit, ReadOptions{}); err == nil {
+			converted++
+			if err := Decode(data, []Root{{Value: reflect.New(to.Addr().Type()).Elem()}}, CodecLimits{}); err != nil {
+				t.Fatalf("seed %d, %v to %v: %v", seed, from.Type(), to.Type(), err)
+			}
+		}
+		for range 4 {
+			unit[r.IntN(len(unit))] = byte(r.IntN(int(kindEnd)))
+			_, _ = mode.Convert(sample, unit, ReadOptions{})
+			_, _, _ = mode.Infer(unit)
+			_ = CheckJSON(unit, 0)
+		}
+	}
+	if converted < 500 {
+		t.Errorf("only %d values were converted", converted)
+	}
+}

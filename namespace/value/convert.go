@@ -1,0 +1,573 @@
+package value
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Convert encodes the first root of a unit with the type of the first root of sample. The fields of structs match
+// by their Go names, or else as in JSON. The error is a *MismatchError, a *LimitError, a *MethodError or a *CorruptError.
+// The result can share the memory of unit.
+func (m Mode) Convert(sample, unit []byte, opt ReadOptions) ([]byte, error) {
+	return m.convertLike(sample, 0, unit, opt)
+}
+
+// FromUnit is Loose.Convert for any root of sample.
+func (opt ReadOptions) FromUnit(sample []byte, index int, unit []byte) (data []byte, err error) {
+	return Loose.convertLike(sample, index, unit, opt)
+}
+
+func (m Mode) convertLike(sample []byte, index int, unit []byte, opt ReadOptions) (data []byte, err error) {
+	defer recoverError(&err)
+	to, err := opt.planOfSample(sample, index)
+	if err != nil {
+		return nil, err
+	}
+	return m.convert(openRoot(unit, 0, MarshalOptions{}), to, opt.Strict), nil
+}
+
+// Decode converts a root of a unit to the type of a variable, and sets that variable. Its static type can be nil.
+// After an error, the variable is unchanged.
+func (m Mode) Decode(c Codec, unit []byte, index int, to Root) (err error) {
+	defer recoverError(&err)
+	return m.decode(c, openRoot(unit, index, MarshalOptions{}), to)
+}
+
+func (m Mode) decode(c Codec, p part, to Root) error {
+	c.Limits = sentLimits
+	return c.Decode(m.convert(p, extendedPlanOf(to.Type, to.Value.Type()), m == Argument), []Root{to})
+}
+
+// convert returns a unit with the value of a part and another type. It panics with the errors of Convert.
+func (m Mode) convert(p part, to *plan, strict bool) []byte {
+	table := to.singleTable()
+	if m.keepsBodies(p, table) {
+		return withHeader(p.data, table.header)
+	}
+	c := converter{mode: m, strict: strict, dynamic: newTable(table), made: map[identity]int{}}
+	if to.kind != kPointer && to.kind != kInterface { // Set(&x) means Set(x)
+		p = p.resolved()
+	}
+	c.objects = []convertedObject{{from: p, to: to, count: 1}}
+	for ; c.current < len(c.objects); c.current++ {
+		c.body(c.objects[c.current])
+	}
+	head := binary.AppendUvarint(slices.Clone(table.header), uint64(len(c.dynamic.plans)))
+	head = append(head, c.dynamic.data...)
+	head = binary.AppendUvarint(head, uint64(len(c.objects)-1))
+	for _, o := range c.objects[1:] {
+		head = appendObject(head, c.dynamic, o.to, o.form, o.count)
+	}
+	return append(head, c.out...)
+}
+
+// appendObject appends the description of an object.
+func appendObject(b []byte, types *typeTable, pl *plan, f form, count int) []byte {
+	number, _ := types.lookup(pl)
+	b = binary.AppendUvarint(append(b, byte(f)), uint64(number))
+	if f != formSingle {
+		b = binary.AppendUvarint(b, uint64(count))
+	}
+	return b
+}
+
+// keepsBodies reports whether a part is a whole unit that needs only another header, because its types differ from those of
+// a table in nothing but their names and tags.
+func (m Mode) keepsBodies(p part, table *typeTable) bool {
+	if !p.isRoot() || staticTypes(p.data) != len(table.plans) {
+		return false
+	}
+	is := func(number int, pl *plan) bool {
+		return pl == nil || (number < len(table.plans) && table.plans[number].id == pl.id)
+	}
+	for i, to := range table.plans {
+		d := &p.descs[i]
+		nameCounts := d.kind == kOpaque || d.pkg == jsonPath || to.pkg == jsonPath
+		switch {
+		case d.kind != to.kind, d.len != to.len, !is(d.key, to.key), !is(d.elem, to.elem):
+			return false
+		case nameCounts && (d.pkg != to.pkg || d.name != to.name):
+			return false
+		case d.kind == kFunc, d.kind == kInterface && (m != Exact || d.text != to.id):
+			return false
+		case !slices.EqualFunc(d.fields, to.fields, func(f fieldDesc, g field) bool { return f.name == g.name && is(f.typ, g.plan) }):
+			return false
+		}
+	}
+	for i := len(table.plans); i < len(p.descs); i++ {
+		if !isKnown(p.planner.plan(i, 0)) {
+			return false
+		}
+	}
+	return true
+}
+
+// staticTypes returns the number of types in the static header of a unit with one root.
+func staticTypes(unit []byte) int {
+	r := reader{data: unit, off: 2}
+	return r.int()
+}
+
+// withHeader replaces the static header of a unit with one root.
+func withHeader(unit, header []byte) []byte {
+	if bytes.HasPrefix(unit, header) {
+		return unit
+	}
+	r := reader{data: unit, off: 2}
+	r.readTypes(nil, r.int())
+	r.int()
+	return slices.Concat(header, unit[r.off:])
+}
+
+// converter encodes a value again with another type. It numbers objects and types as Encode does.
+type converter struct {
+	mode    Mode
+	strict  bool // refuse unknown fields even if they are zero, and too few elements for an array
+	dynamic *typeTable
+	out     []byte
+	objects []convertedObject
+	made    map[identity]int // numbers of the objects
+	current int              // number of the object that is being written
+	path    []pathStep       // from that object to the value that is being written
+}
+
+// convertedObject is an object of the result.
+type convertedObject struct {
+	from  part // for an array: its first element
+	to    *plan
+	form  form
+	count int
+	given []givenMember // instead of from: the fields of an embedded struct
+
+	parent int        // object with the first reference to this one
+	path   []pathStep // from the parent to that reference
+}
+
+// maxConvertedObjects limits the pointers, slices and maps in a value that changes its structure.
+const maxConvertedObjects = DefaultMaxNodes
+
+// fail refuses the value that is being written.
+func (c *converter) fail(format string, args ...any) {
+	var steps []string
+	o := convertedObject{parent: c.current, path: c.path}
+	for {
+		for _, s := range slices.Backward(o.path) {
+			steps = append(steps, s.String())
+		}
+		if o.parent == 0 {
+			break
+		}
+		o = c.objects[o.parent]
+	}
+	slices.Reverse(steps)
+	panic(&MismatchError{strings.Join(steps, ""), fmt.Sprintf(format, args...)})
+}
+
+func (c *converter) uint(n int) { c.out = binary.AppendUvarint(c.out, uint64(n)) }
+
+// refer writes the number of an object. It adds the object unless the same value has become one before.
+func (c *converter) refer(id identity, o convertedObject) {
+	number, known := c.made[id]
+	if !known {
+		number = len(c.objects)
+		if number > maxConvertedObjects {
+			panic(&LimitError{"MaxNodes", maxConvertedObjects, number})
+		}
+		o.parent, o.path = c.current, slices.Clone(c.path)
+		c.objects = append(c.objects, o)
+		if id.exists() {
+			c.made[id] = number
+		}
+	}
+	c.uint(number)
+}
+
+func (c *converter) body(o convertedObject) {
+	switch {
+	case o.given != nil:
+		c.members(o.given, o.to)
+	case o.form == formArray:
+		c.elements(o.from, o.count, o.to)
+	case o.form == formMap:
+		count := c.mapBody(o.from, o.to)
+		c.objects[c.current].count = count
+	default:
+		c.value(o.from, o.to)
+	}
+}
+
+// step is value for a part inside the current one.
+func (c *converter) step(s pathStep, p part, to *plan) {
+	if len(c.path) > DefaultMaxDepth {
+		panic(&LimitError{"MaxDepth", DefaultMaxDepth, len(c.path)})
+	}
+	c.path = append(c.path, s)
+	c.value(p, to)
+	c.path = c.path[:len(c.path)-1]
+}
+
+// put appends bytes of any length.
+func (c *converter) put(b []byte) {
+	if size := len(c.out) + len(b); size > maxSentBytes {
+		panic(&LimitError{"MaxBytes", maxSentBytes, size})
+	}
+	c.out = append(c.out, b...)
+}
+
+// value writes a part as a value of a type.
+func (c *converter) value(p part, to *plan) {
+	if !p.exists() {
+		b := jsonBuilder{json: &jsonTree{}}
+		c.withJSON(func() { b.zero(to) })
+		c.put(b.out)
+		return
+	}
+	if to.kind == kInterface {
+		c.interfaceValue(p, to)
+		return
+	}
+	p = p.content()
+	switch {
+	case p.copiesTo(to):
+		c.put(p.data[p.at:p.end(1)])
+	case p.isNil() && acceptsNull(to.kind):
+		c.out = append(c.out, tagNil)
+	case p.isNil():
+		c.fail("nil does not fit %s", describeType(to))
+	case p.desc().isMarshaled():
+		c.byText(p, to)
+	case to.kind == kPointer:
+		c.pointer(p, to)
+	case p.hasPointee():
+		c.value(c.withoutPointers(p), to)
+	default:
+		c.direct(p, to)
+	}
+}
+
+// withoutPointers returns the value behind a pointer, for a type that has no pointer at that place.
+func (c *converter) withoutPointers(p part) part {
+	if p.hasPointee() && p.resolved().isNil() {
+		c.fail("a pointer to nil would become nil")
+	}
+	return p.resolved()
+}
+
+// direct is value for a part and a type that are neither pointers nor interfaces.
+func (c *converter) direct(p part, to *plan) {
+	isJSON := p.desc().holdsJSON() || isRawMessage(to) || isJSONNumber(to)
+	switch {
+	case isJSON && p.plan().id != to.id:
+		c.byText(p, to)
+	case isReal(p.kind()):
+		c.number(p, to)
+	case p.isList() && to.kind == kSlice:
+		c.slice(p, to)
+	case p.isList() && to.kind == kArray:
+		c.array(p, to)
+	case (p.kind() == kMap || p.kind() == kStruct) && to.kind == kMap:
+		c.out = append(c.out, tagWhole)
+		c.refer(p.identityAs(to), convertedObject{from: p, to: to, form: formMap})
+	case p.hasNames() && to.kind == kStruct:
+		c.structValue(p, to)
+	default:
+		c.byText(p, to)
+	}
+}
+
+// byText converts between a text and the value for which it stands in JSON, such as a time or bytes in base64.
+func (c *converter) byText(p part, to *plan) {
+	if !p.survivesJSON() {
+		c.fail("a %s does not fit %s", shortID(p.plan()), describeType(to))
+	}
+	var unit []byte
+	c.withJSON(func() {
+		b := jsonBuilder{json: parseJSON(p.json()), opt: ReadOptions{Strict: c.strict}}
+		if b.json.isNull(0) && !acceptsNull(to.kind) {
+			c.fail("null does not fit %s", describeType(to))
+		}
+		unit = b.unit(to.singleTable())
+	})
+	mode := c.mode
+	c.mode = Exact // the unit has the right type already
+	c.value(openRoot(unit, 0, MarshalOptions{}), to)
+	c.mode = mode
+}
+
+// withJSON calls a function, and refuses the current value if that panics with a *JSONError.
+func (c *converter) withJSON(read func()) {
+	err := caught(read)
+	if e, ok := errors.AsType[*JSONError](err); ok {
+		if inner := strings.TrimPrefix(e.Path, "$"); inner != "" {
+			c.path = append(c.path, pathStep{name: inner})
+		}
+		c.fail("%s", e.Reason)
+	}
+	if err != nil {
+		panic(err)
+	}
+}
+
+// caught returns the error of this package with which a function panics.
+func caught(f func()) (err error) {
+	defer recoverError(&err)
+	f()
+	return nil
+}
+
+func (c *converter) pointer(p part, to *plan) {
+	id := p.identityAs(to)
+	switch {
+	case p.hasPointee():
+		if c.intoArray(p, to) {
+			return
+		}
+		p = p.pointee()
+		id = identity{part: p, to: to}
+	case p.kind() == kPointer && p.plan().id == to.id: // to a variable of the standard library
+		c.put(p.data[p.at:p.end(1)])
+		return
+	}
+	if to.elem.minSize == 0 {
+		c.out = append(c.out, tagEmpty)
+		c.value(p, to.elem) // writes nothing, but finds a loss
+		return
+	}
+	c.out = append(c.out, tagWhole)
+	c.refer(id, convertedObject{from: p, to: to.elem, count: 1})
+}
+
+// intoArray writes a pointer or slice that refers to an element of an array, so that it still shares that array with others.
+// It reports false if the reference must get a copy.
+func (c *converter) intoArray(p part, to *plan) bool {
+	if c.mode != Exact || p.roots > 1 || to.elem.minSize == 0 {
+		return false
+	}
+	r := p.ref()
+	o := p.objs[r.object]
+	if o.form != formArray || o.typ != p.desc().elem || len(r.steps) > 1 {
+		if r.tag == tagInterior {
+			c.fail("a reference into another part of the value needs types with the same fields on both sides")
+		}
+		return false
+	}
+	c.out = append(c.out, r.tag)
+	if p.kind() == kSlice {
+		c.uint(r.len)
+		c.uint(r.len)
+	}
+	first := p.part(o.typ, o.offset)
+	c.refer(identity{first, o.count, to.elem}, convertedObject{from: first, to: to.elem, form: formArray, count: o.count})
+	for _, index := range r.steps {
+		c.uint(1)
+		c.uint(index)
+	}
+	return true
+}
+
+func (c *converter) slice(p part, to *plan) {
+	first, n := p.span()
+	if n > 0 && p.kind() == kSlice && c.intoArray(p, to) {
+		return
+	}
+	b := jsonBuilder{out: c.out}
+	hasMemory := b.sliceExtent(to, n)
+	c.out = b.out
+	if !hasMemory {
+		c.elements(first, n, to.elem) // writes nothing, but finds a loss
+		return
+	}
+	c.refer(identity{first, n, to.elem}, convertedObject{from: first, to: to.elem, form: formArray, count: n})
+}
+
+func (c *converter) array(p part, to *plan) {
+	first, n := p.span()
+	if n > to.len || (n < to.len && (c.strict || c.mode == Exact)) {
+		c.fail("%d elements do not fit %s", n, describeType(to))
+	}
+	c.elements(first, n, to.elem)
+	for i := n; i < to.len && to.elem.minSize > 0; i++ {
+		c.value(part{}, to.elem)
+	}
+}
+
+func (c *converter) elements(first part, n int, to *plan) {
+	if first.copiesTo(to) {
+		c.put(first.data[first.at:first.end(n)])
+		return
+	}
+	if n > maxSentBytes-len(c.out) {
+		panic(&LimitError{"MaxBytes", maxSentBytes, len(c.out) + n})
+	}
+	for i, x := range first.run(n) {
+		c.step(pathStep{index: i}, x, to)
+	}
+}
+
+// mapBody writes a map or struct as the entries of a map, and returns their number.
+func (c *converter) mapBody(p part, to *plan) int {
+	type mapEntry struct {
+		key   []byte
+		step  pathStep
+		value part
+	}
+	var list []mapEntry
+	if p.kind() == kStruct {
+		for _, x := range p.named() {
+			list = append(list, mapEntry{c.keyFromText(x.name, to.key), pathStep{name: x.name}, x.value})
+		}
+	} else {
+		hasText := p.hasNames()
+		for key, value := range p.entries() {
+			list = append(list, mapEntry{c.key(key, to.key, hasText), pathStep{key: key}, value})
+		}
+	}
+	slices.SortFunc(list, func(a, b mapEntry) int { return bytes.Compare(a.key, b.key) })
+	for i, e := range list {
+		if i > 0 && bytes.Equal(e.key, list[i-1].key) {
+			c.fail("the keys %s and %s would become equal", list[i-1].step, e.step)
+		}
+		c.put(e.key)
+		c.step(e.step, e.value, to.elem)
+	}
+	return len(list)
+}
+
+// key returns the encoding of a map's key.
+func (c *converter) key(p part, to *plan, hasText bool) []byte {
+	switch {
+	case p.copiesTo(to):
+		return p.data[p.at:p.end(1)]
+	case hasText && to.kind != kInterface && to.kind != kPointer:
+		return c.keyFromText(p.keyText(), to)
+	}
+	out := c.out
+	c.out = nil
+	mode := c.mode
+	c.mode = Exact // a struct in an interface must not become a map, which is no valid key
+	c.step(pathStep{key: p}, p, to)
+	key := c.out
+	c.out, c.mode = out, mode
+	return key
+}
+
+func (c *converter) keyFromText(text string, to *plan) (key []byte) {
+	b := jsonBuilder{json: &jsonTree{}, dynamic: c.dynamic}
+	c.withJSON(func() { key = b.keyFromText(to, text) })
+	return key
+}
+
+// givenMember is a value for a field of a struct, or of its embedded structs.
+type givenMember struct {
+	path  []int
+	value part
+}
+
+// structValue writes a struct or map as a struct.
+func (c *converter) structValue(p part, to *plan) {
+	match := p.match(to)
+	given := make([]givenMember, 0, len(to.fields))
+	if match.direct && (match.sameTags || c.mode == Exact || c.mode == Argument) {
+		for i, x := range p.structFields() {
+			if !x.desc().isMarshaled() || !x.isZero() {
+				given = append(given, givenMember{match.targets[i : i+1], x})
+			}
+		}
+		c.members(given, to)
+		return
+	}
+	if c.mode == Exact && p.kind() == kStruct && p.desc().name == to.name {
+		c.olderStruct(p, to, match)
+		return
+	}
+	for _, x := range p.named() {
+		m := findMember(match.members, x)
+		onlyForSender := c.mode == Argument && x.hidden && len(given) > 0
+		switch {
+		case m != nil:
+			given = append(given, givenMember{m.path, x.value.receivedBy(m)})
+		case onlyForSender:
+		case (c.strict && !x.hidden) || !x.value.content().isZero():
+			c.fail("%s has no field %q", describeType(to), shorten(x.name))
+		}
+	}
+	c.members(given, to)
+}
+
+// olderStruct writes a struct as a version of its type that lacks some fields. Those must be zero.
+func (c *converter) olderStruct(p part, to *plan, match *fieldMatch) {
+	var given []givenMember
+	for i, x := range p.structFields() {
+		if match.targets[i] >= 0 {
+			given = append(given, givenMember{match.targets[i : i+1], x})
+		} else if !x.isZero() {
+			c.fail("%s has no field %q", describeType(to), p.desc().fields[i].name)
+		}
+	}
+	c.members(given, to)
+}
+
+// members writes a struct. The fields that are not given are zero.
+func (c *converter) members(given []givenMember, to *plan) {
+	for i, f := range to.fields {
+		var own part
+		var inner []givenMember
+		for _, g := range given {
+			switch {
+			case g.path[0] != i:
+			case len(g.path) > 1:
+				inner = append(inner, givenMember{g.path[1:], g.value})
+			case own.exists() && f.name != "_":
+				c.fail("the field %s would get two values", f.name)
+			default:
+				own = g.value
+			}
+		}
+		switch {
+		case inner == nil:
+			c.step(pathStep{name: f.name}, own, f.plan)
+		case f.plan.kind != kPointer:
+			c.members(inner, f.plan)
+		case f.plan.elem.minSize == 0:
+			c.out = append(c.out, tagEmpty)
+		default:
+			c.out = append(c.out, tagWhole)
+			c.refer(identity{}, convertedObject{to: f.plan.elem, count: 1, given: inner})
+		}
+	}
+}
+
+func (c *converter) interfaceValue(p part, to *plan) {
+	x := p.content()
+	if x.kind() == kInterface {
+		c.out = append(c.out, tagNil)
+		return
+	}
+	held := x.plan()
+	switch {
+	case to.id != "any" && x.isNil():
+		held = nil
+	case to.id != "any" && !implementsInterface(p, to):
+		c.fail("a %s does not fit %s", shortID(held), describeType(to))
+	case to.id != "any", c.mode.keepsType(p):
+	case c.mode == Exact && p.kind() == kInterface:
+		c.fail("an interface holds a %s, and only its own program knows that type", shortID(held))
+	default:
+		x = c.withoutPointers(x)
+		c.withJSON(func() { held = x.looseType() })
+	}
+	if held == nil {
+		c.out = append(c.out, tagNil)
+		return
+	}
+	if !isKnown(held) {
+		c.fail("a %s does not fit an interface", shortID(held))
+	}
+	c.out = append(c.out, tagWhole)
+	c.uint(c.dynamic.add(held))
+	c.value(x, held)
+}

@@ -1,0 +1,273 @@
+package value
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"go/token"
+	"reflect"
+	"slices"
+	"strings"
+	"unsafe"
+
+	"farm/internal/text/plainjson"
+)
+
+// Mode selects the rules by which a Go value travels to another type. The numbers are part of farm's API.
+type Mode uint32
+
+// The modes.
+const (
+	// Loose lets JSON methods and tags define the form of a value. An empty interface receives a struct as a map, a slice
+	// as a []any and a number as a float64, unless the value comes from an interface and has a predeclared type.
+	Loose Mode = 0
+	// Plain is Loose without the exception for values from interfaces.
+	Plain Mode = 1
+	// Exact ignores JSON methods, and keeps the types in interfaces.
+	Exact Mode = 2
+	// Argument is for the arguments of messages. The receiver's type must have all exported fields, and can round floats.
+	Argument Mode = 3
+)
+
+// maxSentBytes limits a value on its way from Go to Go, in bytes. Variables and messages have lower limits.
+const maxSentBytes = 256 << 20
+
+var sentLimits = CodecLimits{MaxBytes: maxSentBytes, MaxDepth: DefaultMaxDepth, MaxNodes: maxSentBytes}
+
+// FromGo encodes a plain Go value as a unit with a single root. It encodes structs of any package by their
+// fields, so interfaces can contain types that Decode cannot find. A slice loses the capacity beyond its length.
+// The error is an *UnserializableError or a *LimitError.
+func FromGo(v any) (data []byte, err error) { return Argument.Encode(reflect.ValueOf(v)) }
+
+// Encode is FromGo for a mode. All modes except Argument leave out the fields that are no data, see leavesOut.
+func (m Mode) Encode(v reflect.Value) ([]byte, error) {
+	if !v.IsValid() {
+		v = reflect.Zero(anyType)
+	}
+	root := reflect.New(v.Type())
+	root.Elem().Set(v)
+	pl := m.sentPlan(planOfReflect(v.Type()))
+	if data, ok := encodeFlat(pl, root.UnsafePointer()); ok {
+		return data, nil
+	}
+	g := newGraph(Codec{Limits: sentLimits, ClipSlices: true}, nil, nil)
+	g.allowUnfindable, g.adapt = m != Exact, m.sentPlan
+	g.roots = []*region{{addr: root.UnsafePointer(), plan: pl, count: 1, id: -1}}
+	g.names, g.groups = []string{""}, []int{0}
+	if err := g.walk(); err != nil {
+		return nil, err
+	}
+	units, err := g.units()
+	if err != nil {
+		return nil, err
+	}
+	return units[0].Data, nil
+}
+
+// encodeFlat encodes a value without references, or a slice of such values, in a single buffer. It reports false for
+// other values and after an error.
+func encodeFlat(pl *plan, p unsafe.Pointer) ([]byte, bool) {
+	const framing = 64 // more than the bytes between the header and the elements
+	elem, s := pl, sliceLayout{data: p, len: 1}
+	if pl.kind == kSlice {
+		elem, s = pl.elem, *(*sliceLayout)(p)
+	}
+	if elem.refs || elem.size == 0 || s.len == 0 {
+		return nil, false
+	}
+	table := pl.singleTable()
+	size := min(s.len*int(elem.size), maxSentBytes)
+	w := writer{lim: sentLimits, out: make([]byte, 0, len(table.header)+framing+size+size/4)} // integers can grow by a quarter
+	w.out = append(w.out, table.header...)
+	w.uint(0) // types in interfaces
+	if pl.kind == kSlice {
+		w.uint(1)
+		w.out = appendObject(w.out, table, elem, formArray, s.len)
+		w.sliceExtent(tagWhole, sliceLayout{len: s.len, cap: s.len})
+		w.uint(1)
+	} else {
+		w.uint(0)
+	}
+	err := w.elements(elem, s.data, s.len, 0)
+	return w.out, err == nil && len(w.out) <= maxSentBytes
+}
+
+// sentPlan returns the plan with which the mode encodes a Go type.
+func (m Mode) sentPlan(pl *plan) *plan {
+	cache := &pl.sentLoosely
+	switch m {
+	case Argument:
+		return withNamedStructs(pl)
+	case Exact:
+		cache = &pl.sentExactly
+	}
+	if cache.Load() == nil {
+		s := sentPlanner{exact: m == Exact, made: map[*plan]*plan{}}
+		sent := s.plan(pl)
+		finishAll(s.made)
+		cache.Store(sent)
+	}
+	return cache.Load()
+}
+
+// sentPlanner derives the plans of sentPlan.
+type sentPlanner struct {
+	exact bool
+	made  map[*plan]*plan
+}
+
+func (s *sentPlanner) plan(from *plan) *plan {
+	switch {
+	case s.made[from] != nil:
+		return s.made[from]
+	case !s.exact && travelsAsJSON(from):
+		return marshaledPlan(from, marshalWhole)
+	case isLibrary(from.pkg), from.elem == nil && from.kind != kStruct:
+		return from
+	}
+	to := &plan{kind: from.kind, id: from.id, pkg: from.pkg, name: from.name, rt: from.rt, len: from.len}
+	s.made[from] = to
+	if from.key != nil {
+		to.key = s.key(from.key)
+	}
+	if from.elem != nil {
+		to.elem = s.plan(from.elem)
+	}
+	for _, f := range from.fields {
+		if !s.leavesOut(f) {
+			to.fields = append(to.fields, s.field(f))
+		}
+	}
+	return to
+}
+
+// key returns the plan of a map's keys, for which encoding/json calls only MarshalText.
+func (s *sentPlanner) key(from *plan) *plan {
+	if s.exact || !travelsAsJSON(from) {
+		return s.plan(from)
+	}
+	if from.kind == kString || !from.rt.Implements(methodTypes["MarshalText"]) {
+		return from
+	}
+	return marshaledPlan(from, func(v reflect.Value) ([]byte, error) { return v.Interface().(encoding.TextMarshaler).MarshalText() })
+}
+
+func (s *sentPlanner) field(f field) field {
+	if s.exact || !travelsAsJSON(f.plan) {
+		f.plan = s.plan(f.plan)
+		return f
+	}
+	if !token.IsExported(f.name) && !implementsUnmarshaler(f.plan.rt) { // its JSON could not be read back
+		return f
+	}
+	options := strings.Split(reflect.StructTag(f.tag).Get("json"), ",")[1:]
+	f.embedded = false
+	f.plan = marshaledPlan(f.plan, func(v reflect.Value) ([]byte, error) {
+		if tagOmits(options, v) {
+			return nil, nil
+		}
+		return marshalWhole(v)
+	})
+	return f
+}
+
+// tagOmits reports whether the options of a field's json tag omit its value.
+func tagOmits(options []string, v reflect.Value) bool {
+	empty := v.IsZero() && v.Kind() != reflect.Struct && v.Kind() != reflect.Array
+	if v.Kind() == reflect.Slice || v.Kind() == reflect.Map {
+		empty = v.Len() == 0
+	}
+	return (empty && slices.Contains(options, "omitempty")) || (v.IsZero() && slices.Contains(options, "omitzero"))
+}
+
+// leavesOut reports whether a field stays behind. Locks always do. A function, a channel or a resource such as a file does
+// if it has the tag `json:"-"`. Without exact, that tag excludes any field, and an unexported resource needs no tag.
+func (s *sentPlanner) leavesOut(f field) bool {
+	in := f.plan
+	if in.kind == kPointer {
+		in = in.elem
+	}
+	tagged := reflect.StructTag(f.tag).Get("json") == "-"
+	resource := in.kind == kFunc || in.kind == kChan || in.kind == kUnsafePointer || in.kind == kRefused || in.pkg == "context"
+	switch {
+	case f.name == "_", in.pkg == "sync" && in.kind == kOpaque:
+		return true
+	case s.exact:
+		return tagged && resource
+	}
+	return tagged || (resource && !token.IsExported(f.name))
+}
+
+// travelsAsJSON reports whether a method that only this process can call writes the JSON of a type.
+func travelsAsJSON(pl *plan) bool {
+	if pl.kind == kOpaque && stdTypes[pl.id] != nil {
+		return false
+	}
+	return implementsMarshaler(pl.rt)
+}
+
+func implementsMarshaler(t reflect.Type) bool {
+	p := reflect.PointerTo(t)
+	return p.Implements(methodTypes["MarshalJSON"]) || p.Implements(methodTypes["MarshalText"])
+}
+
+// The name of the opaque type whose bytes are the JSON that a method has written. As the key of a map, it has the text
+// without quotes. It has no bytes in a field whose tag omits it. No variable has this type.
+const (
+	jsonPath      = "encoding/json"
+	marshaledName = "marshaled"
+)
+
+func (d *typeDesc) isMarshaled() bool {
+	return d.kind == kOpaque && d.pkg == jsonPath && d.name == marshaledName
+}
+
+// holdsJSON reports whether the values of a type are JSON text.
+func (d *typeDesc) holdsJSON() bool {
+	return d.isMarshaled() || (d.pkg == jsonPath && (d.name == "Number" || d.name == "RawMessage"))
+}
+
+// marshaledPlan returns a plan that encodes the values of a type with a function.
+func marshaledPlan(from *plan, marshal func(reflect.Value) ([]byte, error)) *plan {
+	encode := func(p unsafe.Pointer) ([]byte, error) { return marshal(reflect.NewAt(from.rt, p).Elem()) }
+	pl := &plan{kind: kOpaque, id: from.id + " with a JSON method", pkg: jsonPath, name: marshaledName, rt: from.rt, opaque: &opaque{encode: encode}}
+	pl.finish()
+	return pl
+}
+
+// marshalWhole returns the JSON of an addressable value. It refuses a struct that has only inherited its method from an
+// embedded field, and would lose another field.
+func marshalWhole(v reflect.Value) ([]byte, error) {
+	j, err := plainjson.MarshalExact(v.Addr().Interface())
+	if err != nil || v.Kind() != reflect.Struct {
+		return j, err
+	}
+	inherited, other := "", ""
+	for f, x := range v.Fields() {
+		if f.Anonymous && implementsMarshaler(f.Type) {
+			own, err := plainjson.MarshalExact(settable(x).Addr().Interface())
+			if err == nil && bytes.Equal(own, j) {
+				inherited = f.Name
+			}
+		} else if !x.IsZero() && f.Tag.Get("json") != "-" {
+			other = f.Name
+		}
+	}
+	if inherited == "" || other == "" {
+		return j, nil
+	}
+	back := reflect.New(v.Type())
+	if json.Unmarshal(j, back.Interface()) != nil || back.Elem().FieldByName(other).IsZero() {
+		return nil, fmt.Errorf("the JSON method of the embedded %s leaves out the field %s", inherited, other)
+	}
+	return j, nil
+}
+
+// settable returns an addressable value in a form that can be used although it is an unexported field.
+func settable(v reflect.Value) reflect.Value {
+	if v.CanSet() {
+		return v
+	}
+	return reflect.NewAt(v.Type(), unsafe.Pointer(v.UnsafeAddr())).Elem()
+}

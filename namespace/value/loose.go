@@ -1,0 +1,272 @@
+package value
+
+import (
+	"bytes"
+	"cmp"
+	"go/token"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// This file chooses the types of values that nobody has declared: of new variables, and of the contents of interfaces.
+// A value gets the type of its JSON if that type holds it.
+
+var bytesPlan = planOfReflect(reflect.TypeFor[[]byte]())
+
+// InferUnit is Loose.Infer.
+func InferUnit(unit []byte) (data []byte, typ string, err error) { return Loose.Infer(unit) }
+
+// Infer converts the first root of a unit to the type that InferJSON would choose. But whole floats stay floats, and bytes
+// stay bytes. It returns the errors of Convert.
+func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
+	defer recoverError(&err)
+	p := openRoot(unit, 0, MarshalOptions{})
+	to := p.resolved().variableType()
+	if to == anyPlan {
+		return nil, "", &MismatchError{Reason: "the value has no type in JSON"}
+	}
+	return m.convert(p, to, false), strings.Replace(to.id, "uint8", "byte", 1), nil
+}
+
+// Widen converts a struct for a variable with a type such as map[string]int, which Infer has chosen for an earlier value of
+// the struct. The result is a map[string]any. Widen reports false for other values and types.
+func (m Mode) Widen(typ string, unit []byte) (data []byte, wider string, ok bool) {
+	for _, narrow := range mapPlans {
+		ok = ok || narrow.id == typ
+	}
+	err := caught(func() {
+		if p := openRoot(unit, 0, MarshalOptions{}); ok && p.resolved().kind() == kStruct {
+			data = m.convert(p, mapPlans[anyPlan], false)
+		}
+	})
+	return data, mapPlans[anyPlan].id, err == nil && data != nil
+}
+
+// isText reports whether only its JSON shows the form of a part.
+func (p part) isText() bool {
+	return p.desc().holdsJSON() || (p.kind() == kOpaque && p.survivesJSON())
+}
+
+// variableType returns the type of a new variable for a resolved part, or any if there is none.
+func (p part) variableType() *plan {
+	var common commonScalar
+	switch {
+	case p.isNil():
+		return anyPlan
+	case p.isText():
+		return parseJSON(p.json()).inferType(0)
+	case p.isBytes():
+		return bytesPlan
+	case p.isList():
+		first, n := p.span()
+		if first.kind() <= kString && !first.isText() {
+			n = min(n, 1) // all elements have the same type
+		}
+		for _, x := range first.run(n) {
+			common.add(x.resolved().scalarType())
+			if common.found == anyPlan {
+				break
+			}
+		}
+		return slicePlans[common.plan()]
+	case p.hasNames():
+		for _, x := range p.named() {
+			common.add(x.value.resolved().scalarType())
+		}
+		return mapPlans[common.plan()]
+	}
+	pl, _ := p.scalarType()
+	return pl
+}
+
+// scalarType is jsonTree.scalarType for a resolved part. fitsFloat is false for an integer that a float64 cannot hold.
+func (p part) scalarType() (pl *plan, fitsFloat bool) {
+	switch k := p.kind(); {
+	case p.isText():
+		t := parseJSON(p.json())
+		return t.scalarType(0), !t.isNumber(0) || exactFloat(t.raw(0))
+	case isIntegerKind(k):
+		_, fitsFloat = p.asFloat()
+		return intPlan, fitsFloat
+	case isFloatKind(k):
+		return floatPlan, true
+	case k == kComplex64 || k == kComplex128:
+		return complexPlan, true
+	case k == kString:
+		return stringPlan, true
+	case k == kBool:
+		return boolPlan, true
+	}
+	return anyPlan, true
+}
+
+// looseType returns the type that a resolved part gets in an empty interface. It returns nil for nil.
+func (p part) looseType() *plan {
+	switch {
+	case p.isNil():
+		return nil
+	case p.isText():
+		t := parseJSON(p.json())
+		if t.isNull(0) {
+			return nil
+		}
+		return t.interfaceType(0)
+	case p.isBytes():
+		return bytesPlan
+	case p.isList():
+		return slicePlans[anyPlan]
+	case p.hasNames():
+		return mapPlans[anyPlan]
+	}
+	switch pl, fitsFloat := p.scalarType(); {
+	case !fitsFloat:
+		return numberPlan
+	case pl == intPlan:
+		return floatPlan
+	case pl != anyPlan:
+		return pl
+	}
+	return p.plan()
+}
+
+// keepsType reports whether a part keeps its own type in an empty interface.
+func (m Mode) keepsType(p part) bool {
+	x := p.content()
+	switch {
+	case m == Exact || m == Argument:
+		return isKnown(x.plan()) && (p.kind() == kInterface || m == Exact || p.isRoot())
+	case x.resolved().isStdState():
+		return isKnown(x.plan())
+	}
+	isOwn := func(pl *plan) bool { return pl.kind == kOpaque && stdTypes[pl.id] != nil }
+	return m == Loose && p.kind() == kInterface && consistsOf(x.plan(), isOwn, false)
+}
+
+// isStdState reports whether a resolved part is a struct of the standard library with unexported fields, such as an error.
+func (p part) isStdState() bool {
+	isPrivate := func(f fieldDesc) bool { return !token.IsExported(f.name) }
+	return isStdPackage(p.desc().pkg) && slices.ContainsFunc(p.desc().fields, isPrivate)
+}
+
+// isKnown reports whether every process can decode a value of a type in an interface.
+func isKnown(pl *plan) bool {
+	return consistsOf(pl, func(pl *plan) bool { return pl.id == "error" || stdType(pl) != nil }, true)
+}
+
+// stdType returns the Go type of a named type that Decode finds without an engine, or nil.
+func stdType(pl *plan) reflect.Type { return cmp.Or(stdTypes[pl.id], errorTypes()[pl.id]) }
+
+// consistsOf reports whether a type consists of predeclared types and accepted named ones, and perhaps of structs.
+func consistsOf(pl *plan, accept func(*plan) bool, structs bool) bool {
+	switch {
+	case pl == nil:
+		return true
+	case pl.name != "":
+		return accept(pl)
+	case pl.elem != nil:
+		return consistsOf(pl.key, accept, structs) && consistsOf(pl.elem, accept, structs)
+	case pl.kind == kStruct:
+		return structs && !slices.ContainsFunc(pl.fields, func(f field) bool {
+			return f.embedded || !token.IsExported(f.name) || !consistsOf(f.plan, accept, structs)
+		})
+	}
+	return pl.kind <= kString || pl.id == "any"
+}
+
+// implementsInterface reports whether a part is known to fit an interface with methods.
+func implementsInterface(p part, to *plan) bool {
+	if p.plan().id == to.id {
+		return true
+	}
+	held := p.content().plan()
+	rt := stdType(held)
+	if held.kind == kPointer && stdType(held.elem) != nil {
+		rt = reflect.PointerTo(stdType(held.elem))
+	}
+	return to.id == "error" && rt != nil && rt.Implements(errorType)
+}
+
+// survivesJSON reports whether the value can be read back from its JSON. For a time, the instant and the offset count.
+func (p part) survivesJSON() bool {
+	if p.kind() != kOpaque || p.desc().isMarshaled() {
+		return p.lostInJSON(map[identity]bool{}, 0) == nil
+	}
+	pl := p.plan()
+	if pl.opaque == nil || !p.typeInfo(p.typ).special {
+		return false
+	}
+	back := reflect.New(pl.rt)
+	if pl.opaque.fromJSON(back.UnsafePointer(), p.json()) != nil {
+		return false
+	}
+	encoded := []byte(p.read().string())
+	if t, isTime := back.Interface().(*time.Time); isTime {
+		was, err := parseClock(encoded)
+		return err == nil && was.Equal(*t)
+	}
+	again, err := pl.opaque.encode(back.UnsafePointer())
+	return err == nil && bytes.Equal(again, encoded)
+}
+
+// CheckJSON returns a *MismatchError if the JSON of a root would lack the value of an unexported field, or would change a text.
+func CheckJSON(unit []byte, index int) (err error) {
+	defer recoverError(&err)
+	if lost := openRoot(unit, index, MarshalOptions{}).lostInJSON(map[identity]bool{}, 0); lost != nil {
+		return lost
+	}
+	return nil
+}
+
+func (p part) lostInJSON(seen map[identity]bool, depth int) *MismatchError {
+	p = p.resolved()
+	switch {
+	case p.kind() == kString && !utf8.ValidString(p.read().string()):
+		return &MismatchError{Reason: "JSON cannot carry text that is not valid UTF-8"}
+	case p.kind() <= kString, p.isNil(), p.isBytes(), seen[p.identityAs(nil)]:
+		return nil
+	case depth > maxMarshalDepth:
+		panic(&CycleError{})
+	}
+	seen[p.identityAs(nil)] = true
+	var lost *MismatchError
+	check := func(s pathStep, x part) {
+		if lost != nil {
+			return
+		}
+		lost = x.lostInJSON(seen, depth+1)
+		if lost != nil {
+			lost.Path = s.String() + lost.Path
+		}
+	}
+	switch p.kind() {
+	case kSlice, kArray:
+		first, n := p.span()
+		for i, x := range first.run(n) {
+			check(pathStep{index: i}, x)
+		}
+	case kMap:
+		for key, x := range p.entries() {
+			check(pathStep{key: key}, key)
+			check(pathStep{key: key}, x)
+		}
+	case kStruct:
+		for _, x := range p.named() {
+			if x.hidden && !x.value.isZero() {
+				return &MismatchError{pathStep{name: x.name}.String(), "JSON cannot carry an unexported field"}
+			}
+			check(pathStep{name: x.name}, x.value)
+		}
+	}
+	return lost
+}
+
+// SameStructure reports whether the type of a variable differs from that of a unit with one root only in names of types and in tags.
+func SameStructure(unit []byte, v Root) (same bool) {
+	err := caught(func() {
+		same = Exact.keepsBodies(openRoot(unit, 0, MarshalOptions{}), extendedPlanOf(v.Type, v.Value.Type()).singleTable())
+	})
+	return same && err == nil
+}

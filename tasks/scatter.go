@@ -1,0 +1,212 @@
+package tasks
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"farm/api"
+	"farm/internal/text/plainjson"
+	"farm/internal/work/feature"
+	"farm/namespace/value"
+)
+
+// Scatter distributes a slice over the namespaces of a view. Each namespace gets a contiguous part
+// of it as variable key, in the order of the view. Parts differ in length by at most one; the first
+// ones are longer. If there are fewer values than namespaces, the last parts are empty. A repeated
+// call has the same effect.
+//
+// An existing variable keeps its type. A new one gets the same slice type in each namespace: the
+// type that fits the JSON of T or, if T is an interface, of all values. So cells see structs as maps in a []any.
+// [Var.Scatter] keeps the Go type.
+func Scatter[T any](ctx context.Context, v *View, key string, values []T) error {
+	if values == nil {
+		values = []T{}
+	}
+	example := exampleFor(reflect.TypeFor[T]())
+	if example == "" {
+		example = commonExample(values, exampleOfValue)
+	}
+	if small, isBytes := any(values).([]byte); isBytes { // the elements are numbers, and no text in base64
+		numbers := make([]uint16, len(small))
+		for i, b := range small {
+			numbers[i] = uint16(b)
+		}
+		return Scatter(ctx, v, key, numbers)
+	}
+	return v.scatterSlice(ctx, key, reflect.ValueOf(values), value.Plain, example)
+}
+
+// ScatterJSON is Scatter for values that are JSON already.
+func (v *View) ScatterJSON(ctx context.Context, key string, values []json.RawMessage) error {
+	example := commonExample(values, exampleOfJSON)
+	return v.each(func(i int, n *Namespace) error {
+		from, to := v.share(i, len(values))
+		return n.setPart(ctx, key, &sentValue{data: jsonArray(values[from:to])}, example)
+	})
+}
+
+// share returns the range of a list that namespace i gets.
+func (v *View) share(i, length int) (from, to int) {
+	size, longer := length/len(v.names), length%len(v.names)
+	return i*size + min(i, longer), (i+1)*size + min(i+1, longer)
+}
+
+// scatterSlice encodes all parts before it sends one, so that an invalid element changes no namespace.
+func (v *View) scatterSlice(ctx context.Context, key string, list reflect.Value, mode value.Mode, example string) error {
+	parts := make([]*sentValue, len(v.names))
+	err := v.each(func(i int, _ *Namespace) (err error) {
+		parts[i], err = v.c.encode(ctx, list.Slice(v.share(i, list.Len())), mode)
+		return err
+	})
+	if err != nil {
+		return v.each(func(int, *Namespace) error { return fmt.Errorf("nothing was set: %w", firstFailure(err)) })
+	}
+	return v.each(func(i int, n *Namespace) error { return n.setPart(ctx, key, parts[i], example) })
+}
+
+// firstFailure returns the error of the first namespace in an error of a view.
+func firstFailure(err error) error {
+	if e, ok := errors.AsType[*NamespaceError](err); ok {
+		return fmt.Errorf("the part for %w", e)
+	}
+	return err
+}
+
+// setPart sets a variable to a part of a list. One part could lead to another type than the whole list: [1] of [1, 2.5], or an
+// empty part. So a new variable gets the type of an example, unless that is empty.
+func (n *Namespace) setPart(ctx context.Context, key string, x *sentValue, example string) error {
+	switch exact, err := n.c.conn.Has(ctx, feature.ExactValues); {
+	case err != nil:
+		return err
+	case !exact:
+		return n.setAfterExample(ctx, key, x, example)
+	}
+	return n.setValue(ctx, key, x, &api.SetKey{Example: []byte(example)})
+}
+
+// jsonArray returns a JSON array of the values.
+func jsonArray(values []json.RawMessage) json.RawMessage {
+	var b bytes.Buffer
+	b.WriteByte('[')
+	for i, j := range values {
+		if i > 0 {
+			b.WriteByte(',')
+		}
+		b.Write(j)
+	}
+	b.WriteByte(']')
+	return b.Bytes()
+}
+
+// The JSON arrays from which a namespace creates variables, one for each slice type.
+const (
+	exampleInts    = `[0]`
+	exampleFloats  = `[0.5]`
+	exampleStrings = `[""]`
+	exampleBools   = `[false]`
+	exampleAny     = `[0,""]`
+)
+
+// exampleFor returns the example for values of type t, or "" if only their JSON shows the type.
+func exampleFor(t reflect.Type) string {
+	if t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]()) || t == reflect.TypeFor[json.Number]() {
+		return ""
+	}
+	switch k := t.Kind(); {
+	case k == reflect.Bool:
+		return exampleBools
+	case k == reflect.String:
+		return exampleStrings
+	case k == reflect.Float32 || k == reflect.Float64:
+		return exampleFloats
+	case k >= reflect.Int && k <= reflect.Uint64:
+		return exampleInts
+	case k != reflect.Interface:
+		return exampleAny
+	}
+	return ""
+}
+
+// exampleOfValue returns the example for a list of Go values like this one.
+func exampleOfValue[T any](x T) string {
+	if v := reflect.Indirect(reflect.ValueOf(x)); v.IsValid() && exampleFor(v.Type()) == exampleFloats {
+		return exampleFloats
+	}
+	j, err := plainjson.Marshal(x)
+	if _, isBytes := any(x).([]byte); isBytes || err != nil {
+		return exampleAny
+	}
+	return exampleOfJSON(j)
+}
+
+// exampleOfJSON returns the example for a list of JSON values like this one.
+func exampleOfJSON(j json.RawMessage) string {
+	j = bytes.TrimLeft(j, " \t\r\n")
+	switch {
+	case len(j) == 0, j[0] == 'n', j[0] == '[', j[0] == '{':
+		return exampleAny
+	case j[0] == '"':
+		return exampleStrings
+	case j[0] == 't', j[0] == 'f':
+		return exampleBools
+	case bytes.ContainsAny(j, ".eE"):
+		return exampleFloats
+	}
+	return exampleInts
+}
+
+// commonExample returns exampleAny, unless all values have one example. Integers and floats together are floats.
+func commonExample[T any](values []T, exampleOf func(T) string) string {
+	isNumber := func(example string) bool { return example == exampleInts || example == exampleFloats }
+	common := ""
+	for _, x := range values {
+		switch example := exampleOf(x); {
+		case example != exampleAny && (common == "" || common == example):
+			common = example
+		case isNumber(common) && isNumber(example):
+			common = exampleFloats
+		default:
+			return exampleAny
+		}
+	}
+	return cmp.Or(common, exampleAny)
+}
+
+// GatherJSON returns the elements of a slice that is distributed over the namespaces of a view, in
+// the order of the view. It returns all elements or an error, such as ErrInvalid if a variable is
+// not a slice or array.
+func (v *View) GatherJSON(ctx context.Context, key string) ([]json.RawMessage, error) {
+	runs := make([][]json.RawMessage, len(v.names))
+	err := v.eachValue(ctx, key, func(i int, n *Namespace) error {
+		runs[i] = nil // an earlier try may have filled it
+		x, err := n.Variable(ctx, key)
+		if err != nil {
+			return err
+		}
+		if err := json.Unmarshal(x.JSON, &runs[i]); err != nil {
+			return fmt.Errorf("%w: %s has type %s, which is not a slice or array", ErrInvalid, key, x.Type)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(runs...), nil
+}
+
+// Gather returns the elements of a slice that is distributed over the namespaces of a view, in the
+// order of the view. It is the opposite of Scatter.
+func Gather[T any](ctx context.Context, v *View, key string) ([]T, error) {
+	runs, err := Pull[[]T](ctx, v, key)
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(runs...), nil
+}

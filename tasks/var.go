@@ -1,0 +1,104 @@
+package tasks
+
+import (
+	"context"
+	"fmt"
+	"go/token"
+	"reflect"
+
+	"farm/namespace/value"
+)
+
+// Var is the declaration of a variable: its name and its Go type. Create it with [DeclareVar]. It works in any
+// namespace, never changes, and is safe for concurrent use.
+//
+//	var Account = tasks.DeclareVar[Balance]("account")
+//
+//	err := Account.Set(ctx, c.Namespace("ann"), Balance{Spent: 10})
+//	balance, err := Account.Get(ctx, tx.Namespace("ann"))
+//
+// A value arrives as it was sent, or the error names the field that would change. JSON methods and tags play no part.
+// Cells see a new variable with the type T, because farm declares the named types in T in the namespace, without their
+// methods. An existing variable keeps its type, but its structs can gain fields.
+//
+// Locks stay behind, and so do functions and channels with the tag `json:"-"`. An interface can hold only predeclared types,
+// common types of the standard library, and slices and maps of these. Setting a variable needs feature level 6.
+type Var[T any] struct{ name string }
+
+// Scope is the place of a variable: a *[Namespace], or the [TxNamespace] of a client's or handler's transaction.
+type Scope interface {
+	get(ctx context.Context, key string, to any, mode value.Mode) error
+	set(ctx context.Context, key string, v reflect.Value, mode value.Mode) error
+}
+
+// DeclareVar returns the declaration of a variable. It panics if the name is not a Go identifier.
+func DeclareVar[T any](name string) Var[T] {
+	if !token.IsIdentifier(name) || name == "_" {
+		panic(fmt.Sprintf("tasks: the name of a variable must be a Go identifier, not %q", name))
+	}
+	return Var[T]{name}
+}
+
+// Name returns the name of the variable.
+func (v Var[T]) Name() string { return v.name }
+
+// Get returns the value of the variable. Fields that the stored value lacks are zero. Errors include ErrNotFound, and
+// ErrInvalid if T cannot hold the value, for example because a later deployment has filled a new field.
+func (v Var[T]) Get(ctx context.Context, in Scope) (T, error) {
+	var x T
+	err := in.get(ctx, v.name, &x, value.Exact)
+	return x, err
+}
+
+// Set sets the variable, and creates it if necessary. Errors include ErrInvalid and ErrLimit.
+func (v Var[T]) Set(ctx context.Context, in Scope, x T) error {
+	return in.set(ctx, v.name, reflect.ValueOf(&x).Elem(), value.Exact)
+}
+
+// Push sets the variable in each namespace of a view. A large value travels only once.
+func (v Var[T]) Push(ctx context.Context, to *View, x T) error {
+	return to.push(ctx, v.name, reflect.ValueOf(&x).Elem(), value.Exact)
+}
+
+// Pull returns the value from each namespace of a view, in the order of the view. All values belong to one moment.
+func (v Var[T]) Pull(ctx context.Context, from *View) ([]T, error) {
+	return pull[T](ctx, from, v.name, value.Exact)
+}
+
+// Scatter divides a slice among the namespaces of a view, like the function [Scatter]. T must be a slice type.
+func (v Var[T]) Scatter(ctx context.Context, to *View, list T) error {
+	if err := v.checkSlice(); err != nil {
+		return err
+	}
+	return to.scatterSlice(ctx, v.name, reflect.ValueOf(list), value.Exact, "")
+}
+
+// Gather is the opposite of [Var.Scatter]. The result is nil only if all parts are nil.
+func (v Var[T]) Gather(ctx context.Context, from *View) (list T, err error) {
+	if err := v.checkSlice(); err != nil {
+		return list, err
+	}
+	parts, err := v.Pull(ctx, from)
+	if err != nil {
+		return list, err
+	}
+	all, size := reflect.ValueOf(&list).Elem(), 0
+	for _, part := range parts {
+		size += reflect.ValueOf(part).Len()
+	}
+	for _, part := range parts {
+		elements := reflect.ValueOf(part)
+		if all.IsNil() && !elements.IsNil() {
+			all.Set(reflect.MakeSlice(all.Type(), 0, size))
+		}
+		all.Set(reflect.AppendSlice(all, elements))
+	}
+	return list, nil
+}
+
+func (v Var[T]) checkSlice() error {
+	if t := reflect.TypeFor[T](); t.Kind() != reflect.Slice {
+		return fmt.Errorf("%w: %s is declared as %v, which is not a slice", ErrInvalid, v.name, t)
+	}
+	return nil
+}
