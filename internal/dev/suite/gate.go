@@ -64,7 +64,7 @@ var gateChoices = map[string]choice{
 		"TestReleasedProgram", "TestReleasedProgramsTests", "TestRetentionAcrossUpgrade", "TestRetriesMoveAfterTheUpgrade",
 		"TestRetriesOfOtherTokensWaitForTheUpgrade", "TestRightsAndIDsWaitForTheUpgrade", "TestScriptsOfARelease",
 		"TestUnknownGoVersion", "TestUpgradeKeepsWork", "TestValuesThatTheFourthReleaseCannotStore", "TestWaitingRulesNeedAllNodes",
-		"TestWorkAcrossAnUpgrade", "TestYaegiValuesInInterfacesOnTheFourthRelease",
+		"TestValueRoadsWithTheFifthRelease", "TestWorkAcrossAnUpgrade", "TestYaegiValuesInInterfacesOnTheFourthRelease",
 	}},
 	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestRightsOfTheToken"}},
 	"farm/engine/fuzzgen": {except: []string{"FuzzPrograms", "TestPrograms", "TestProgramsAsCells"}},
