@@ -164,6 +164,7 @@ var needsOfPages = map[string]string{
 	"programs.md": allows + "program",
 	"commands.md": runsCommands,
 	"here.md":     runsCommands,
+	"faq.md":      runsCommands,
 	"parallel.md": runsCommands,
 	"ssh.md":      runsCommands + " && command -v python3",
 	"handlers.md": "command -v curl",
@@ -226,7 +227,7 @@ func TestPagesOnAFarm(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "commands", "here", "transactions", "backup", "security",
-		"ssh", "handlers", "troubleshooting",
+		"ssh", "handlers", "troubleshooting", "faq",
 		"coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/river", "coming-from/asynq"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
