@@ -19,4 +19,17 @@
 //   - web is the HTTP listener.
 //
 // A node never runs user source.
+//
+// # A node that is behind
+//
+// A final refusal comes only from the log, or from a state that has passed a read barrier since the request arrived:
+//
+//   - A read always passes a barrier first (answerReads in route).
+//   - A call that the leader refuses before the log starts again after a barrier (Call.Fail in route).
+//   - A write that can succeed without a command calls Router.AwaitCurrent first.
+//   - The checks of workers and watches use Store.Check.
+//   - For a new token or a backup, any node waits until it has applied as much as the leader (LeaderApplied in peers).
+//
+// Stale reads and the answers to an Offer have no barrier, so they never prove that something does not exist.
+// behind_test.go holds nodes back with the failpoint log.before-apply.
 package replica

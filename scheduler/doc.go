@@ -66,6 +66,33 @@
 // namespace changes (transaction_blocked.go). Transactions with the same namespaces follow each other
 // on one worker too (transaction_series.go).
 //
+// A transaction takes its places in task_line.go. Step checks its stamps and applies its writes
+// (transaction_access.go), or runs it again (transaction_rerun.go). It leaves its lines while no worker can run it
+// (transaction_stranded.go).
+//
+// # Jobs
+//
+//   - A map knows the ranges of inputs that it has received, and refuses them a second time (job_received.go).
+//   - It stops at its limit of failed inputs (job_stop.go). A retry can raise the limits of its inputs (job_raise.go).
+//   - Its fold waits for the task that resets the variables (job_begin.go), and fails if another job changes them
+//     (job_foldguard.go). Retried inputs keep their turn in an ordered fold (job_foldorder.go).
+//   - A task that may reuse a result succeeds at its submission if a kept task has its fingerprint (task_reuse.go).
+//   - A job counts the results, failures and time of each worker (job_tally.go), and its tasks' usage (task_usage.go).
+//   - A repeated HTTP request acts only on the job that the first request has found (receipt.go).
+//
+// # Workers
+//
+//   - A silent worker stays in the state with its long attempts, until it is heard or their time is over
+//     (worker_patience.go).
+//   - A lost attempt stays resumable until its task gets another attempt or ends. A returning worker resumes such
+//     attempts before it gets any assignment (worker_return.go).
+//   - An attempt that ends as Unfit or Disturbed uses no retry (task_fault.go). A task whose attempts are returned too
+//     often shows as a problem (task_circling.go).
+//   - Failures mark a worker for their work (worker_health.go), and a worker on which the inputs of a job fail in a row
+//     rests (worker_streak.go).
+//   - Drains and stops by operators belong to the name of a worker, and outlast its record (worker_order.go).
+//   - A worker machine belongs to its token, whose patterns keep other tasks from it (worker_machine.go).
+//
 // # Second attempts
 //
 // A straggler of a job can have a second attempt on another worker. job_speculation.go starts it, and task_second.go

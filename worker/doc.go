@@ -8,6 +8,10 @@
 // with those for programs and commands. The executor has one duty: a report must
 // name the version of the namespace on which the attempt really ran.
 //
+// allow.go adds the executors of programs and commands if the operator allows them, and plain.go decides whether they
+// run without the sandbox. Such a worker returns the tasks that need the sandbox as unfit, so the scheduler knows
+// nothing of it.
+//
 // # Limits of the package
 //
 // The worker never runs, parses or decodes code or values of a cell in its own process. It

@@ -27,24 +27,43 @@ var limitTables = []struct {
 	title string
 	rows  []limit
 }{
-	{"Tasks", []limit{
+	{"Common limits", []limit{
+		{"size of a namespace", "scheduler.MaxNamespaceBytes", "bytes"},
+		{"a variable, or several that share memory, encoded", "namespace.DefaultMaxValue", "bytes"},
+		{"changes of one task, encoded", "scheduler.MaxDeltaBytes", "bytes"},
+		{"namespaces", "scheduler.MaxNamespaces", "number"},
+		{"versions to which a namespace can be restored", "scheduler.HistoryVersions", "number"},
+		{"memory of a cell, without `--memory`", "worker.DefaultMemoryBytes", "bytes"},
+		{"time of one attempt, without `--timeout`; a command has no limit", "worker.DefaultTimeout", "time"},
+		{"source of a cell", "namespace.DefaultMaxSource", "bytes"},
+		{"source, inputs, arguments and files of one task", "scheduler.MaxBodyBytes", "bytes"},
+		{"value of a cell as JSON; result of one input of a job", "worker.maxValueJSON", "bytes"},
+		{"result and output of a handler", "tasks.MaxResult", "bytes"},
+		{"standard output of a command", "internal/work/argv.MaxOutput", "bytes"},
+		{"output that farm keeps of an attempt, for standard output and for standard error", "worker.DefaultOutputBytes", "bytes"},
+		{"shared files of a job, files of one input, or files that one call creates", "internal/chunk/bundle.MaxBytes", "bytes"},
+		{"programs, attached files and output files in the farm, each counted once", "scheduler.MaxFileBytes", "bytes"},
 		{"unfinished tasks of one queue", "scheduler.MaxLive", "number"},
+		{"tasks that one task submits", "scheduler.MaxSubmits", "number"},
+		{"size of a checkpoint", "scheduler.MaxCheckpointBytes", "bytes"},
+		{"longest retention of a task (`--keep`)", "scheduler.MaxKeep", "time"},
+		{"workers", "scheduler.MaxWorkers", "number"},
+	}},
+	{"Tasks", []limit{
 		{"unfinished tasks of all queues", "scheduler.MaxLiveTotal", "number"},
 		{"unfinished tasks of one namespace", "scheduler.MaxNamespaceQueue", "number"},
 		{"ID of a task, job, namespace or worker", "scheduler.MaxIDBytes", "bytes"},
-		{"source of a cell", "namespace.DefaultMaxSource", "bytes"},
-		{"source, inputs, arguments and files of one task", "scheduler.MaxBodyBytes", "bytes"},
 		{"retries of a task", "scheduler.MaxRetries", "number"},
 		{"wait before a retry", "scheduler.MaxBackoff", "time"},
 		{"time until a delay or deadline ends", "scheduler.MaxAhead", "time"},
-		{"default time of one attempt", "worker.DefaultTimeout", "time"},
 		{"workers that a task may lose while it runs, before farm parks it, without `--fail-after-losses`", "scheduler.MaxLosses", "number"},
 		{"attempts in a row that stopping workers return without a checkpoint, before the task is a problem", "scheduler.circlingInVain", "number"},
 		{"the same with checkpoints", "scheduler.circlingAtAll", "number"},
 		{"tasks that one task waits for", "scheduler.MaxAfter", "number"},
+		{"their results that a cell gets, together", "replica/leases.MaxDependencyBytes", "bytes"},
+		{"tasks that one request cancels, retries or removes", "replica/apiconv.MaxChanged", "number"},
 		{"tasks that wait for the same task", "scheduler.MaxDependents", "number"},
-		{"tasks that one task submits", "scheduler.MaxSubmits", "number"},
-		{"source, inputs and arguments of these tasks together", "internal/taskopts.MaxSubmissionBytes", "bytes"},
+		{"source, inputs and arguments of the tasks that one task submits, together", "internal/taskopts.MaxSubmissionBytes", "bytes"},
 		{"length of a chain in which each task submits the next one", "scheduler.MaxDepth", "number"},
 		{"the same for messages and other tasks in namespaces", "scheduler.MaxMessageDepth", "number"},
 	}},
@@ -58,7 +77,6 @@ var limitTables = []struct {
 		{"the same among tasks with keys", "scheduler.MaxKeyedRequirements", "number"},
 	}},
 	{"Checkpoints", []limit{
-		{"size of a checkpoint", "scheduler.MaxCheckpointBytes", "bytes"},
 		{"checkpoints that an attempt can save at once", "scheduler.CheckpointBurst", "number"},
 		{"time after which it can save one more", "scheduler.CheckpointInterval", "time"},
 		{"checkpoints in the farm", "scheduler.MaxCheckpoints", "number"},
@@ -75,16 +93,12 @@ var limitTables = []struct {
 		{"their values together", "tasks.MaxTxBytes", "bytes"},
 	}},
 	{"Results and retention", []limit{
-		{"output that farm keeps of an attempt, for standard output and for standard error", "worker.DefaultOutputBytes", "bytes"},
 		{"output that a waiting client receives, for each of the two", "worker.maxWaiterOutput", "bytes"},
-		{"value of a cell as JSON; result of one input of a job", "worker.maxValueJSON", "bytes"},
 		{"value and output in the record of a task; farm stores larger values in chunks", "worker/internal/outcome.MaxBytes", "bytes"},
-		{"result and output of a handler", "tasks.MaxResult", "bytes"},
 		{"finished tasks of one [class](retention.md), such as the failed tasks of a queue", "scheduler.MaxFinished", "number"},
 		{"size of the finished tasks of one class", "scheduler.MaxFinishedBytes", "bytes"},
 		{"failed tasks of all queues", "scheduler.MaxFailed", "number"},
 		{"size of the failed tasks of all queues", "scheduler.MaxFailedBytes", "bytes"},
-		{"longest retention of a task (`--keep`)", "scheduler.MaxKeep", "time"},
 		{"finished tasks with `--keep` from which farm refuses further ones", "scheduler.MaxWithKeep", "number"},
 		{"size of these tasks", "scheduler.MaxWithKeepBytes", "bytes"},
 	}},
@@ -127,14 +141,12 @@ var limitTables = []struct {
 		{"alternatives in the braces of such a pattern", "internal/tables/glob.MaxAlternatives", "number"},
 	}},
 	{"Files of programs and commands", []limit{
-		{"shared files of a job, files of one input, or files that one call creates", "internal/chunk/bundle.MaxBytes", "bytes"},
-		{"those that a checkpoint saves", "internal/chunk/bundle.MaxSmallBytes", "bytes"},
-		{"number of these files", "internal/chunk/bundle.MaxFiles", "number"},
+		{"files that a checkpoint saves", "internal/chunk/bundle.MaxSmallBytes", "bytes"},
+		{"number of shared files of a job, files of one input, or files that one call creates", "internal/chunk/bundle.MaxFiles", "number"},
 		{"number of their folders", "internal/chunk/bundle.MaxFolders", "number"},
 		{"name of one of them, with its folders", "internal/chunk/bundle.MaxNameBytes", "bytes"},
 		{"all their names together", "internal/chunk/bundle.MaxIndexBytes", "bytes"},
 		{"inputs of a job with input files", "tasks.MaxFileInputs", "number"},
-		{"programs, attached files and output files in the farm, each counted once", "scheduler.MaxFileBytes", "bytes"},
 		{"uploads that no task uses yet; further ones wait", "scheduler.maxLargeUploadBytes", "bytes"},
 		{"programs and shared files that the farm keeps after their last use", "scheduler.maxSpareBytes", "bytes"},
 		{"time for which it keeps them", "scheduler.spareTime", "time"},
@@ -159,7 +171,6 @@ var limitTables = []struct {
 		{"one argument or variable of a command", "internal/work/argv.MaxArg", "bytes"},
 		{"its command line", "internal/work/argv.MaxBytes", "bytes"},
 		{"its variables", "internal/work/argv.MaxEnv", "bytes"},
-		{"its standard output", "internal/work/argv.MaxOutput", "bytes"},
 		{"time for which a worker gets no tasks of a job with `--here` whose folder it has not seen", "scheduler.unseenFor", "time"},
 		{"such jobs that the farm remembers for one worker", "scheduler.maxUnseen", "number"},
 		{"time between SIGTERM and SIGKILL", "worker/internal/command.Grace", "time"},
@@ -167,15 +178,14 @@ var limitTables = []struct {
 		{"ratio of the time of a successful command to that wait", "worker/internal/runner.SuccessWaitDivisor", "number"},
 	}},
 	{"Namespaces", []limit{
-		{"namespaces", "scheduler.MaxNamespaces", "number"},
-		{"size of a namespace", "scheduler.MaxNamespaceBytes", "bytes"},
-		{"variables", "namespace.DefaultMaxVariables", "number"},
+		{"variables of a namespace", "namespace.DefaultMaxVariables", "number"},
 		{"declarations", "namespace.DefaultMaxDecls", "number"},
-		{"a variable, or several that share memory, encoded", "namespace.DefaultMaxValue", "bytes"},
-		{"changes of one task, encoded", "scheduler.MaxDeltaBytes", "bytes"},
+		{"declarations and small values of a namespace, which are not in chunks", "scheduler.MaxWholeBytes", "bytes"},
+		{"changes of these by one task", "scheduler.MaxChangeBytes", "bytes"},
+		{"large values that a node reads at the same time; further ones wait", "replica.BulkBytes", "bytes"},
+		{"large reports that a worker holds until the leader answers", "worker.DefaultUnsettledBytes", "bytes"},
 		{"JSON of a variable", "namespace/value.DefaultMaxJSON", "bytes"},
 		{"JSON for `farm set`", "tasks.MaxSetBytes", "bytes"},
-		{"versions to which a namespace can be restored", "scheduler.HistoryVersions", "number"},
 		{"replaced values that one version keeps, without values in chunks", "scheduler.MaxUndoBytes", "bytes"},
 		{"replaced values in chunks that all versions keep", "scheduler.MaxPastBytes", "bytes"},
 	}},
@@ -229,7 +239,7 @@ var limitTables = []struct {
 		{"metadata of one of those streams", "replica/internal/route.MaxReaderMetadata", "bytes"},
 		{"estimated memory for the elements of one gRPC message of calls", "replica/internal/route.MaxDecodedBytes", "bytes"},
 		{"nodes of the user's other farms whose data a worker hides", "internal/credential.MaxOtherNodes", "number"},
-		{"time in which a node hands the inputs of such a job to the farm", "internal/httpapi.MaxStartTime", "time"},
+		{"time in which a node hands the inputs of a job from HTTP to the farm", "internal/httpapi.MaxStartTime", "time"},
 		{"tokens that are signed in at a node", "dashboard.MaxTokens", "number"},
 		{"browsers and links of one token", "dashboard.MaxLogins", "number"},
 	}},
@@ -253,9 +263,7 @@ var limitTables = []struct {
 	}},
 	{"Workers and nodes", []limit{
 		{"file with the settings of a node", "cmd/farm/internal/node.maxSettingsBytes", "bytes"},
-		{"memory of a cell whose task does not ask for memory", "worker.DefaultMemoryBytes", "bytes"},
 		{"stack of a goroutine in a cell", "worker.DefaultStackBytes", "bytes"},
-		{"workers", "scheduler.MaxWorkers", "number"},
 		{"names of drained or stopped workers that farm remembers", "scheduler.maxOrders", "number"},
 		{"slots of a worker", "scheduler.MaxSlots", "number"},
 		{"labels of a worker machine", "cmd/farm/internal/node.maxWorkerLabels", "number"},
@@ -290,7 +298,7 @@ func TestLimitsPage(t *testing.T) {
 	var b strings.Builder
 	b.WriteString("# Limits\n\n<!-- Generated by go generate ./cmd/farm from the constants in the source. -->\n\n" +
 		"farm refuses a request that exceeds a limit, and the error names the limit. Each limit is a constant of the named\n" +
-		"package.\n")
+		"package. The first table has the limits that ordinary work meets.\n")
 	source := constants{}
 	for _, table := range limitTables {
 		fmt.Fprintf(&b, "\n## %s\n\n| | limit | constant |\n|---|---|---|\n", table.title)
@@ -323,11 +331,11 @@ func amountText(v int64, unit string) string {
 	case "time":
 		const day = 24 * time.Hour
 		if d := time.Duration(v); d >= 2*day && d%day == 0 {
-			return fmt.Sprintf("%d days", d/day)
+			return counted(int64(d/day), "day")
 		} else if d%time.Hour == 0 {
-			return fmt.Sprintf("%d hours", d/time.Hour)
+			return counted(int64(d/time.Hour), "hour")
 		} else if d%time.Minute == 0 {
-			return fmt.Sprintf("%d minutes", d/time.Minute)
+			return counted(int64(d/time.Minute), "minute")
 		}
 		return time.Duration(v).String()
 	}
@@ -336,6 +344,14 @@ func amountText(v int64, unit string) string {
 		digits = digits[:i] + "," + digits[i:]
 	}
 	return digits
+}
+
+// counted returns a number with its unit, in the singular or plural.
+func counted(n int64, unit string) string {
+	if n == 1 {
+		return "1 " + unit
+	}
+	return fmt.Sprintf("%d %ss", n, unit)
 }
 
 // constants evaluates the constants of packages from their source. The keys are the folders

@@ -15,6 +15,20 @@
 // Attempts never wait for the leader. The agent keeps reports until the leader answers, and drops output
 // and progress that it cannot send.
 //
+// A bundle of up to 32 KiB travels in its report, and upload.go sends larger values before it. Small uploads share
+// requests, and do not wait for a large upload. A stopping agent waits briefly for a leader, and returns the attempts
+// that it cannot finish (drain.go). The leader ends the stream when these returns are committed.
+//
+// # Checkpoints
+//
+//   - A child process passes a checkpoint to its worker (worker/checkpoint.go), which adds the files of a program
+//     (worker/internal/program/checkpoint.go).
+//   - The agent numbers the request, and repeats it on each new stream until it has the reply
+//     (checkpoint.go).
+//   - The leader answers loads and refusals from its state, and paces the rest (replica/leases/checkpoint.go).
+//   - The scheduler accepts it only from the current attempt, and stores it with a hash of the stamps that the attempt
+//     has read (scheduler/checkpoint.go).
+//
 // # One lock
 //
 // An agent and its executors share one lock, so that one critical section ends an attempt and starts

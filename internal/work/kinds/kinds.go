@@ -4,6 +4,10 @@
 //
 // The scheduler uses this package, so it is pure, and the rules of a released kind never change. It
 // never runs anything: that is the job of a worker's executors.
+//
+// Records of cells and handlers do not state their kind, so that every release reads them; [Of] derives it. Any other
+// kind is stated in the options of the task. The scheduler checks the token against that field, and the leader passes
+// the same field to the worker. Nodes, the scheduler and workers each refuse a kind that they do not know.
 package kinds
 
 import (

@@ -26,4 +26,11 @@
 // A node that waits for the fence asks the leader to raise it. The leader keeps the fence below its own running uploads.
 // To change the voters, it pauses uploads and raises the fence above all tickets, also those of earlier leaders. No
 // upload can then commit with a majority of the old voters.
+//
+// # Elsewhere
+//
+// Package values chooses between the log and a file, and scheduler/blob_chunkfiles.go has the sizes and the fence. A
+// snapshot has no files, and a backup has them after its snapshot (fsm/backupchunks.go). The nodes of a local farm link
+// each other's files (siblings.go), and localfarm/tidy.go raises the fence before they stop, so that they can remove
+// unused files.
 package copies

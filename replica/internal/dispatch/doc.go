@@ -7,4 +7,7 @@
 //
 // The package never decides which worker gets a task, because the scheduler does. Package leases has
 // the rules for sessions and leases.
+//
+// A worker machine gets the capability level:N for each feature level from 3 that it supports (machine.go). Work that
+// an older machine would misread must need that capability.
 package dispatch

@@ -38,4 +38,7 @@
 // requests, but not with the number of tasks. reserve.go keeps large requests from starving.
 //
 // The tree is not stored. Only queues, keys and shares have a durable part, which goes to a Store.
+//
+// Each command derives the reservations again. limiter.go has the limits of queues and keys, and describe.go explains
+// why a task waits.
 package placement
