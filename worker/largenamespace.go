@@ -17,7 +17,8 @@ import (
 // separateLargeItems moves the large items of the namespace out of the frame of a request.
 func (req *request) separateLargeItems() {
 	items := req.loadedItems()
-	if req.large = largeItems(*items); req.large != nil {
+	req.large = largeItems(*items)
+	if req.large != nil {
 		*items = maps.Clone(*items)
 		maps.DeleteFunc(*items, func(key string, _ []byte) bool { return req.large[key] != nil })
 	}

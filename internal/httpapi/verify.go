@@ -65,7 +65,8 @@ func (c *call) warnOfFold(job *tasks.Job) {
 
 // warn adds a warning to the answer, unless that has it already.
 func (c *call) warn(code, message string) {
-	if !slices.ContainsFunc(c.warnings, func(w Warning) bool { return w.Message == message }) {
-		c.warnings = append(c.warnings, Warning{code, message})
+	w := Warning{code, message}
+	if !slices.Contains(c.warnings, w) {
+		c.warnings = append(c.warnings, w)
 	}
 }

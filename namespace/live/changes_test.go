@@ -203,7 +203,8 @@ func (f writeFamily) check(t *testing.T, engine string, seed uint64) {
 		if got, want := runWrite(t, warm, source, choice), runWrite(t, cold, source, choice); got != want {
 			t.Errorf("the error is %q, want %q", got, want)
 		}
-		if sameItems(t, warm.Items(), cold.Items()); t.Failed() {
+		sameItems(t, warm.Items(), cold.Items())
+		if t.Failed() {
 			t.Fatalf("step %d with %s: %s", step, choice, source)
 		}
 	}

@@ -173,7 +173,8 @@ func (v *Visit) followFiles(name string, matches map[string]uint64) {
 	if v == nil || len(v.followed) >= maxUses {
 		return
 	}
-	if name = v.key(name); !v.followed[name] {
+	name = v.key(name)
+	if !v.followed[name] {
 		v.followed[name] = false
 	}
 	for match := range matches {

@@ -57,7 +57,8 @@ func (a *actions) runAudit(ctx context.Context, conn *connect.Connection, c *cli
 }
 
 func (a *actions) printAuditEvent(c *cli.Context, e tasks.AuditEvent) error {
-	return a.io.PrintObject(c.Bool("json"), AuditJSON{e.Number, view.Time(e.Time), e.By, e.Action, e.Object, e.Detail}, func() {
+	event := AuditJSON{Number: e.Number, Time: view.Time(e.Time), By: e.By, Action: e.Action, Object: e.Object, Detail: e.Detail}
+	return a.io.PrintObject(c.Bool("json"), event, func() {
 		line := fmt.Sprintf("%-4d %s  %-16s %-17s %s  %s", e.Number, e.Time.Format(time.RFC3339), cmp.Or(e.By, "-"), e.Action, e.Object, e.Detail)
 		fmt.Fprintln(a.io.Out, console.Visible(strings.TrimSpace(line)))
 	})

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"google.golang.org/protobuf/proto"
+
 	"farm/api"
 )
 
@@ -21,7 +23,7 @@ type Findings struct {
 func (f *Findings) Warn(w *api.Finding) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !slices.ContainsFunc(f.warnings, func(known *api.Finding) bool { return known.Message == w.Message }) {
+	if !slices.ContainsFunc(f.warnings, func(known *api.Finding) bool { return proto.Equal(known, w) }) {
 		f.warnings = append(f.warnings, w)
 	}
 }
