@@ -145,7 +145,13 @@ func (c *VariableCheck) variablesOfScript(path string) []string {
 	if c.ofInputs && !bytes.HasPrefix(text, []byte("#!")) && !bytes.Contains(text, []byte("$")) { // most such files are data
 		return nil
 	}
-	return namedVariables(string(text))
+	var names []string
+	for line := range strings.Lines(string(text)) {
+		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
+			names = append(names, namedVariables(line)...)
+		}
+	}
+	return names
 }
 
 var variableName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\b[A-Za-z_]\w*`) })
@@ -159,7 +165,8 @@ func namedVariables(line string) (names []string) {
 		isAssigned := strings.HasPrefix(after, "=") && !strings.HasPrefix(after, "==")
 		isOption := strings.HasSuffix(before, " -") || strings.HasSuffix(before, " --")
 		isColumn := strings.HasSuffix(before, "{") && !strings.HasSuffix(before, "ENV{") && strings.HasPrefix(after, "}")
-		hasOtherMeaning := isAssigned || isOption || isColumn
+		isSignal := name == "TERM"
+		hasOtherMeaning := isAssigned || isOption || isColumn || isSignal
 		if isExpanded || !hasOtherMeaning {
 			names = append(names, name)
 		}

@@ -32,6 +32,7 @@ func TestWarnOfVariables(t *testing.T) {
 		{`$JAVA_HOME/bin/java`, Surroundings{Here: true}, ""},
 		{`$JAVA_HOME/bin/java`, Surroundings{OwnWorkers: true}, ""},
 		{`echo $MINIMUM`, Surroundings{Env: map[string]string{"MINIMUM": ""}}, ""},
+		{`trap tidy INT TERM`, Surroundings{}, ""},
 		{`MINIMUM=1 kill -TERM {MINIMUM}`, Surroundings{}, ""},
 	} {
 		var messages strings.Builder
@@ -45,7 +46,8 @@ func TestWarnOfVariables(t *testing.T) {
 func TestVariablesOfScriptsAndInputs(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("MINIMUM", "8")
-	for name, text := range map[string]string{"a.sh": "echo ${MINIMUM:-0}", "a b.py": `os.getenv("MINIMUM")`, "table": "MINIMUM,MAXIMUM", "binary": "\x00$MINIMUM"} {
+	for name, text := range map[string]string{"a.sh": "echo ${MINIMUM:-0}", "a b.py": `os.getenv("MINIMUM")`,
+		"notes.sh": "# MINIMUM SIZE\n", "table": "MINIMUM,MAXIMUM", "binary": "\x00$MINIMUM"} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -55,6 +57,7 @@ func TestVariablesOfScriptsAndInputs(t *testing.T) {
 		{"nice python3 'a b.py' >out", "1", `"a b.py" names`},
 		{"sh {}", `"a.sh"`, `"a.sh" names`},
 		{"sh -c {line}", `{"line":"echo $MINIMUM"}`, "an input names"},
+		{"sh notes.sh", "1", ""},
 		{"./binary {}", `{"MINIMUM":"table"}`, ""},
 	} {
 		var messages strings.Builder
