@@ -96,7 +96,7 @@ func TestRun(t *testing.T) {
 		"Conflicts": f.testConflicts, "Discarded": f.testDiscarded, "FailedRuns": f.testFailedRuns, "Retry": f.testRetry, "InPlace": f.testInPlace,
 		"Shells": f.testShells, "RemainingProcesses": f.testRemainingProcesses, "SilentLosses": f.testSilentLosses,
 		"Attributes": f.testAttributes, "OutFolders": f.testOutFolders, "Attach": f.testAttach,
-		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits,
+		"Remove": f.testRemove, "WhyItWaits": f.testWhyItWaits, "ReuseWithEditedTable": f.testReuseWithEditedTable,
 		"Reuse": f.testReuse, "ReuseAfterEdits": f.testReuseAfterEdits, "ReuseHere": f.testReuseHere, "ReuseOfReplicates": f.testReuseOfReplicates,
 		"ReuseWithChangedCommonFile": f.testReuseWithChangedCommonFile, "ReuseWithAppending": f.testReuseWithAppending, "KeptOptions": f.testKeptOptions,
 		"ReuseIsNeverStale": f.testReuseIsNeverStale, "ReuseInPipeline": f.testReuseInPipeline, "AdviceForWaitingJobs": f.testAdviceForWaitingJobs,

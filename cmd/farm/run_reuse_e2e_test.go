@@ -249,6 +249,28 @@ func (f commandFarm) testReuseWithAppending(t *testing.T) {
 	}
 }
 
+// A job warns exactly if it has repeated a row.
+func (f commandFarm) testReuseWithEditedTable(t *testing.T) {
+	user := commandFarm{filepath.Join(f.dir, "edited")}
+	for _, c := range []struct{ table, flags, line, want string }{
+		{table: "h\n", flags: "day=1,2", line: ">>all", want: "h\n1\n2\n"},
+		{table: "day\n1\n2\n", flags: "day=1..3", line: ">>all", want: "day\n1\n2\n3\n"},
+		{table: "1\n2\n", flags: "day=1,2", line: ">>all", want: "1\n2\n1\n2\n"},
+		{flags: "day=1 --env A=b", line: ">>all", want: "1\n2\n1\n2\n1\n"},
+		{table: "h\n1\n", flags: "day=1,2", line: "| tee -a all", want: "h\n1\n1\n2\n"},
+	} {
+		if c.table != "" {
+			time.Sleep(20 * time.Millisecond) // the clock of a file system is coarse
+			writeTree(t, user.dir, map[string]string{"all": c.table})
+		}
+		r := user.run(t, "", "run --here --reuse -j 1 --grid "+c.flags+" --shell --", "echo {day} "+c.line)
+		wantFile(t, user.dir+"/all", c.want)
+		if repeats := strings.Count(c.want, "1") > 1; r.code != 0 || strings.Contains(r.err, "twice") != repeats {
+			t.Errorf("%+v: %+v", c, r)
+		}
+	}
+}
+
 func (f commandFarm) testReuseIsNeverStale(t *testing.T) {
 	f.dir = filepath.Join(f.dir, "never-stale") // the files of other tests would count as outputs
 	const run = "run --here --reuse --files stale/in "

@@ -11,9 +11,9 @@ import (
 const maxShown = 3
 
 // Doubts returns sentences about the files that have changed since some jobs, and that the present job does not follow.
-// origins is as for Leave.
-func (v *Visit) Doubts(origins map[string]int64) (doubts []string) {
-	if paths := v.changedSince(origins); len(paths) > 0 {
+// origins is as for Leave. computes means that the job runs some inputs.
+func (v *Visit) Doubts(origins map[string]int64, computes bool) (doubts []string) {
+	if paths := v.changedSince(origins, computes); len(paths) > 0 {
 		doubts = append(doubts, fmt.Sprintf("warning: changed since the earlier runs, but not on the command line: %s; "+
 			"if the command uses such a file, declare it with --file or --attach, or run a new job without --reuse", listPaths(paths)))
 	}
@@ -37,12 +37,12 @@ func listPaths(paths []string) string {
 
 // changedSince returns the paths for Doubts. The files that the earlier runs have found come before new ones, and then the
 // latest change is the first.
-func (v *Visit) changedSince(origins map[string]int64) []string {
+func (v *Visit) changedSince(origins map[string]int64, computes bool) []string {
 	l, since := v.ledger, v.record.Start
 	for job, end := range origins {
 		since = min(since, cmp.Or(l.visit(job).Start, end, since))
 	}
-	j := judge{Visit: v, step: l.Steps[v.record.Command], origins: origins, pipeline: v.pipeline(), overlaps: v.overlaps()}
+	j := judge{Visit: v, step: l.Steps[v.record.Command], origins: origins, computes: computes, upstream: v.upstream(), overlaps: v.overlaps()}
 	var old, added []string
 	for name, e := range l.Files {
 		switch {
@@ -66,7 +66,8 @@ type judge struct {
 	*Visit
 	step
 	origins  map[string]int64
-	pipeline map[commandID]bool
+	computes bool
+	upstream map[commandID]bool
 	overlaps map[string]overlap
 }
 
@@ -87,18 +88,28 @@ func (j judge) matters(e *entry) bool {
 		return e.Job == "" || isRival || o.rewritten > 1 || (len(o.paths) > 1 && isNews)
 	case e.Stamp == 0 && (e.Seen > j.Computed || e.Printed != 0): // it has come and gone
 		return false
-	case slices.ContainsFunc(e.Followers, func(c commandID) bool { return j.pipeline[c] }):
+	case slices.ContainsFunc(e.Followers, func(c commandID) bool { return j.passesOn(c, e) }):
 		return false
-	case e.Job != "" && e.Born > j.Rank: // by a later step
-		return e.Handmade && isNews
+	case e.Job != "" && e.Born > j.Rank: // by a later step, or by an earlier one for a new input
+		rank := j.ledger.Steps[e.Command].Rank
+		byEarlierStep := rank != 0 && rank < j.Rank
+		isUnused := byEarlierStep && !j.computes && e.Changed > j.Computed
+		return isNews && (e.Handmade || isUnused)
 	case len(e.Followers) > 0:
 		return isNews
 	}
 	return e.Job == "" || e.Changed > j.Computed
 }
 
-// pipeline returns the commands that are connected with that of the job, because each names a file that another has written.
-func (v *Visit) pipeline() map[commandID]bool {
+// passesOn reports whether a command that names a file has carried its change to the files that the job follows.
+func (j judge) passesOn(c commandID, e *entry) bool {
+	s := j.ledger.Steps[c]
+	hasRunSince := e.Command == c || max(s.Computed, s.Told) >= e.Changed
+	return c == j.record.Command || (j.upstream[c] && hasRunSince)
+}
+
+// upstream returns the command of the job, and the commands whose outputs it names, also indirectly.
+func (v *Visit) upstream() map[commandID]bool {
 	links := map[[2]commandID]bool{}
 	for _, e := range v.ledger.Files {
 		for _, follower := range e.Followers {
@@ -111,8 +122,8 @@ func (v *Visit) pipeline() map[commandID]bool {
 	for before := 0; before < len(found); {
 		before = len(found)
 		for link := range links {
-			if found[link[0]] || found[link[1]] {
-				found[link[0]], found[link[1]] = true, true
+			if writer, follower := link[0], link[1]; found[follower] {
+				found[writer] = true
 			}
 		}
 	}

@@ -1,13 +1,17 @@
 package named
 
 import (
+	"bufio"
+	"io"
+	"maps"
+	"os"
 	"slices"
 
 	"farm/api"
 )
 
 // In "cat {} >>all.csv", each input changes the file after the end of the earlier ones. That is no reason to run them again. So
-// while only jobs have changed such a file, the client states it for each input as the earlier run of that input has left it.
+// while such a file has lost nothing, the client states it for each input as the earlier run of that input has left it.
 
 // appendedByAll returns the files to which all inputs append.
 func (f *Finder) appendedByAll() (paths []string) {
@@ -20,13 +24,14 @@ func (f *Finder) appendedByAll() (paths []string) {
 }
 
 // collectors returns the jobs of this command whose output a common file still has.
-func (f *Finder) collectors(path string) (jobs []string) {
+func (f *Finder) collectors(path string, info os.FileInfo) (jobs []string) {
 	v, c := f.job.Visit, f.common[path]
-	if v == nil || c == nil || c.declared {
+	if v == nil || c.declared {
 		return nil
 	}
 	e := v.ledger.Files[v.key(path)]
-	if e == nil || e.Job == "" {
+	isGrowing := e != nil && c.appended && info.Size() > e.Size // another job can be appending
+	if !e.describes(info) && !isGrowing {                       // the look has not reached it
 		return nil
 	}
 	for _, job := range v.ledger.Visits {
@@ -44,7 +49,11 @@ func (f *Finder) collectors(path string) (jobs []string) {
 // Collectors returns the earlier jobs whose tasks Restate needs.
 func (f *Finder) Collectors() (jobs []string) {
 	for path, c := range f.common {
-		c.collectors = f.collectors(path)
+		info, err := os.Stat(path)
+		if err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		c.size, c.collectors = info.Size(), f.collectors(path, info)
 		for _, job := range c.collectors {
 			if !slices.Contains(jobs, job) {
 				jobs = append(jobs, job)
@@ -64,7 +73,8 @@ func (f *Finder) Restate(w *api.Work, earlier *api.Task) {
 			continue
 		}
 		v := f.job.Visit
-		if e := v.ledger.Files[v.key(file.Path)]; e != nil && !e.Handmade {
+		e := v.ledger.Files[v.key(file.Path)]
+		if e != nil && !e.Handmade {
 			file.Appended = true // it is no script that somebody can edit during the run
 		}
 		switch {
@@ -72,7 +82,42 @@ func (f *Finder) Restate(w *api.Work, earlier *api.Task) {
 		case left.Unsteady == file.Path:
 			f.doubt("runs inputs again, because %.200q has changed after their last runs had read it", file.Path)
 		case c.appended, left.Written[i]:
+			if e != nil && e.Job == "" && file.State != left.States[i] {
+				f.doubt("assumes that the edited file %.200q still has its rows; remove it to run all inputs again", file.Path)
+			}
 			file.State = left.States[i]
 		}
 	}
+}
+
+// Extended returns the path of a common file that had rows at the call of Collectors, and to which the job adds more, or "".
+// With allowHeader, the first line is no row.
+func (f *Finder) Extended(job *api.Job, allowHeader bool) string {
+	isRunning := job.Succeeded+job.Failed < job.Total
+	for _, path := range slices.Sorted(maps.Keys(f.common)) {
+		c := f.common[path]
+		mayBeOwnOutput := !c.appended && job.Inputs == 1
+		if c.size == 0 || mayBeOwnOutput {
+			continue
+		}
+		info, err := os.Stat(path)
+		grows := (err == nil && info.Size() > c.size) || (c.appended && isRunning)
+		if grows && (!allowHeader || firstLineBytes(path) < c.size) {
+			return path
+		}
+	}
+	return ""
+}
+
+// maxHeaderBytes is the length from which a first line is no header.
+const maxHeaderBytes = 64 << 10
+
+func firstLineBytes(path string) int64 {
+	file, err := os.Open(path)
+	if err != nil {
+		return 0
+	}
+	defer file.Close()
+	line, _ := bufio.NewReader(io.LimitReader(file, maxHeaderBytes)).ReadBytes('\n') // the unread bytes count as rows
+	return int64(len(line))
 }

@@ -61,6 +61,7 @@ type commonName struct {
 	appended bool
 
 	collectors []string // see Finder.collectors
+	size       int64    // of a regular file before the job; Collectors sets it
 	isCompared bool     // contentChanged has accepted its change
 
 	looked    bool   // lookOnce has set the other fields

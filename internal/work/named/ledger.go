@@ -46,7 +46,7 @@ type entry struct {
 	Job     string    // empty if no job ran
 	Command commandID // of that job
 	Grown   bool      // the change has made the file longer
-	Reset   int64     // time of the last change that cannot have been a job's appending
+	Reset   int64     // time of the last change that can have removed what jobs have appended
 
 	Owners    []commandID // commands that have written it without naming it
 	Followers []commandID // commands that name it
@@ -147,11 +147,11 @@ func (l *ledger) ranAlone(job visitRecord) bool {
 
 // update records the changes that a look has found.
 func (l *ledger) update(s *survey, now int64) {
+	hasOldSizes := slices.ContainsFunc(l.Visits, func(job visitRecord) bool { return job.End > l.Complete })
 	for name, info := range s.files {
 		_, stamp := identify(info)
 		e := l.Files[name]
-		isSame := e != nil && e.Stamp == stamp && e.Size == info.Size()
-		if isSame || info.IsDir() {
+		if e.describes(info) || info.IsDir() {
 			continue
 		}
 		if e != nil && stamp <= e.Printed {
@@ -166,23 +166,32 @@ func (l *ledger) update(s *survey, now int64) {
 			l.Files[name] = e
 		}
 		e.change(stamp, info.Size(), at, by)
-	}
-	if !s.complete {
-		return
+		if by.Job == "" && hasOldSizes { // it can have grown and shrunk since the last look
+			e.Reset = at
+		}
 	}
 	for name, e := range l.Files {
-		if e.Stamp == 0 || e.Printed != 0 || s.files[name] != nil {
+		isSought := s.complete || slices.Contains(s.asked, name)
+		if !isSought || e.Stamp == 0 || e.Printed != 0 || s.files[name] != nil {
 			continue
 		}
-		if filepath.IsLocal(name) || !exists(name) {
+		if (s.complete && filepath.IsLocal(name)) || !exists(name) {
 			e.change(0, 0, now, l.writer(now))
 		}
 	}
-	l.Complete = now
+	if s.complete {
+		l.Complete = now
+	}
+}
+
+// describes reports whether a file is as the entry has it. The entry can be nil.
+func (e *entry) describes(info os.FileInfo) bool {
+	_, stamp := identify(info)
+	return e != nil && e.Stamp == stamp && e.Size == info.Size()
 }
 
 func (e *entry) change(stamp, size, at int64, by visitRecord) {
-	if by.Job == "" || size < e.Size {
+	if stamp == 0 || size < e.Size {
 		e.Reset = at
 	}
 	e.Grown = size > e.Size

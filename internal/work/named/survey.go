@@ -25,6 +25,7 @@ const (
 type survey struct {
 	mu       sync.Mutex             // guards the fields until takeSurvey returns
 	files    map[string]fs.FileInfo // regular files and folders, by path
+	asked    []string               // the paths that it looks at first
 	complete bool
 }
 
@@ -32,9 +33,9 @@ type survey struct {
 func takeSurvey(ctx context.Context, limit time.Duration, paths []string) *survey {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	s := &survey{files: map[string]fs.FileInfo{}}
+	s := &survey{files: map[string]fs.FileInfo{}, asked: paths}
 	done := make(chan bool, 1)
-	go func() { done <- s.walk(ctx, paths) }()
+	go func() { done <- s.walk(ctx) }()
 	select {
 	case s.complete = <-done:
 	case <-ctx.Done():
@@ -45,8 +46,8 @@ func takeSurvey(ctx context.Context, limit time.Duration, paths []string) *surve
 }
 
 // walk reports whether it has reached the end. It enters each folder once, and follows the links that lead outside.
-func (s *survey) walk(ctx context.Context, paths []string) bool {
-	for _, name := range append(paths, ".") {
+func (s *survey) walk(ctx context.Context) bool {
+	for _, name := range append(s.asked, ".") {
 		s.add(ctx, name)
 	}
 	root := realPath(".")

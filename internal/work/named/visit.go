@@ -235,7 +235,7 @@ func (v *Visit) Leave(ctx context.Context, job *api.Job, origins map[string]int6
 		own.Rank = min(v.record.Start, cmp.Or(newestOutput, v.record.Start))
 	}
 	if len(origins) > 0 {
-		doubts = v.Doubts(origins)
+		doubts = v.Doubts(origins, computes)
 		own.Told = now
 	}
 	if computes {

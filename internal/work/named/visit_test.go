@@ -70,7 +70,10 @@ func TestChangesInTheFolder(t *testing.T) {
 		{"followed folder", "run ls lib, touch lib/new, reuse ls lib", ""},
 		{"entered folder", "run cd lib, touch lib/new, reuse cd lib", `"lib/new"`},
 		{"current folder", "run ls ., touch new, reuse ls .", `"new"`},
-		{"input of the pipeline", "run cp lib/data x, run cat x, echo >>lib/data, reuse cat x", ""},
+		{"input of the pipeline", "run cp lib/data x, run cat x, echo >>lib/data, run cp lib/data x, reuse cat x", ""},
+		{"input of a step that has not run", "run cp lib/data x, run cat x, echo >>lib/data, reuse cat x", `"lib/data"`},
+		{"input of a later step", "run touch x, run cat x lib/data, echo >>lib/data, run cat x lib/data, reuse touch x", `"lib/data"`},
+		{"new output of an earlier step", "run mktemp -p lib, run ./step a, run mktemp -p lib, reuse ./step a", `"lib/tmp.`},
 		{"input of another job", "run cat lib/data, run ./step a, echo >>lib/data, reuse ./step a", `"lib/data"`},
 		{"detached jobs", "detach ./step a, detach ./step b, reuse ./step a", ""},
 		{"edit after a detached job", "detach ./step a, echo >>lib/data, reuse ./step a", `"lib/data"`},
@@ -86,12 +89,41 @@ func TestChangesInTheFolder(t *testing.T) {
 	}
 }
 
+func TestCollectorsAfterChanges(t *testing.T) {
+	const line = "sleep 0.02; echo row >>all"
+	for _, c := range []struct {
+		verb, change string
+		lookTime     time.Duration
+		hasRows      bool
+	}{
+		{verb: "run", change: "echo footer >>all", lookTime: time.Minute, hasRows: true},
+		{verb: "run", change: "echo >all", lookTime: time.Minute},
+		{verb: "detach", change: "echo >all", lookTime: time.Minute},
+		{verb: "run", change: "rm all"},
+		{verb: "run", change: "echo >all"},
+	} {
+		t.Run(c.verb+" "+c.change, func(t *testing.T) {
+			p := newProject(t)
+			p.replay([]string{c.verb + " " + line})
+			ended := &api.Job{Created: 1, Total: 2, Succeeded: 2, State: "succeeded", Finished: time.Now().UnixNano()}
+			p.replay([]string{c.change})
+			ctx, cancel := context.WithTimeout(t.Context(), c.lookTime)
+			defer cancel()
+			job := Job{ID: "next", Line: line, Here: true, Reuse: true}
+			job.Visit = Arrive(ctx, job, func(string) *api.Job { return ended })
+			if jobs := NewFinder(job).Collectors(); (len(jobs) > 0) != c.hasRows {
+				t.Errorf("the file counts as the output of the jobs %q", jobs)
+			}
+		})
+	}
+}
+
 func TestUnfinishedLookSaysSo(t *testing.T) {
 	newProject(t)
 	late, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
 	v := Arrive(late, Job{Line: "true", Here: true, Reuse: true}, nil)
-	if doubts := v.Doubts(nil); len(doubts) != 1 || !strings.Contains(doubts[0], "could not finish") {
+	if doubts := v.Doubts(nil, false); len(doubts) != 1 || !strings.Contains(doubts[0], "could not finish") {
 		t.Errorf("%q", doubts)
 	}
 }

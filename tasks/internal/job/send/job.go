@@ -53,6 +53,7 @@ type Job struct {
 	change        string            // a sentence about a named file that has changed since an input has succeeded
 	visit         *named.Visit      // can be nil
 	earlier       earlierTasks      // those that have written a file which all inputs name
+	knownInputs   atomic.Uint64     // number of the inputs that have succeeded among earlier
 	replaced      string            // see named.Visit.Replaced
 
 	folderDoubts []string // LeaveFolder sets them

@@ -107,7 +107,11 @@ func (b *batcher) describeForReuse(ctx context.Context, msg *api.Submit) error {
 		msg.Work.Repeat = b.repeats.next(msg.Work)
 	}
 	if len(b.earlier) > 0 {
-		b.finder.Restate(msg.Work, b.earlier.find(b.batch[0], msg.Work.Repeat))
+		earlier := b.earlier.find(b.batch[0], msg.Work.Repeat)
+		b.finder.Restate(msg.Work, earlier)
+		if earlier.GetState() == record.Succeeded {
+			b.knownInputs.Add(1)
+		}
 	}
 	if b.replaced != "" {
 		msg.ReuseJob = b.plan.ID // a job never reuses its own results

@@ -3,6 +3,7 @@ package send
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -115,8 +116,25 @@ func (j *Job) LeaveFolder(ctx context.Context) {
 	switch {
 	case err == nil && j.visit != nil:
 		j.folderDoubts = j.visit.Leave(ctx, job.Job, origins)
+		j.doubtAppending(job)
 	case err != nil && j.plan.Reuse:
 		j.folderDoubts = []string{"farm cannot tell which files have changed since the earlier runs: " + err.Error()}
+	}
+}
+
+// doubtAppending notes a doubt if a new job with Reuse adds rows to a file that can have them already.
+func (j *Job) doubtAppending(job record.Job) {
+	if j.finder == nil || j.opened.Total > 0 {
+		return
+	}
+	runsAgain := job.Reused < j.knownInputs.Load()
+	lacksHistory := len(j.earlier) == 0 && job.Reused < job.Inputs
+	if !runsAgain && !lacksHistory {
+		return
+	}
+	if path := j.finder.Extended(job.Job, lacksHistory); path != "" {
+		j.folderDoubts = append(j.folderDoubts, fmt.Sprintf("warning: %.200q can have the output of an input twice, because this job adds to "+
+			"its old content; to rebuild the file, remove it and repeat the command", path))
 	}
 }
 
