@@ -205,6 +205,19 @@ func (a *Attempt) Log(format string, args ...any) {
 	}
 }
 
+// logAndKeep is like Log for a line that the task must keep. If the output is full, the line replaces its end.
+func (a *Attempt) logAndKeep(line string) {
+	if l := a.live; l != nil {
+		l.mu.Lock()
+		if keep := max(maxKeptOutput-len(line+"\n"), 0); l.output.Len() > keep {
+			l.output.Truncate(keep)
+			l.truncated = true
+		}
+		l.mu.Unlock()
+	}
+	a.Log("%s", line)
+}
+
 // Write prints to the output of the task, like Log. It never fails.
 func (a *Attempt) Write(p []byte) (int, error) {
 	l := a.live

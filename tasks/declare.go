@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"time"
@@ -75,12 +76,11 @@ func (h Handler[In, Out]) With(options Task) Handler[In, Out] {
 // Handle registers fn as the handler, like the function [Handle]. But an attempt fails if its input has a field that
 // In lacks, so that fn never gets only a part of an input.
 //
-// The task also fails, without a retry, if JSON would lose the value of an exported field of its result, such as a struct
-// with only unexported fields. If JSON drops an unexported field that is not zero, the task's log gets a warning.
+// If JSON drops a part of the result that is not zero, the task succeeds with a warning in its log. See also [Handler.Decode].
 func (h Handler[In, Out]) Handle(m *Mux, fn func(ctx context.Context, in In) (Out, error), options ...HandlerOption) {
 	handler := newHandler(h.name, fn, true)
 	if h.inspectsResults {
-		handler.checkResult = checkResult
+		handler.logLoss = logLoss
 	}
 	m.add(handler, options)
 }
@@ -141,7 +141,8 @@ func (h Handler[In, Out]) Result(ctx context.Context, c *Client, id string) (out
 
 // Decode returns the result of a task, such as one from [Attempt.After]. If the task failed or was cancelled, the error is
 // a *TaskError. If it has not ended, or does not call this handler, the error is ErrConflict. If an interface in Out would
-// get a rounded integer, the error is ErrInvalid.
+// get a rounded integer, or the log of the task says that an exported field has lost its value, Decode returns the rest of
+// the result with ErrInvalid.
 func (h Handler[In, Out]) Decode(task *Info) (out Out, err error) {
 	switch {
 	case task.Handler != h.name:
@@ -153,7 +154,7 @@ func (h Handler[In, Out]) Decode(task *Info) (out Out, err error) {
 	}
 	err = task.Decode(&out)
 	if err == nil && h.inspectsResults {
-		err = checkIntegers(task.Value, &out)
+		err = errors.Join(loggedLoss(task), checkIntegers(task.Value, &out))
 	}
 	return out, err
 }

@@ -15,15 +15,31 @@ import (
 // The result of a declared handler has the rules of its input (input.go). They apply to each value and not to the
 // type, because a result can be right although its type has a private part, such as a cache.
 
-// checkResult returns an error if JSON loses the value of an exported field, and logs any other loss. The result must have
-// JSON, so that it has no cycle.
-func checkResult(ctx context.Context, result any) error {
+// lostFieldWarning begins the line of a task's log about an exported field that has lost its value.
+const lostFieldWarning = "warning: a field of the result has lost its value: "
+
+// logLoss logs what JSON loses of a result. The task must not fail, because its work is done and its result may have no
+// reader. The result must have JSON, so that it has no cycle.
+func logLoss(ctx context.Context, result any) {
 	var loss resultLoss
 	loss.inspect(reflect.ValueOf(result))
-	if a := FromContext(ctx); a != nil && loss.exported == nil && loss.private != nil {
+	switch a := FromContext(ctx); {
+	case a == nil:
+	case loss.exported != nil:
+		a.logAndKeep(lostFieldWarning + loss.exported.Error())
+	case loss.private != nil:
 		a.Log("warning: the result is incomplete: %v", loss.private)
 	}
-	return loss.exported
+}
+
+// loggedLoss returns an error if the log of a task has a lostFieldWarning.
+func loggedLoss(task *Info) error {
+	_, rest, found := strings.Cut(task.Stdout+task.Stderr, lostFieldWarning)
+	if !found {
+		return nil
+	}
+	loss, _, _ := strings.Cut(rest, "\n")
+	return fmt.Errorf("%w: task %s has succeeded, but its result is incomplete: %s", ErrInvalid, task.ID, loss)
 }
 
 // resultLoss has the first losses of a value.

@@ -16,7 +16,8 @@ import (
 	"farm/tasks/taskstest"
 )
 
-// checkReturned lets a declared handler return a result. Its error or log must contain the wanted text, or be empty like that.
+// checkReturned lets a declared handler return a result, with which its task succeeds. The errors of its readers and
+// the log must contain the wanted text, or be empty like that.
 func checkReturned[Out any](t *testing.T, result Out, wantErr, wantLog string) {
 	t.Helper()
 	faketime.Test(t, func(t *testing.T) {
@@ -25,12 +26,16 @@ func checkReturned[Out any](t *testing.T, result Out, wantErr, wantLog string) {
 		h.Handle(mux, func(context.Context, int) (Out, error) { return result, nil })
 		farm.Serve(mux, tasks.WorkerOptions{})
 		info, err := farm.Client().Run(t.Context(), h.Task(0))
-		if info == nil {
+		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = h.Decode(info)
-		if !strings.Contains(fmt.Sprint(err), cmp.Or(wantErr, "<nil>")) || info.Attempt != 1 {
-			t.Errorf("%#v: %v after %d attempts, want %q", result, err, info.Attempt, wantErr)
+		_, decodeErr := h.Decode(info)
+		_, resultErr := h.Result(t.Context(), farm.Client(), info.ID)
+		_, callErr := h.Call(t.Context(), farm.Client(), 0)
+		for reader, err := range map[string]error{"Decode": decodeErr, "Result": resultErr, "Call": callErr} {
+			if !strings.Contains(fmt.Sprint(err), cmp.Or(wantErr, "<nil>")) {
+				t.Errorf("%#v: %s returns %v, want %q", result, reader, err, wantErr)
+			}
 		}
 		if log := info.Stdout + info.Stderr; !strings.Contains(log, wantLog) || (log == "") != (wantLog == "") {
 			t.Errorf("%#v: the log is %q, want %q", result, log, wantLog)
@@ -51,10 +56,10 @@ func TestDeclaredResultArrivesOrSaysWhatIsLost(t *testing.T) {
 		time.Time
 		Name string
 	}
-	checkReturned(t, bill{Total: money{990}}, "field cents", "")
-	checkReturned(t, map[string][]*bill{"a": {nil, {Total: money{990}}}}, "field cents", "")
-	checkReturned[any](t, money{990}, "field cents", "")
-	checkReturned(t, event{time.Unix(1e9, 0), "a"}, "field Name", "")
+	checkReturned(t, bill{Total: money{990}}, "field cents", "field cents")
+	checkReturned(t, map[string][]*bill{"a": {nil, {Total: money{990}}}}, "field cents", "field cents")
+	checkReturned[any](t, money{990}, "field cents", "field cents")
+	checkReturned(t, event{time.Unix(1e9, 0), "a"}, "field Name", "field Name")
 	checkReturned(t, map[string]any{"id": int64(1<<62 + 1)}, "4611686018427387905", "")
 
 	checkReturned(t, bill{Customer: "ann", cache: 1}, "", "field cache")
@@ -62,4 +67,20 @@ func TestDeclaredResultArrivesOrSaysWhatIsLost(t *testing.T) {
 	checkReturned(t, &bill{Customer: "ann", Due: time.Unix(1e9, 0), Large: *big.NewInt(7)}, "", "")
 	checkReturned(t, event{Time: time.Unix(1e9, 0)}, "", "")
 	checkReturned(t, map[string]any{"id": 7, "price": json.Number("1.50"), "problem": errors.New("late")}, "", "")
+}
+
+func TestDeclaredResultReportsItsLossAfterAFullLog(t *testing.T) {
+	type money struct{ cents int64 }
+	faketime.Test(t, func(t *testing.T) {
+		farm, mux := taskstest.New(t), tasks.NewMux()
+		h := tasks.Declare[int, money]("h", tasks.Task{})
+		h.Handle(mux, func(ctx context.Context, size int) (money, error) {
+			tasks.FromContext(ctx).Log("%s", strings.Repeat("x", size))
+			return money{990}, nil
+		})
+		farm.Serve(mux, tasks.WorkerOptions{})
+		if got, err := h.Call(t.Context(), farm.Client(), 100<<10); !errors.Is(err, tasks.ErrInvalid) {
+			t.Errorf("Call returns %v, %v", got, err)
+		}
+	})
 }

@@ -38,7 +38,7 @@ type handler struct {
 	maxSilence time.Duration // longest silence, from StuckAfter; 0 for no limit
 
 	lastFailure func(ctx context.Context, input json.RawMessage, err error) // function from OnLastFailure, or nil
-	checkResult func(ctx context.Context, result any) error                 // of a declared handler, or nil
+	logLoss     func(ctx context.Context, result any)                       // of a declared handler, or nil
 }
 
 // NewMux returns an empty Mux.
@@ -102,8 +102,8 @@ func newHandler[In, Out any](name string, fn func(context.Context, In) (Out, err
 		if err == nil && plainjson.MayLack(b) {
 			b, err = value.MarshalResult(out, value.DefaultMaxJSON)
 		}
-		if err == nil && h.checkResult != nil {
-			err = h.checkResult(ctx, out)
+		if err == nil && h.logLoss != nil {
+			h.logLoss(ctx, out)
 		}
 		if err != nil {
 			return nil, DoNotRetry(fmt.Errorf("the result cannot be encoded as JSON: %w", err))

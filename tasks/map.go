@@ -179,8 +179,8 @@ type MapRun struct {
 //	}
 //
 // The inputs of a function are converted as "farm map" converts JSON: the key unit_price fills the field UnitPrice,
-// and "7" becomes a number for an int. InputFiles and the results get the converted inputs. MapRun.Verify and
-// MapRun.Doubts name what does not reach the function.
+// and "7" becomes a number for an int. The job stores the converted inputs, but InputFiles and MapRun.ResultsWith get
+// the original ones. MapRun.Verify and MapRun.Doubts name what does not reach the function.
 //
 // Map reads inputs as it needs them, so they can be many more than fit into memory. It reads them
 // on its own goroutine, and stops after Results has ended. If reading an input can block for long,

@@ -58,7 +58,7 @@ func (x trial) sameRecords() {
 	x.wantTotal(j, x.mapInNotebook(j))
 }
 
-// Each way names an input that will fail before anything runs. HTTP refuses it, unless the request expects failures.
+// Each way names an input that will fail before anything runs. HTTP still runs the other inputs.
 func (x trial) unfitInput() {
 	const warning = "which does not fit int"
 	j := x.named(x.generate())
@@ -70,10 +70,27 @@ func (x trial) unfitInput() {
 		x.t.Errorf("the command says %q", said)
 	}
 	job := fmt.Sprintf(`"id":%q,"call":"F","inputs":[1,2,"x"]`, j.id)
-	x.send("POST jobs", cell(j.source(), job), http.StatusBadRequest, "input 2", warning)
-	x.send("GET jobs/"+j.id, "", http.StatusNotFound)
-	x.send("POST jobs?wait=2m", cell(j.source(), job, `"max_failures":-1`), http.StatusCreated, finding.UnfitInput)
-	x.send("POST jobs", cell(j.source(), job), http.StatusCreated, finding.UnfitInput)
+	x.send("POST jobs?wait=2m", cell(j.source(), job), http.StatusCreated, finding.UnfitInput, "input 2", warning)
+}
+
+// A program finds its own inputs beside the results, also when it continues the job.
+func (x trial) ownInputs() {
+	const source = "type Line struct{ OrderID, N int }\nfunc F(l Line) int { return l.OrderID + l.N }"
+	inputs := []json.RawMessage{[]byte(`{"order_id":10,"N":0}`), []byte(`{"OrderID":10,"N":1}`), []byte(`{"order_id":10,"N":"2"}`)}
+	spec := tasks.Map{ID: x.named(generatedJob{}).id, Source: source, Call: "F", Chunk: 2}
+	for range 2 {
+		n := 0
+		for result, err := range x.farm.Map(spec, tasks.Values(inputs)).ResultsWith(x.t.Context(), tasks.ResultOptions{}) {
+			check(x.t, err)
+			if string(result.Input) != string(inputs[n]) || string(result.Value) != fmt.Sprint(10+n) {
+				x.t.Errorf("%s comes back as %s, with the result %s", inputs[n], result.Input, result.Value)
+			}
+			n++
+		}
+		if n != len(inputs) {
+			x.t.Errorf("%d results", n)
+		}
+	}
 }
 
 // A job continues as it has begun if its first client has not converted the inputs.

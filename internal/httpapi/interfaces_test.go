@@ -125,6 +125,7 @@ func TestInterfacesAgree(t *testing.T) {
 	run("types", seeds.Chosen(), trial.types)
 	run("records", seeds.Chosen(), trial.sameRecords)
 	run("unfit input", seeds.Chosen(), trial.unfitInput)
+	run("own inputs", seeds.Chosen(), trial.ownInputs)
 	run("unconverted job", seeds.Chosen(), trial.unconvertedJob)
 	run("unread results", seeds.Chosen(), trial.unreadResults)
 	run("source", seeds.Chosen(), trial.badSource)

@@ -26,7 +26,7 @@ func (r *Reader) openText(raw *bufio.Reader, o *ReaderOptions) (*textBuffer, str
 		return nil, "", err
 	}
 	if wanted := strings.ToLower(o.Encoding); marked && wanted != "" && !strings.HasPrefix(wanted, "utf") {
-		r.note("begins with the byte-order mark of %s, so --encoding %s does not apply to it", cmp.Or(name, "UTF-8"), o.Encoding, o.Codecs)
+		r.note("begins with the byte-order mark of %s, so --encoding %s does not apply to it", cmp.Or(name, "UTF-8"), o.Encoding)
 	}
 	t := newTextBuffer(&macLineReader{r: bufio.NewReaderSize(&steadyReader{r: decoded}, sampleBytes)}, o.MaxRecord)
 	t.plain = !marked && name == ""

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// The functions in this file find the inputs that will fail because their function cannot read them. The HTTP API refuses
-// such a job, so they report only what is certain.
+// The functions in this file find the inputs that will fail because their function cannot read them. They
+// report only what is certain.
 
 // takesMembers reports whether the type may read an object or a list with a number of members.
 func (t *Type) takesMembers(isObject bool, count int) bool {

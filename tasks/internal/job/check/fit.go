@@ -1,6 +1,7 @@
 package check
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -58,6 +59,7 @@ func (m *Plan) yieldFitted(ctx context.Context, yield func(json.RawMessage, erro
 	next, stop := pullValid(m.Inputs)
 	defer stop()
 	inputs := records.NewInputs(next, m.inputType, m.Spec.Strict)
+	showsInputs := m.KeepInputs || m.InputFiles != nil
 	told, undecided, asStored := 0, m.exists, false
 	for position := uint64(0); ; position++ {
 		input, original, err := inputs.Next()
@@ -82,10 +84,36 @@ func (m *Plan) yieldFitted(ctx context.Context, yield func(json.RawMessage, erro
 		if asStored {
 			input = original
 		}
+		if showsInputs && !bytes.Equal(input, original) {
+			m.originals.Store(position, original)
+		}
 		if !yield(input, nil) {
 			return nil
 		}
 	}
+}
+
+// original returns an input as the user has given it.
+func (m *Plan) original(position uint64, fitted json.RawMessage) json.RawMessage {
+	stored, _ := m.originals.Load(position)
+	if input, ok := stored.(json.RawMessage); ok {
+		return input
+	}
+	return fitted
+}
+
+// TakeOriginals returns the inputs of a batch as the user has given them, and forgets them.
+func (m *Plan) TakeOriginals(first uint64, batch []json.RawMessage) []json.RawMessage {
+	if m.inputType == nil {
+		return batch
+	}
+	inputs := make([]json.RawMessage, len(batch))
+	for i, fitted := range batch {
+		position := first + uint64(i)
+		inputs[i] = m.original(position, fitted)
+		m.originals.Delete(position)
+	}
+	return inputs
 }
 
 // hasUnconverted reports whether the existing job has an input without its conversion, as an older client submits it. The

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -32,6 +33,7 @@ type Plan struct {
 
 	inputType *records.Type // nil unless the map fits its inputs
 	exists    bool          // the job exists; only asked if there is an inputType
+	originals sync.Map      // by position: the json.RawMessage of a converted input that the user will see again
 
 	FarmHasRules bool              // the farm stops jobs and begins folds; it is only asked for maps that need that
 	Source       string            // cell of the job, or of its fold

@@ -175,7 +175,7 @@ func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 func (b *batcher) newMapTask() *mapTask {
 	task := &mapTask{id: record.TaskID(b.plan.ID, b.first), first: b.first, n: len(b.batch), size: b.batchBytes, done: make(chan mapTaskEnd, 1)}
 	if b.plan.KeepInputs {
-		task.inputs = b.batch
+		task.inputs = b.plan.TakeOriginals(b.first, b.batch)
 	}
 	return task
 }
