@@ -9,13 +9,16 @@ import (
 	"io"
 	"math"
 	"math/big"
+	"net/http"
 	"net/netip"
+	"os"
 	"reflect"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"farm/api"
 	"farm/internal/dev/released"
 	"farm/tasks"
 )
@@ -106,6 +109,7 @@ func TestGoValues(t *testing.T) {
 	}
 	defer c.Close()
 	for name, test := range map[string]func(goUser){"released types": testReleasedTypes, "beyond JSON": testBeyondJSON, "losses": testLosses,
+		"late declaration": testLateDeclaration, "grown receiver": testGrownReceiver,
 		"declared": testDeclared, "growth": testGrowth, "scatter": testFailedScatter, "messages": testMessageValues, "large": testParameterServer} {
 		t.Run(name, func(t *testing.T) { test(goUser{c, t, t.Context()}) })
 	}
@@ -158,6 +162,20 @@ func testReleasedTypes(u goUser) {
 	defaults := map[string]int{"M": 2}
 	u.ok(u.Namespace("held").Get(u.ctx, "guarded", &defaults))
 	u.equal(defaults, map[string]int{"N": 1, "M": 2})
+
+	u.ok(u.View("held").Push(u.ctx, "service", struct {
+		N      int
+		client *tasks.Client
+		web    *http.Client
+		log    io.Writer
+		hooks  []func()
+	}{N: 1, client: u.Client, web: &http.Client{Timeout: time.Second}, log: os.Stderr, hooks: []func(){func() {}}}))
+	message := &api.SetKey{Key: "k"}
+	message.ProtoReflect() // fills its internal state
+	u.ok(u.View("held").Push(u.ctx, "message", message))
+	u.cell("held", "var rate float32", "")
+	u.ok(u.Namespace("held").Set(u.ctx, "rate", 1.0/3))
+	u.cell("held", `[]any{service["N"] + 1, message["key"], rate}`, `[2,"k",0.33333334]`)
 }
 
 func testBeyondJSON(u goUser) {
@@ -186,7 +204,7 @@ func testLosses(u goUser) {
 		want string
 	}{
 		{"i", []float64{1, 2.5}, "at [1]: the number 2.5 does not fit int"},
-		{"f", 1.0 / 3, "does not fit float32"},
+		{"f", 1e300, "does not fit float32"},
 		{"wide", 1<<53 + 1, "does not fit float64"},
 		{"two", []int{1, 2, 3}, "3 elements"},
 		{"s", account{}, "at .Limit: nil does not fit int"},
@@ -200,6 +218,39 @@ func testLosses(u goUser) {
 		u.refused(n.Set(u.ctx, c.key, c.v), c.want)
 	}
 	u.refused(tasks.DeclareVar[pair[any]]("fresh").Set(u.ctx, n, pair[any]{B: point{}}), "value.B")
+	u.refused(tasks.DeclareVar[float64]("f").Set(u.ctx, n, 1.0/3), "does not fit float32")
+}
+
+// cents has whole dollars in JSON.
+type cents int
+
+func (c cents) MarshalJSON() ([]byte, error) { return json.Marshal(int(c) / 100) }
+
+// testLateDeclaration declares variables that were set without a declaration.
+func testLateDeclaration(u goUser) {
+	type user struct {
+		Name  string
+		Roles []string `json:",omitempty"`
+		Hash  string   `json:"-"`
+	}
+	n := u.Namespace("late")
+	u.roundTrip("late", user{Roles: []string{"a"}})
+	declaredTrip(u, "late", user{Roles: []string{}})
+	u.refused(tasks.DeclareVar[user]("x").Set(u.ctx, n, user{Hash: "h"}), "cannot hold the field Hash")
+	u.ok(n.Set(u.ctx, "prices", pair[cents]{A: 1200}))
+	_, err := tasks.DeclareVar[pair[cents]]("prices").Get(u.ctx, n)
+	u.refused(err, "read it without the declaration")
+}
+
+// testGrownReceiver sends a struct with a JSON method in one field to a version of that struct with a further field.
+func testGrownReceiver(u goUser) {
+	const side = `type side int
+func (s side) MarshalText() ([]byte, error) { return []byte("buy"), nil }
+func (s *side) UnmarshalText([]byte) error { *s = 1; return nil }
+`
+	u.cell("book", side+"type order struct{ Side side; Note string; price int }\nvar got int\nfunc Take(o order) { got = o.price + int(o.Side) }", "")
+	u.cell("", "import `farm`\n"+side+"type order struct{ Side side; price int }\n_ = farm.Send(`book`, `Take`, order{1, 30})", "")
+	u.cell("book", "got", "31")
 }
 
 func testDeclared(u goUser) {
@@ -242,8 +293,8 @@ func testGrowth(u goUser) {
 	}
 	declaredTrip(u, "loose", next)
 	u.roundTrip("used", first)
-	u.cell("used", `func spent() int { return x["Spent"] }`, "")
-	u.refused(u.Namespace("used").Set(u.ctx, "x", unlimited), "because spent uses it")
+	u.cell("used", `x["Spent"] == 10`, "true")
+	u.refused(u.Namespace("used").Set(u.ctx, "x", unlimited), "cells may rely on the type map[string]int")
 
 	declaredTrip(u, "typed", first)
 	u.cell("typed", "before := account{Spent: x.Spent}", "")

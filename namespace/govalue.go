@@ -3,11 +3,6 @@ package namespace
 import (
 	"errors"
 	"fmt"
-	"go/scanner"
-	"go/token"
-	"maps"
-	"slices"
-	"strings"
 
 	"farm/namespace/internal/item"
 	"farm/namespace/value"
@@ -67,8 +62,9 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 	if !ok {
 		return a, err
 	}
-	if user := firstUser(items, name); user != "" {
-		return a, fmt.Errorf("%w, and the variable cannot become a %s because %s uses it", err, wider, user)
+	// Code such as x["n"] == 1 would still compile with the wider type, but give another result.
+	if _, hasRunCode, engineErr := engineOf(items); hasRunCode || engineErr != nil {
+		return a, fmt.Errorf("%w; cells may rely on the type %s: to change it, delete the variable and set it again", err, v.Type)
 	}
 	return assignment{typ: wider, data: data}, nil
 }
@@ -106,29 +102,4 @@ func (x Given) withOwnType(items Items, name string) (a assignment, err error) {
 	}
 	a.declared, err = s.changes()
 	return a, err
-}
-
-// firstUser returns a declaration that mentions a name, or "".
-func firstUser(items Items, name string) string {
-	for _, key := range slices.Sorted(maps.Keys(items)) {
-		declared, isDecl := strings.CutPrefix(key, item.DeclPrefix)
-		if !isDecl {
-			continue
-		}
-		if d, err := item.ParseDecl(key, items[key]); err != nil || mentions(d.Source, name) {
-			return declared
-		}
-	}
-	return ""
-}
-
-func mentions(source, name string) bool {
-	var s scanner.Scanner
-	s.Init(token.NewFileSet().AddFile("", -1, len(source)), []byte(source), nil, 0)
-	for {
-		_, kind, text := s.Scan()
-		if kind == token.EOF || (kind == token.IDENT && text == name) {
-			return kind != token.EOF
-		}
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -38,7 +39,11 @@ func (c *Client) encode(ctx context.Context, v reflect.Value, mode value.Mode) (
 	}
 	data, err := mode.Encode(v)
 	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
-		return nil, fmt.Errorf("%w: value%s is %s", ErrInvalid, e.Path, e.Reason)
+		remedy := ""
+		if strings.Contains(e.Path, ".") && mode != value.Exact {
+			remedy = `; the tag json:"-" leaves a field out`
+		}
+		return nil, fmt.Errorf("%w: value%s is %s%s", ErrInvalid, e.Path, e.Reason, remedy)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrLimit, err)

@@ -65,7 +65,7 @@ func (n *Namespace) Exec(ctx context.Context, source string) (*Info, error) {
 // Use a [Var] to keep the Go type.
 //
 // Get into the same type returns an equal value, with unexported fields, NaN and any bytes in strings. The JSON methods and tags of
-// a type define what is stored of it. Locks stay behind, and so do unexported functions, channels and files.
+// a type define what is stored of it. Locks stay behind, and so do unexported functions, channels, files and connections.
 func (n *Namespace) Set(ctx context.Context, key string, v any) error {
 	return n.set(ctx, key, reflect.ValueOf(v), value.Loose)
 }

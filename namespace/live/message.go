@@ -187,7 +187,7 @@ func (t *tx) needsJSON(v cell.Var, parameter value.Root, i int) bool {
 	if !byMethods {
 		return false
 	}
-	isSameType := hasTypeOf(encoded, v) || value.SameStructure(encoded, parameter)
+	isSameType := hasTypeOf(encoded, v) || value.HasStructure(encoded, parameter)
 	return !isSameType || value.CheckJSON(encoded, 0) == nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 )
@@ -16,9 +17,9 @@ func (m Mode) Convert(sample, unit []byte, opt ReadOptions) ([]byte, error) {
 	return m.convertLike(sample, 0, unit, opt)
 }
 
-// FromUnit is Loose.Convert for any root of sample.
+// FromUnit is Convert of the zero Mode, for any root of sample.
 func (opt ReadOptions) FromUnit(sample []byte, index int, unit []byte) (data []byte, err error) {
-	return Loose.convertLike(sample, index, unit, opt)
+	return unstated.convertLike(sample, index, unit, opt)
 }
 
 func (m Mode) convertLike(sample []byte, index int, unit []byte, opt ReadOptions) (data []byte, err error) {
@@ -34,7 +35,14 @@ func (m Mode) convertLike(sample []byte, index int, unit []byte, opt ReadOptions
 // After an error, the variable is unchanged.
 func (m Mode) Decode(c Codec, unit []byte, index int, to Root) (err error) {
 	defer recoverError(&err)
-	return m.decode(c, openRoot(unit, index, MarshalOptions{}), to)
+	p := openRoot(unit, index, MarshalOptions{})
+	hasNoNames := consistsOf(p.plan(), func(*plan) bool { return false }, false)
+	if m == Exact && hasNoNames && ReadsJSON(reflect.Zero(to.Value.Type()).Interface()) {
+		const reason = "the variable is a %s, which may hold what the JSON methods in %v have written: " +
+			"read it without the declaration, delete it, and set it with the declaration"
+		return &MismatchError{Reason: fmt.Sprintf(reason, shortID(p.plan()), to.Value.Type())}
+	}
+	return m.decode(c, p, to)
 }
 
 func (m Mode) decode(c Codec, p part, to Root) error {
@@ -48,6 +56,8 @@ func (m Mode) convert(p part, to *plan, strict bool) []byte {
 	if m.keepsBodies(p, table) {
 		return withHeader(p.data, table.header)
 	}
+	defer func(before Mode) { p.mode = before }(p.mode)
+	p.mode = m
 	c := converter{mode: m, strict: strict, dynamic: newTable(table), made: map[identity]int{}}
 	if to.kind != kPointer && to.kind != kInterface { // Set(&x) means Set(x)
 		p = p.resolved()
@@ -417,6 +427,7 @@ func (c *converter) mapBody(p part, to *plan) int {
 	}
 	var list []mapEntry
 	if p.kind() == kStruct {
+		c.checkExcluded(p, to)
 		for _, x := range p.named() {
 			list = append(list, mapEntry{c.keyFromText(x.name, to.key), pathStep{name: x.name}, x.value})
 		}
@@ -484,18 +495,34 @@ func (c *converter) structValue(p part, to *plan) {
 		c.olderStruct(p, to, match)
 		return
 	}
+	c.checkExcluded(p, to)
 	for _, x := range p.named() {
 		m := findMember(match.members, x)
 		onlyForSender := c.mode == Argument && x.hidden && len(given) > 0
 		switch {
 		case m != nil:
 			given = append(given, givenMember{m.path, x.value.receivedBy(m)})
-		case onlyForSender:
+		case onlyForSender, c.mode == unstated && !c.strict && !x.hidden:
 		case (c.strict && !x.hidden) || !x.value.content().isZero():
 			c.fail("%s has no field %q", describeType(to), shorten(x.name))
 		}
 	}
 	c.members(given, to)
+}
+
+// checkExcluded refuses to lose a filled field with the tag `json:"-"` in the mode Exact. Such a field has no name in a map.
+func (c *converter) checkExcluded(p part, to *plan) {
+	if c.mode != Exact {
+		return
+	}
+	for i, x := range p.structFields() {
+		switch f := p.plan().fields[i]; {
+		case reflect.StructTag(f.tag).Get("json") == "-" && !x.isZero():
+			c.fail("%s cannot hold the field %s, which has no name in JSON", describeType(to), f.name)
+		case f.embedded:
+			c.checkExcluded(x, to)
+		}
+	}
 }
 
 // olderStruct writes a struct as a version of its type that lacks some fields. Those must be zero.

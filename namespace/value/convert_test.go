@@ -191,6 +191,26 @@ func TestInferUnit(t *testing.T) {
 	}
 }
 
+// Running programs with an earlier library name no mode, and must survive the upgrade of their farm.
+func TestClientWithoutMode(t *testing.T) {
+	unit, _ := FromGo(struct {
+		A, B  float64
+		dirty bool
+	}{A: math.Pi, B: 2, dirty: true})
+	if _, typ, err := Mode(0).Infer(unit); typ != "map[string]float64" || err != nil {
+		t.Errorf("a new variable is a %s, %v", typ, err)
+	}
+	var got struct{ A float32 }
+	sample, _ := FromGo(got)
+	data, err := Mode(0).Convert(sample, unit, ReadOptions{})
+	if err == nil {
+		err = ToGo(data, 0, &got, MarshalOptions{})
+	}
+	if got.A != math.Pi || err != nil {
+		t.Errorf("a variable with fewer fields is %v, %v", got, err)
+	}
+}
+
 func TestWholeFloatsStayFloats(t *testing.T) {
 	for want, v := range map[string]any{
 		"float64": 2.0, "[]float64": []float64{1, 1 << 63}, "map[string]float64": map[string]float64{"a": 0},
@@ -212,7 +232,7 @@ func TestConvertBetweenAnyTypes(t *testing.T) {
 	converted := 0
 	for seed := range seeds.Range(2_000, 20_000) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		mode, from, to := Mode(r.IntN(4)), randomJSONValue(seed), randomJSONValue(seed+r.Uint64N(2))
+		mode, from, to := Mode(r.IntN(5)), randomJSONValue(seed), randomJSONValue(seed+r.Uint64N(2))
 		unit, err := mode.Encode(from)
 		sample, sampleErr := FromGo(to.Addr().Interface())
 		if err != nil || sampleErr != nil {

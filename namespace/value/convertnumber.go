@@ -87,7 +87,7 @@ func (c *converter) number(p part, to *plan) {
 	case to.kind == kFloat32:
 		f, exact := p.asFloat()
 		short := float32(f)
-		mayRound := c.mode == Argument && !math.IsInf(float64(short), 0)
+		mayRound := c.mode != Exact && !math.IsInf(float64(short), 0)
 		fits = exact && (mayRound || math.IsNaN(f) || float64(short) == f || widened(short) == f)
 		c.out = binary.LittleEndian.AppendUint32(c.out, math.Float32bits(short))
 	case to.kind != kString:

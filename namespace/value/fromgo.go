@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"go/token"
+	"io"
 	"reflect"
 	"slices"
 	"strings"
@@ -21,13 +22,16 @@ type Mode uint32
 const (
 	// Loose lets JSON methods and tags define the form of a value. An empty interface receives a struct as a map, a slice
 	// as a []any and a number as a float64, unless the value comes from an interface and has a predeclared type.
-	Loose Mode = 0
+	Loose Mode = 4
 	// Plain is Loose without the exception for values from interfaces.
 	Plain Mode = 1
-	// Exact ignores JSON methods, and keeps the types in interfaces.
+	// Exact ignores JSON methods, and keeps the types in interfaces. Only this mode refuses to round a float.
 	Exact Mode = 2
-	// Argument is for the arguments of messages. The receiver's type must have all exported fields, and can round floats.
+	// Argument is for the arguments of messages. The receiver's type must have all exported fields.
 	Argument Mode = 3
+	// unstated is Loose for clients that name no mode. They rely on two rules of JSON: a struct ignores unknown fields, and
+	// a map lacks the unexported fields of a struct that also has exported ones.
+	unstated Mode = 0
 )
 
 // maxSentBytes limits a value on its way from Go to Go, in bytes. Variables and messages have lower limits.
@@ -181,22 +185,62 @@ func tagOmits(options []string, v reflect.Value) bool {
 	return (empty && slices.Contains(options, "omitempty")) || (v.IsZero() && slices.Contains(options, "omitzero"))
 }
 
-// leavesOut reports whether a field stays behind. Locks always do. A function, a channel or a resource such as a file does
-// if it has the tag `json:"-"`. Without exact, that tag excludes any field, and an unexported resource needs no tag.
+// leavesOut reports whether a field stays behind. Locks always do. A resource does if it has the tag `json:"-"`.
+// Without exact, that tag excludes any field, and an unexported resource needs no tag.
 func (s *sentPlanner) leavesOut(f field) bool {
 	in := f.plan
 	if in.kind == kPointer {
 		in = in.elem
 	}
 	tagged := reflect.StructTag(f.tag).Get("json") == "-"
-	resource := in.kind == kFunc || in.kind == kChan || in.kind == kUnsafePointer || in.kind == kRefused || in.pkg == "context"
 	switch {
 	case f.name == "_", in.pkg == "sync" && in.kind == kOpaque:
 		return true
 	case s.exact:
-		return tagged && resource
+		return tagged && isResource(f.plan)
+	case f.embedded && in.kind == kStruct: // its fields count as those of the outer struct
+		return tagged
 	}
-	return tagged || (resource && !token.IsExported(f.name))
+	return tagged || (!token.IsExported(f.name) && isResource(f.plan))
+}
+
+// isResource reports whether a type belongs to its process and is no data: a function, channel, context, stream or
+// connection, the internal state of a protocol buffer, or a collection of these.
+func isResource(pl *plan) bool {
+	for range DefaultMaxDepth { // a type can be its own element
+		switch {
+		case pl.kind == kFunc, pl.kind == kChan, pl.kind == kUnsafePointer, pl.kind == kRefused:
+			return true
+		case pl.pkg == "context", pl.pkg == "io", strings.HasPrefix(pl.pkg, "google.golang.org/protobuf/internal/"):
+			return true
+		case pl.pkg == "net/http" && pl.name == "Client", isConnection(pl):
+			return true
+		case pl.elem == nil:
+			return false
+		}
+		pl = pl.elem
+	}
+	return false
+}
+
+// isConnection reports whether a type can be closed, and has more than plain data.
+func isConnection(pl *plan) bool {
+	if !pl.rt.Implements(reflect.TypeFor[io.Closer]()) {
+		return false
+	}
+	seen := map[*plan]bool{nil: true}
+	var isActive func(*plan) bool
+	isActive = func(pl *plan) bool {
+		if seen[pl] {
+			return false
+		}
+		seen[pl] = true
+		if pl.kind == kFunc || pl.kind == kChan || pl.kind == kRefused {
+			return true
+		}
+		return isActive(pl.elem) || slices.ContainsFunc(pl.fields, func(f field) bool { return isActive(f.plan) })
+	}
+	return pl.kind == kInterface || isActive(pl)
 }
 
 // travelsAsJSON reports whether a method that only this process can call writes the JSON of a type.

@@ -16,14 +16,15 @@ import (
 
 var bytesPlan = planOfReflect(reflect.TypeFor[[]byte]())
 
-// InferUnit is Loose.Infer.
-func InferUnit(unit []byte) (data []byte, typ string, err error) { return Loose.Infer(unit) }
+// InferUnit is Infer of the zero Mode.
+func InferUnit(unit []byte) (data []byte, typ string, err error) { return unstated.Infer(unit) }
 
 // Infer converts the first root of a unit to the type that InferJSON would choose. But whole floats stay floats, and bytes
 // stay bytes. It returns the errors of Convert.
 func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 	defer recoverError(&err)
 	p := openRoot(unit, 0, MarshalOptions{})
+	p.mode = m
 	to := p.resolved().variableType()
 	if to == anyPlan {
 		return nil, "", &MismatchError{Reason: "the value has no type in JSON"}
@@ -142,7 +143,7 @@ func (m Mode) keepsType(p part) bool {
 		return isKnown(x.plan())
 	}
 	isOwn := func(pl *plan) bool { return pl.kind == kOpaque && stdTypes[pl.id] != nil }
-	return m == Loose && p.kind() == kInterface && consistsOf(x.plan(), isOwn, false)
+	return m != Plain && p.kind() == kInterface && consistsOf(x.plan(), isOwn, false)
 }
 
 // isStdState reports whether a resolved part is a struct of the standard library with unexported fields, such as an error.
@@ -263,10 +264,37 @@ func (p part) lostInJSON(seen map[identity]bool, depth int) *MismatchError {
 	return lost
 }
 
-// SameStructure reports whether the type of a variable differs from that of a unit with one root only in names of types and in tags.
-func SameStructure(unit []byte, v Root) (same bool) {
+// HasStructure reports whether the type of a variable differs from that of a unit with one root only in names of types,
+// in tags, in the order of fields, and by further fields.
+func HasStructure(unit []byte, v Root) (has bool) {
 	err := caught(func() {
-		same = Exact.keepsBodies(openRoot(unit, 0, MarshalOptions{}), extendedPlanOf(v.Type, v.Value.Type()).singleTable())
+		p := openRoot(unit, 0, MarshalOptions{})
+		has = p.isRoot() && p.fitsStructure(p.typ, extendedPlanOf(v.Type, v.Value.Type()), map[typePair]bool{})
 	})
-	return same && err == nil
+	return has && err == nil
+}
+
+// fitsStructure is HasStructure for a type of the unit. A nil plan stands for a component that neither type has.
+func (u *openUnit) fitsStructure(typ int, to *plan, seen map[typePair]bool) bool {
+	if to == nil || seen[typePair{typ, to}] {
+		return true
+	}
+	seen[typePair{typ, to}] = true
+	p := u.part(typ, 0)
+	switch d := p.desc(); {
+	case d.kind != to.kind, d.len != to.len, d.kind == kFunc:
+		return false
+	case d.kind == kOpaque:
+		return p.copiesTo(to)
+	case d.kind == kInterface:
+		return d.text == to.id
+	case d.kind != kStruct:
+		return u.fitsStructure(d.key, to.key, seen) && u.fitsStructure(d.elem, to.elem, seen)
+	}
+	for i, target := range p.match(to).targets {
+		if target < 0 || !u.fitsStructure(p.desc().fields[i].typ, to.fields[target].plan, seen) {
+			return false
+		}
+	}
+	return true
 }

@@ -17,6 +17,7 @@ import (
 type openUnit struct {
 	jsonWriter
 	roots   int
+	mode    Mode // decides which fields named returns
 	planner descPlanner
 	members map[int][]member // by type number
 	matches map[typePair]*fieldMatch
@@ -37,7 +38,7 @@ type part struct {
 
 // openRoot checks a unit, and returns one of its roots.
 func openRoot(data []byte, index int, opt MarshalOptions) part {
-	u := &openUnit{}
+	u := &openUnit{mode: Loose}
 	u.data, u.opt = data, opt.withDefaults()
 	u.roots = len(u.indexObjects())
 	if index < 0 || index >= u.roots {
@@ -309,16 +310,22 @@ func (p part) named() (list []namedPart) {
 	needsHidden := len(members) > 0 && members[0].hidden
 	for _, m := range members {
 		x := p.member(m.path)
-		if !x.exists() || (m.omitEmpty && x.read().omitsEmpty(x.typ)) || (m.omitZero && x.read().omitsZero(x.typ)) {
+		if !x.exists() || x.isOmittedBy(m) {
 			continue
 		}
 		if m.quoted && !x.isNil() {
 			x = jsonPart(plainjson.AppendText(nil, x.json()))
 		}
-		needsHidden = needsHidden || (m.hidden && !x.isZero())
+		needsHidden = needsHidden || (m.hidden && p.mode != unstated && !x.isZero())
 		list = append(list, namedPart{m.name, x, m.hidden})
 	}
 	return slices.DeleteFunc(list, func(x namedPart) bool { return x.hidden && !needsHidden })
+}
+
+// isOmittedBy reports whether the tag of a member omits its value.
+func (p part) isOmittedBy(m member) bool {
+	omits := (m.omitEmpty && p.read().omitsEmpty(p.typ)) || (m.omitZero && p.read().omitsZero(p.typ))
+	return omits && (p.mode != Exact || p.isZero())
 }
 
 // member returns the field with a path. It is absent behind a nil pointer.

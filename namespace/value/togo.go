@@ -24,7 +24,7 @@ func ToGo(data []byte, index int, v any, opt MarshalOptions) error {
 	}
 	err := new(goSetter).root(data, index, to.Elem(), opt)
 	_, needsMethod := errors.AsType[*MethodError](err)
-	if root := (Root{Value: to.Elem()}); needsMethod && SameStructure(data, root) && CheckJSON(data, index) != nil {
+	if root := (Root{Value: to.Elem()}); needsMethod && HasStructure(data, root) && CheckJSON(data, index) != nil {
 		return Exact.Decode(Codec{}, data, index, root)
 	}
 	return err
