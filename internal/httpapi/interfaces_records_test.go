@@ -45,7 +45,8 @@ func (x trial) sameRecords() {
 	must(unverified.Submit(x.t.Context()))(x.t)
 	must(unverified.Fold(x.t.Context()))(x.t)
 	x.wantVariable(j)
-	if doubts := unverified.Doubts(); len(doubts) != 1 || !strings.Contains(doubts[0], "input 0 "+warning) {
+	doubts := unverified.Doubts()
+	if len(doubts) != 2 || !strings.Contains(doubts[0], "input 0 "+warning) || !strings.Contains(doubts[1], "converts input 0") {
 		x.t.Errorf("without Verify, the doubts are %q", doubts)
 	}
 

@@ -61,6 +61,7 @@ func (m *Plan) yieldFitted(ctx context.Context, yield func(json.RawMessage, erro
 	inputs := records.NewInputs(next, m.inputType, m.Spec.Strict)
 	showsInputs := m.KeepInputs || m.InputFiles != nil
 	told, undecided, asStored := 0, m.exists, false
+	anyConverted := false
 	for position := uint64(0); ; position++ {
 		input, original, err := inputs.Next()
 		for _, note := range inputs.Notes()[told:] {
@@ -84,7 +85,13 @@ func (m *Plan) yieldFitted(ctx context.Context, yield func(json.RawMessage, erro
 		if asStored {
 			input = original
 		}
-		if showsInputs && !bytes.Equal(input, original) {
+		converted := !bytes.Equal(input, original)
+		if converted && !anyConverted {
+			anyConverted = true
+			m.Findings.Warn(finding.Warning(finding.InputJSON, m.Spec.Call, "farm converts input %d to the field names and types of %s, "+
+				"and stored results show their inputs in that form; a json tag on the field keeps your key", position, m.Spec.Call))
+		}
+		if converted && showsInputs {
 			m.originals.Store(position, original)
 		}
 		if !yield(input, nil) {
