@@ -259,7 +259,7 @@ func isPlainKey(pl *plan) bool {
 
 // outline returns the outline of the unit that the writer has recorded, or nil if the unit is small or unfit.
 func (w *writer) outline(u Unit) *outline {
-	if w.rec == nil || w.rec.unfit || len(u.Data) < changes.BlockBytes || len(w.objs) > maxWeight {
+	if w.rec == nil || w.rec.unfit || len(u.Data) < changes.BlockBytes {
 		return nil
 	}
 	w.endPiece()

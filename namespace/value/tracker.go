@@ -10,13 +10,6 @@ import (
 	"farm/internal/wire/changes"
 )
 
-// An outline needs about 130 bytes for each object, and several times as much for a map. maxWeight limits the objects
-// in all outlines of a tracker. Further units are encoded completely each time.
-const (
-	maxWeight = 3 << 19
-	mapWeight = 4
-)
-
 // Tracker encodes the same variables repeatedly, and of large variables only the parts that may have changed.
 // It serves farm's engines; package internal/wire/changes explains it. The zero value is ready for use. It is
 // not safe for concurrent use.
@@ -122,9 +115,9 @@ func (t *Tracker) Forget(name string) {
 	}
 }
 
-// keep adds an outline if it is new and there is room.
+// keep adds an outline if it is new.
 func (t *Tracker) keep(o *outline) {
-	if t.outlines[o.Names[0]] == o || t.weight+o.weight > maxWeight {
+	if t.outlines[o.Names[0]] == o {
 		return
 	}
 	if t.outlines == nil {
@@ -185,8 +178,8 @@ func (t *Tracker) addOthers(c Codec, roots []Root, list []revision) ([]revision,
 		outlined := len(list)
 		err := c.walkRoots(others, func(g *graph) (err error) {
 			list = t.keepApart(g, list)
-			if len(list) == outlined {
-				fresh, err = g.revisions()
+			if len(list) == outlined && len(others) > 0 {
+				fresh, err = g.revisions(t.budget())
 			}
 			return err
 		})
@@ -212,10 +205,14 @@ func (t *Tracker) keepApart(g *graph, list []revision) (apart []revision) {
 	return apart
 }
 
-// revisions is like units, but also records outlines.
-func (g *graph) revisions() (list []revision, err error) {
+// revisions is like units, but also records the outlines that fit into a budget.
+func (g *graph) revisions(budget outlineCost) (list []revision, err error) {
+	costs := g.outlineCosts()
 	for _, roots := range g.rootGroups() {
-		w := writer{g: g, lim: g.lim, out: *getBuffer(), rec: &recorder{sections: make([]section, 1)}}
+		w := writer{g: g, lim: g.lim, out: *getBuffer()}
+		if budget.take(costs[g.groupOf(roots[0].owner)]) {
+			w.rec = &recorder{sections: make([]section, 1)}
+		}
 		u, err := w.namedUnit(roots)
 		if err != nil {
 			return nil, err

@@ -28,6 +28,7 @@
 //
 // If 3 or 4 does not hold, or anything fails, the tracker forgets the outline and encodes the whole unit.
 // Only that encoding reports errors. An outline is never stored, and forgetting it is always correct.
+// A unit gets none while its outline would take a large part of the free memory.
 package changes
 
 // Settings of all trackers in the process. Only tests change them.
