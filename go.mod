@@ -3,7 +3,7 @@ module farm
 go 1.26.0
 
 require (
-	filippo.io/age v1.4.0
+	filippo.io/age v1.3.2
 	github.com/BurntSushi/toml v1.6.0
 	github.com/andybalholm/brotli v1.3.0
 	github.com/anishathalye/porcupine v1.3.1
