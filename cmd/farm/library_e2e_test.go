@@ -39,7 +39,7 @@ func TestSetKeepsFloats(t *testing.T) {
 			X float64 `json:"x"`
 			Y float64 `json:"y,omitempty"`
 			z int
-		}{X: 1, z: 1}, "map[string]float64 map[x:1]"},
+		}{X: 1, z: 1}, "map[string]float64 map[x:1 z:1]"},
 		{"old", 2.0, "int 2"},
 		{"own", 2.5, "main.T 3"},
 	} {
