@@ -52,8 +52,8 @@ func (c *call) warnOfFold(job *tasks.Job) {
 
 // warn adds a warning to the answer, unless that has it already.
 func (c *call) warn(code, message string) {
-	w := Warning{code, message}
-	if !slices.Contains(c.warnings, w) {
-		c.warnings = append(c.warnings, w)
+	if !slices.Contains(c.warned, message) {
+		c.warned = append(c.warned, message)
+		c.warnings = append(c.warnings, Warning{code, message})
 	}
 }

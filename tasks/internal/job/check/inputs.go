@@ -1,6 +1,7 @@
 package check
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"slices"
@@ -31,10 +32,7 @@ func WithInputs(ctx context.Context, farm record.Farm, described *describe.Map) 
 		return nil, err
 	}
 	isTold := slices.ContainsFunc(warnings, func(w *api.Finding) bool { return w.Code == finding.Unchecked })
-	if m.Spec.Call != "" && m.inputType == nil && !isTold {
-		warnings = append(warnings, finding.Warning(finding.Unchecked, m.Spec.Call,
-			"farm has neither converted nor checked the inputs, because it does not know the parameters of %s", m.Spec.Call))
-	}
+	lacksType := m.Spec.Call != "" && m.inputType == nil
 	if len(m.Command) > 0 {
 		if m.Template, err = shell.Template(m.Command, m.Shell, m.Bash); err != nil {
 			return nil, conn.Invalid(err)
@@ -52,6 +50,11 @@ func WithInputs(ctx context.Context, farm record.Farm, described *describe.Map) 
 		}
 		if err != nil {
 			return nil, err
+		}
+		if lacksType && !isTold && bytes.ContainsRune(input, '{') { // the keys of an object can miss their fields without an error
+			isTold = true
+			warnings = append(warnings, finding.Warning(finding.Unchecked, m.Spec.Call,
+				"farm has neither converted nor checked the inputs, because it does not know the parameters of %s", m.Spec.Call))
 		}
 	}
 }
