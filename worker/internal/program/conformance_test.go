@@ -24,10 +24,10 @@ func call(name string) tasks.Map { return tasks.Map{Call: name} }
 
 func TestConformanceOfValues(t *testing.T) {
 	conform(t, []conformance{
-		{call("Int"), `1 -9223372036854775808 9007199254740993 null 9223372036854775808 1.5 "1"`, 3, ""},
+		{call("Int"), `1 -9223372036854775808 9007199254740993 null 9223372036854775808 1.5 "1" "x"`, 3, ""},
 		{call("Uint"), `18446744073709551615 -1`, 1, ""},
 		{call("Float"), `0.1 -0 1e21 1e-7 "NaN" "-Inf" 1e999`, 1, ""},
-		{call("Text"), `"" "é<&>\u2028" "\ud800" 1`, 1, ""},
+		{call("Text"), `"" "é<&>\u2028" "\ud800" 1 [1]`, 1, ""},
 		{call("Bytes"), `"/w==" null "*"`, 1, ""},
 		{call("Any"), `null 9007199254740993 {"a":[1,0.5,"b",true]}`, 0, ""},
 		{call("TypeOf"), `1 9007199254740993 [] {} null`, 0, ""},
