@@ -40,7 +40,6 @@ type call struct {
 	releaseResult func() // nil until it has reserved memory for the result of a task
 
 	warnings []Warning // about the job that the request starts
-	warned   []string  // their texts; a doubt of the run repeats a warning of the check without its code
 }
 
 func (c *call) readQuery(parameters []string) (err error) {

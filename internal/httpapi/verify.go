@@ -51,9 +51,8 @@ func (c *call) warnOfFold(job *tasks.Job) {
 }
 
 // warn adds a warning to the answer, unless that has it already.
-func (c *call) warn(code, text string) {
-	if !slices.Contains(c.warned, text) {
-		c.warned = append(c.warned, text)
-		c.warnings = append(c.warnings, Warning{code, text})
+func (c *call) warn(code, message string) {
+	if !slices.ContainsFunc(c.warnings, func(w Warning) bool { return w.Message == message }) {
+		c.warnings = append(c.warnings, Warning{code, message})
 	}
 }

@@ -48,6 +48,7 @@ var textExceptions = map[string]string{
 	// These functions work with any wording.
 	"backup.damaged":                "it shortens a message by the text of an error that it wraps",
 	"cmd/farm.Error":                "it shortens a message by the text of an error that it wraps",
+	"internal/httpapi.warn":         "it tells a repeated message once",
 	"internal/remote.tellLoss":      "it tells a repeated message once",
 	"internal/text/advice.Split":    "it shortens a message by the advice that the error holds",
 	"replica/apiconv.ShiftTimes":    "it replaces a date, with the function that has written it",

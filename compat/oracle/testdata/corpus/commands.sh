@@ -100,12 +100,14 @@ seq 3 | farm run --here -j 1 --shell -- 'echo {} >>journal'
 #: since c3fa948
 echo "row $ROUND" >"day$ROUND.txt"
 farm run --here --reuse -j 1 --files 'day*.txt' --shell -- 'cat {} >>table'
+head -n 1 table
 
 ## continue-after-moved-output
 #: since c3fa948
 farm run --here --id "moved$ROUND" --grid n=1,2 --shell -- 'echo {n} >part{n}'
 mv part1 archived
 farm run --id "moved$ROUND" --here --grid n=1,2 --shell -- 'echo {n} >part{n}' # exits 0 4
+cat archived part2
 
 ## reuse
 #: since c3fa948
