@@ -59,7 +59,7 @@ func (x trial) sameRecords() {
 	x.wantTotal(j, x.mapInNotebook(j))
 }
 
-// Each way names an input that will fail before anything runs. HTTP still runs the other inputs.
+// Each way names an input that will fail before anything runs. HTTP refuses it, unless the request expects failures.
 func (x trial) unfitInput() {
 	const warning = "which does not fit int"
 	j := x.named(x.generate())
@@ -71,7 +71,10 @@ func (x trial) unfitInput() {
 		x.t.Errorf("the command says %q", said)
 	}
 	job := fmt.Sprintf(`"id":%q,"call":"F","inputs":[1,2,"x"]`, j.id)
-	x.send("POST jobs?wait=2m", cell(j.source(), job), http.StatusCreated, finding.UnfitInput, "input 2", warning)
+	x.send("POST jobs", cell(j.source(), job), http.StatusBadRequest, "input 2", warning)
+	x.send("GET jobs/"+j.id, "", http.StatusNotFound)
+	x.send("POST jobs?wait=2m", cell(j.source(), job, `"max_failures":-1`), http.StatusCreated, finding.UnfitInput)
+	x.send("POST jobs", cell(j.source(), job), http.StatusCreated, finding.UnfitInput)
 }
 
 // A program finds its own inputs beside the results, also when it continues the job.

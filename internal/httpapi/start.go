@@ -106,7 +106,7 @@ func (c *call) receiveJob() (string, error) {
 		return "", err
 	}
 	run := c.farm.Map(spec, inputs.compacted)
-	if err := c.verify(run); err != nil {
+	if err := c.verify(run, &spec); err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(c.ctx), MaxStartTime, tasks.ErrDetached)

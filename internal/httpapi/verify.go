@@ -23,7 +23,7 @@ type Warning struct {
 }
 
 // verify refuses a job whose code or inputs cannot work, before anything runs. It keeps the warnings for the answer.
-func (c *call) verify(run *tasks.MapRun) error {
+func (c *call) verify(run *tasks.MapRun, spec *tasks.Map) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), MaxStartTime)
 	defer cancel()
 	warnings, err := run.Verify(ctx)
@@ -31,9 +31,22 @@ func (c *call) verify(run *tasks.MapRun) error {
 		return refused.Err
 	}
 	for _, w := range warnings {
+		if w.Code == finding.UnfitInput && !c.toleratesUnfit(ctx, run.ID, spec) {
+			return badRequest("%s; with max_failures, the other inputs run", w.Message)
+		}
 		c.warn(w.Code, w.Message)
 	}
 	return err
+}
+
+// toleratesUnfit reports whether a job starts although an input will fail: its request says what failures do, or it
+// has started before.
+func (c *call) toleratesUnfit(ctx context.Context, id string, spec *tasks.Map) bool {
+	if spec.StopAfter != 0 {
+		return true
+	}
+	_, err := c.farm.Job(ctx, id)
+	return err == nil
 }
 
 // warnOfFold passes on the warning of a fold that can read nothing of its results.
