@@ -5,10 +5,12 @@
 GO     ?= go
 # Flags of "go test" for "make test", test-long, test-gate, test-rest and test-search, such as "-p 4".
 TEST   ?=
-# Packages for "make test-race". The race detector is slow, so it checks those of the core that start goroutines.
-CORE   := fsm replica worker tasks $(filter-out %/frontend %/httpapi %/jupyter %/remote %/tables,$(wildcard internal/*)) cmd/farm/internal/lineedit
+# The race detector is slow, so "make test-race" checks only the packages in these folders that start goroutines.
+FOLDERS = fsm replica worker tasks $(filter-out %/frontend %/httpapi %/jupyter %/tables,$(wildcard internal/*)) cmd/farm/internal/lineedit
 STARTS := '^[[:space:]]*go [a-z]|[.]Go[(]|AfterFunc[(]'
-RACE   ?= $(filter-out %/gobuild %/suite,$(sort $(patsubst %/,./%,$(dir $(shell grep -rlE $(STARTS) --include='*.go' --exclude-dir=testdata $(CORE))))))
+RACE   ?= $(filter-out %/gobuild %/suite,$(sort $(patsubst %/,./%,$(dir $(shell grep -rlE $(STARTS) --include='*.go' --exclude-dir=testdata $(FOLDERS))))))
+# The same for "make test-race-core": the way of a task through client, node and worker.
+CORE   := fsm replica/*.go replica/consensus replica/internal worker/*.go tasks/*.go tasks/internal internal/agent internal/leaderstream
 # Flags for "make bench", such as --json.
 BENCH  ?=
 # Flags for "make bench-peers", such as "-only map,fold -old /usr/bin/farm".
@@ -46,6 +48,8 @@ CASE   ?=
 ORACLE ?=
 # Path of golangci-lint for "make lint". Without it, the go command builds the version in tools/go.mod.
 LINT   ?= $(shell $(GO) tool -modfile=tools/go.mod -n golangci-lint)
+# Modules that "make lint" checks.
+LINTED ?= . tools/dist examples/sweep bench/peers
 CHECKPTR := -gcflags=./engine/vm/...=-d=checkptr
 # The race detector and the next Go compile everything again. Without inlining, that takes a third less time.
 # The standard library and the vm keep it, because tests spend their time there.
@@ -156,7 +160,12 @@ test-search: command program-runtime ## run the generated cases with a new seed;
 NO_RACE := TestAllNodesMove|TestMovedNodeRemovesNoMember|TestBudgetOfLargeChunks|TestBudgetsOfLargeEntries|TestConformanceOfLimits|TestOldestKernel|TestOldKernelWithoutTheSandbox|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestFullFarmRecoversAfterARemoval|TestLargeValue|TestMachineRunsEveryCell
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector
-	$(GO) test -race $(QUICK) -short -vet=off -timeout 30m -skip '^($(NO_RACE))$$' $(RACE)
+	$(GO) test -race $(QUICK) -short -vet=off -timeout 30m -skip '^($(NO_RACE)$(SLOW))$$' $(RACE)
+
+.PHONY: test-race-core
+test-race-core precompile-race: FOLDERS = $(CORE)
+test-race-core: SLOW := |TestLongCellOutlastsNetworkAndNodes|TestClosedConnectionEndsLongCell|TestTransactionsUnderLoad|TestRelayWhateverIsAtTheLeadersAddress|TestRelayOnlyWhileItIsNeeded|TestLargestBundles|TestBombs|TestSignalsToAllProcessesInAnyOrder
+test-race-core: test-race ## the same for the core, without its slowest tests
 
 # The tests of namespace/live that measure memory or run yaegi on large samples run only with the installed Go.
 .PHONY: test-next-go
@@ -198,7 +207,7 @@ precompile-packages:
 lint: ## check farm's own rules, and run golangci-lint with vet and gofmt; the first run builds the linter
 	$(GO) run ./internal/dev/lint
 	$(GO) vet ./api
-	lint="$(LINT)" && for module in . tools/dist examples/sweep bench/peers; do (cd $$module && "$$lint" run) || exit; done
+	lint="$(LINT)" && for module in $(LINTED); do (cd $$module && "$$lint" run) || exit; done
 
 # The generated type data must be that of Go 1.26, whichever version is installed.
 .PHONY: generate
