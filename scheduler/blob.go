@@ -67,12 +67,12 @@ func (b *blobStore) limitsFor(owner string, workers *workerList, level uint64) u
 
 // patchAllowed checks a patch with items in chunks when it is submitted. The waiting task then
 // keeps the chunks.
-func (b *blobStore) patchAllowed(c *Submit) Result {
+func (b *blobStore) patchAllowed(c *Submit, level uint64) Result {
 	x, err := DecodeDelta(c.Body)
 	if err != nil {
 		return refuse(Invalid, "the patch is malformed")
 	}
-	if r := x.check(MaxImportBytes); r.Code != OK {
+	if r := x.check(MaxImportBytes, level); r.Code != OK {
 		return r
 	}
 	return b.chunks.deltaExists(&x)

@@ -14,8 +14,8 @@ import (
 // Limits of large values. A change with more than MaxChangeBytes must have values in chunks,
 // which are uploaded before it.
 const (
-	MaxValueBytes    = 256 << 20 // bytes of one value
-	MaxDeltaBytes    = 256 << 20 // bytes that one task puts, including values in chunks
+	MaxValueBytes    = 514 << 20 // bytes of one value: the largest variable with the header of its item
+	MaxDeltaBytes    = 1 << 30   // bytes that one task puts, including values in chunks
 	MaxImportBytes   = 1 << 30   // the same for a patch, which can import a whole namespace
 	MaxPastBytes     = 256 << 20 // bytes of previous values in chunks that the undo records of a namespace keep
 	MaxUploads       = 65_536    // chunks without references
@@ -25,6 +25,29 @@ const (
 	// upload, in nanoseconds of log time.
 	UploadLease = 600 * second
 )
+
+const (
+	// maxTransactionBytes is MaxDeltaBytes for all changes of a transaction.
+	maxTransactionBytes = 256 << 20
+	// earlyValueBytes replaces MaxValueBytes and MaxDeltaBytes below the level LargeVariables.
+	earlyValueBytes = 256 << 20
+	// earlyVariableBytes is the size of the largest variable that a worker without that level decodes.
+	earlyVariableBytes = 64 << 20
+)
+
+func maxValueAt(level uint64) uint64 {
+	if level < LargeVariables {
+		return earlyValueBytes
+	}
+	return MaxValueBytes
+}
+
+func maxDeltaAt(level uint64) uint64 {
+	if level < LargeVariables {
+		return earlyValueBytes
+	}
+	return MaxDeltaBytes
+}
 
 // These limits replace MaxUploads, MaxUploadBytes and MaxUploaderBytes from the level LargeFiles on.
 const (

@@ -68,7 +68,7 @@ func (b *bulk) patch(ns string, c Delta) (Result, *TaskRecord) {
 
 func cause(x *TaskRecord) string { return strings.Join(x.Causes, " ") }
 
-const partsOf = MaxValueBytes / chunk.MaxBytes
+const partsOf = earlyValueBytes / chunk.MaxBytes
 
 // TestLargeValueLimits checks the exact limits of a value, of a task's change, of an import and
 // of a namespace.
@@ -78,7 +78,7 @@ func TestLargeValueLimits(t *testing.T) {
 	if x := b.complete("a", Delta{Put: []Item{{Key: "k", Manifest: b.manifest(partsOf - 1)}, {Key: "l", Value: make([]byte, chunk.MaxBytes-2)}}}); x.State != Succeeded {
 		t.Errorf("as much as a task may put: %q", x.Causes)
 	}
-	if x := b.complete("a", Delta{Put: []Item{{Key: "k", Manifest: b.manifest(partsOf - 1)}, {Key: "l", Value: make([]byte, chunk.MaxBytes-1)}}}); x.State != Failed || !strings.Contains(cause(x), fmt.Sprintf("has %d bytes, the limit is %d", MaxDeltaBytes+1, MaxDeltaBytes)) {
+	if x := b.complete("a", Delta{Put: []Item{{Key: "k", Manifest: b.manifest(partsOf - 1)}, {Key: "l", Value: make([]byte, chunk.MaxBytes-1)}}}); x.State != Failed || !strings.Contains(cause(x), fmt.Sprintf("has %d bytes, the limit is %d", earlyValueBytes+1, earlyValueBytes)) {
 		t.Errorf("a byte more than a task may put: %s %q", x.State, x.Causes)
 	}
 	if r, x := b.patch("b", Delta{Put: []Item{{Key: "k", Manifest: b.manifest(partsOf)}}}); r.Code != OK || x.State != Succeeded {
@@ -86,7 +86,7 @@ func TestLargeValueLimits(t *testing.T) {
 	}
 	over := b.manifest(partsOf)
 	over.Size++
-	if r, _ := b.patch("b", Delta{Put: []Item{{Key: "k", Manifest: over}}}); r.Code != Limit || !strings.Contains(r.Detail, fmt.Sprint(MaxValueBytes)) {
+	if r, _ := b.patch("b", Delta{Put: []Item{{Key: "k", Manifest: over}}}); r.Code != Limit || !strings.Contains(r.Detail, fmt.Sprint(earlyValueBytes)) {
 		t.Errorf("a larger value: %v", r)
 	}
 	four := Delta{}
@@ -277,7 +277,7 @@ func TestHistoryInChunks(t *testing.T) {
 	b.complete("a", Delta{Put: []Item{{Key: "k", Value: []byte("small")}}})
 	restorable(true, true, false, false, false, false, false)
 	b.Step(&Submit{ID: "r", Namespace: "a", Kind: Restore, Body: RestoreBody(6)})
-	if it, _, _ := b.Stored("a", "k"); it.Manifest == nil || it.size() != MaxValueBytes-chunk.MaxBytes {
+	if it, _, _ := b.Stored("a", "k"); it.Manifest == nil || it.size() != earlyValueBytes-chunk.MaxBytes {
 		t.Errorf("restored to %d bytes, %q", it.size(), b.Task("r").Causes)
 	}
 	restorable(true, true, true, false, false, false, false, false)

@@ -10,7 +10,7 @@ import (
 // The limits of retention count the size of the result.
 
 // MaxResultBytes is the greatest size of a task's result.
-const MaxResultBytes = MaxValueBytes
+const MaxResultBytes = 256 << 20
 
 // appendLargeResult appends the manifest of a large result before the Complete to which it
 // belongs.

@@ -203,6 +203,11 @@ const (
 	askedSpeculation = 6
 	// LargeMessages is the level from which a cell can have an attached input: the arguments of a message.
 	LargeMessages = 6
+	// stayingNamespaces is the level from which the tasks of a large namespace wait for its holder. See namespace_holder.go.
+	stayingNamespaces = 6
+	// LargeVariables is the level from which MaxValueBytes and MaxDeltaBytes apply, and from which workers of earlier
+	// releases get no namespace with a variable above earlyVariableBytes.
+	LargeVariables = 6
 )
 
 // RaiseLevel raises the feature level.

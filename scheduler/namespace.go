@@ -25,11 +25,12 @@ type namespaceStore struct {
 	chunks  *chunkStore
 	byName  map[string]*NamespaceRecord
 	dirty   []*NamespaceRecord
-	dropped int64 // see droppedKey
+	dropped int64            // see droppedKey
+	largeOn map[string]int64 // number of large namespaces by their holder, see namespace_holder.go
 }
 
 func newNamespaceStore(rec Records, chunks *chunkStore) namespaceStore {
-	return namespaceStore{rec: rec, chunks: chunks, byName: map[string]*NamespaceRecord{}}
+	return namespaceStore{rec: rec, chunks: chunks, byName: map[string]*NamespaceRecord{}, largeOn: map[string]int64{}}
 }
 
 // NamespaceRecord is a durable dictionary of items. Its tasks change it one at a time.
@@ -51,6 +52,8 @@ type NamespaceRecord struct {
 	delayed int           // tasks that wait for their time or for other tasks; they are not in tasks
 	dirty   bool
 	gone    bool
+
+	countedOn string // its key in namespaceStore.largeOn, or empty
 }
 
 // Exists reports whether a task has changed the namespace. Before that, the namespace only
@@ -113,6 +116,7 @@ func (d *namespaceStore) heldBy(w *Worker) []*NamespaceRecord {
 }
 
 func (d *namespaceStore) touch(n *NamespaceRecord) {
+	d.countLarge(n)
 	if !n.dirty {
 		n.dirty = true
 		d.dirty = append(d.dirty, n)
@@ -142,6 +146,7 @@ func (d *namespaceStore) load(b []byte) error {
 		n.ChunkedBytes = r.Uint()
 	}
 	d.byName[n.Name] = n
+	d.countLarge(n)
 	return r.Done()
 }
 
@@ -259,23 +264,23 @@ func (n *NamespaceRecord) countItem(it *Item, sign int64) {
 }
 
 // plan returns the change that a task of the kind Patch, PatchChunks, Restore or Fork asks for.
-func (d *namespaceStore) plan(n *NamespaceRecord, t *TaskRecord) (Delta, Result) {
+func (d *namespaceStore) plan(n *NamespaceRecord, t *TaskRecord, level uint64) (Delta, Result) {
 	switch t.Kind {
 	case Restore:
 		return d.planRestore(n, t)
 	case Fork:
 		return d.planFork(n, t)
 	}
-	return d.planPatch(n, t)
+	return d.planPatch(n, t, level)
 }
 
 // planPatch returns the change in the body of a task if its conditions hold.
-func (d *namespaceStore) planPatch(n *NamespaceRecord, t *TaskRecord) (Delta, Result) {
+func (d *namespaceStore) planPatch(n *NamespaceRecord, t *TaskRecord, level uint64) (Delta, Result) {
 	c, err := DecodeDelta(t.Body)
 	if err != nil || c.HasChunks() != (t.Kind == PatchChunks) {
 		return Delta{}, refuse(Invalid, "the patch is malformed")
 	}
-	if r := c.check(MaxImportBytes); r.Code != OK {
+	if r := c.check(MaxImportBytes, level); r.Code != OK {
 		return Delta{}, r
 	}
 	if r := d.changeFits(n, &c); r.Code != OK {

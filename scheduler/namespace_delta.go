@@ -155,7 +155,7 @@ func readChange(r *wire.Reader) (c Delta) {
 
 // check checks the keys and the limits of a change. total is the limit for all bytes, including
 // values in chunks.
-func (c *Delta) check(total uint64) Result {
+func (c *Delta) check(total, level uint64) Result {
 	ordered := func(n int, key func(int) string) bool {
 		for i := range n {
 			if k := key(i); k == "" || len(k) > MaxItemKey || (i > 0 && key(i-1) >= k) {
@@ -172,8 +172,8 @@ func (c *Delta) check(total uint64) Result {
 	}
 	for i := range c.Put {
 		switch it := &c.Put[i]; {
-		case it.size() > MaxValueBytes:
-			return refuse(Limit, "item %s has %d bytes, the limit is %d", it.Key, it.size(), MaxValueBytes)
+		case it.size() > maxValueAt(level):
+			return refuse(Limit, "item %s has %d bytes, the limit is %d", it.Key, it.size(), maxValueAt(level))
 		case it.Manifest != nil && len(it.Manifest.Chunks) == 0:
 			return refuse(Invalid, "item %s has no parts", it.Key)
 		}

@@ -75,7 +75,7 @@ func (s *State) assignCandidates() (barred bool) {
 		t := next.Owner.(*TaskRecord)
 		n := s.namespaces.get(t.Home())
 		prefer := placement.Preference{Holder: s.workers.holder(n), Alone: t.suspect(s.Level), Unwanted: t.setbacks().workers()}
-		switch w := s.placement.Take(next, prefer); {
+		switch w := s.preferHolder(n, t, s.placement.Take(next, prefer), prefer); {
 		case w == nil:
 		case s.health.hold(t, w):
 			s.touch(t)
@@ -85,6 +85,9 @@ func (s *State) assignCandidates() (barred bool) {
 			s.addCandidate(t)
 		case !s.mayReceiveInputs(w.Owner.(*Worker), t):
 			s.bar(t, w.Owner.(*Worker).By)
+			barred = true
+		case s.cannotLoad(w.Owner.(*Worker), t):
+			s.bar(t, earlyWorkers)
 			barred = true
 		case n != nil:
 			s.placeNamespace(n, w.Owner.(*Worker))

@@ -179,7 +179,7 @@ func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
 	case n == nil:
 		return Result{Code: OK}
 	}
-	if r := c.Delta.check(MaxDeltaBytes); r.Code != OK {
+	if r := c.Delta.check(maxDeltaAt(s.Level), s.Level); r.Code != OK {
 		return r
 	}
 	if r := s.namespaces.changeFits(n, &c.Delta); r.Code != OK {

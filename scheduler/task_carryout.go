@@ -14,7 +14,7 @@ func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
 		r = s.commit(t)
 	default:
 		var c Delta
-		c, r = s.namespaces.plan(n, t)
+		c, r = s.namespaces.plan(n, t, s.Level)
 		if r.Code == OK {
 			s.change(n, t.ID, &c)
 		}

@@ -76,7 +76,7 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 		return r
 	}
 	if c.Kind == PatchChunks {
-		return firstRefusal(s.blobs.attachmentsAllowed(c, j, b, s.Level), s.blobs.patchAllowed(c))
+		return firstRefusal(s.blobs.attachmentsAllowed(c, j, b, s.Level), s.blobs.patchAllowed(c, s.Level))
 	}
 	return s.blobs.attachmentsAllowed(c, j, b, s.Level)
 }

@@ -100,13 +100,13 @@ func (s *State) accessAllowed(t *TaskRecord, a *Access) Result {
 		if i > 0 && a.Writes[i-1].Namespace >= w.Namespace {
 			return refuse(Invalid, "the changed namespaces are not sorted")
 		}
-		if r := w.Delta.check(MaxDeltaBytes); r.Code != OK {
+		if r := w.Delta.check(maxTransactionBytes, s.Level); r.Code != OK {
 			return r
 		}
 		size, total = size+w.Delta.Size(), total+w.Delta.Total()
 	}
-	if size > MaxChangeBytes || total > MaxDeltaBytes {
-		return refuse(Limit, "the transaction changes %d bytes, of which %d are in small values; the limits are %d and %d", total, size, MaxDeltaBytes, MaxChangeBytes)
+	if size > MaxChangeBytes || total > maxTransactionBytes {
+		return refuse(Limit, "the transaction changes %d bytes, of which %d are in small values; the limits are %d and %d", total, size, maxTransactionBytes, MaxChangeBytes)
 	}
 	return Result{Code: OK}
 }

@@ -90,6 +90,9 @@ func (l *tokenList) needsOf(t *TaskRecord) (needs []string) {
 	if t.Options != nil {
 		needs = t.Options.Needs
 	}
+	if slices.Contains(t.barred(), earlyWorkers) {
+		needs = kinds.WithLevel(needs, LargeVariables)
+	}
 	if len(l.limited) == 0 || kinds.Hosted(needs) {
 		return needs
 	}
@@ -217,10 +220,10 @@ func (s *State) mayReceiveInputs(w *Worker, t *TaskRecord) bool {
 	return (t.FoldOf == "" || !foreign(t.FoldOf)) && !slices.ContainsFunc(t.timing().After, foreign)
 }
 
-// bar keeps a task from the workers of a token. The task was a candidate, and becomes one again.
+// bar keeps a task from the workers of a token, or from earlyWorkers. The task was a candidate, and becomes one again.
 func (s *State) bar(t *TaskRecord, token string) {
 	x := t.sharing()
-	x.barred = append(slices.DeleteFunc(x.barred, func(id string) bool { return s.access.tokens.byID[id] == nil }), token)
+	x.barred = append(slices.DeleteFunc(x.barred, func(id string) bool { return id != earlyWorkers && s.access.tokens.byID[id] == nil }), token)
 	s.touch(t)
 	s.updateBars(t)
 	if len(t.places) > 0 && t.strands(s.Level) {

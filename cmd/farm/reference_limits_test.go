@@ -86,7 +86,7 @@ var limitTables = []struct {
 	{"Transactions", []limit{
 		{"namespaces that one task imports", "scheduler.MaxImports", "number"},
 		{"their declarations and small values together", "replica/leases.MaxSharedBytes", "bytes"},
-		{"large values that one transaction uses, and all its changes", "scheduler.MaxDeltaBytes", "bytes"},
+		{"large values that one transaction uses, and all its changes", "scheduler.maxTransactionBytes", "bytes"},
 		{"tasks that wait for a change of one namespace", "scheduler.MaxBlocked", "number"},
 		{"undelivered messages and other tasks of one namespace", "scheduler.MaxNamespaceQueue", "number"},
 		{"variables that a Go program sets in one transaction", "replica.MaxCommitSets", "number"},

@@ -1,6 +1,10 @@
 package attempts
 
-import "time"
+import (
+	"time"
+
+	"farm/internal/work/moving"
+)
 
 // candidate is something that can use a slot next: an attempt with a private namespace, or
 // a namespace with its first attempt.
@@ -115,7 +119,8 @@ func (t *Tracker) Unstart(a *Attempt, now time.Time) {
 
 // ReturnWaiting returns the attempts that have waited for a slot since before a time. The
 // zero time means all. All attempts of a namespace are returned together, because they
-// cannot run elsewhere while earlier ones are here.
+// cannot run elsewhere while earlier ones are here. A large namespace also waits for the time
+// that its move would take.
 func (t *Tracker) ReturnWaiting(before time.Time) {
 	late := func(since time.Time) bool { return before.IsZero() || since.Before(before) }
 	t.queue.filter(func(c candidate) bool {
@@ -126,7 +131,11 @@ func (t *Tracker) ReturnWaiting(before time.Time) {
 			return a.State == Waiting
 		}
 		ns := c.namespace
-		if ns.canStart() && !(late(ns.queuedAt) && late(ns.queue[0].Arrived)) {
+		var stay time.Duration
+		if !t.Draining {
+			stay = time.Duration(moving.Cost(ns.ItemBytes))
+		}
+		if ns.canStart() && !(late(ns.queuedAt.Add(stay)) && late(ns.queue[0].Arrived.Add(stay))) {
 			return true
 		}
 		ns.inSlotQueue = false

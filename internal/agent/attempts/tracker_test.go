@@ -127,3 +127,20 @@ func TestFollowersWaitAfterAFault(t *testing.T) {
 		}
 	}
 }
+
+// TestLargeNamespaceWaitsLonger checks that an attempt waits for the time of a move, unless the worker drains.
+func TestLargeNamespaceWaitsLonger(t *testing.T) {
+	out, now := &outbox{}, time.Unix(1, 0)
+	tr := New(out, 1)
+	for name, size := range map[string]int{"small": 1000, "large": 2e6, "huge": 8e6} {
+		load := &api.Load{Version: 1, Items: []*api.Item{{Key: "v/x", Value: make([]byte, size)}}}
+		tr.Handle(assign(&api.Assign{Task: name, Namespace: name, Load: load}), now)
+	}
+	tr.ReturnWaiting(now.Add(19 * time.Millisecond))
+	out.expect(t, "return small.1")
+	tr.ReturnWaiting(now.Add(21 * time.Millisecond))
+	out.expect(t, "return large.1")
+	tr.Draining = true
+	tr.ReturnWaiting(now.Add(21 * time.Millisecond))
+	out.expect(t, "return huge.1")
+}

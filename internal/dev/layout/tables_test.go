@@ -63,7 +63,7 @@ var groups = []place{
 var places = []place{
 	{pkg: "api/..."},
 	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/work/waiting", "internal/resources"}},
-	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/names", "internal/work/waiting", "internal/resources", "internal/text/unicode15"}, tests: []string{"fsm"}},
+	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/waiting", "internal/resources", "internal/text/unicode15"}, tests: []string{"fsm"}},
 	{pkg: "fsm", uses: []string{"scheduler", "internal/chunk", "internal/chunk/chunkdir", "internal/sys/...", "internal/wire"}},
 	{pkg: "replica/consensus/...", uses: []string{"replica/consensus/internal/...", "internal/net/...", "internal/sys/..."}, tests: []string{"fsm", "scheduler", "internal/chunk"}},
 	{pkg: "replica/internal/security", uses: nodePart("store", "peers", "gate")},

@@ -51,9 +51,13 @@ const (
 	AskedSpeculation // only jobs that ask for them get second attempts
 	ExactValues      // nodes convert Go values without JSON, and declare their types
 	LargeMessages    // the arguments of a message can travel in chunks
+	LargeVariables   // a variable can have more than EarlyVariableBytes
 
 	count
 )
+
+// EarlyVariableBytes is the size of the largest variable in a farm without LargeVariables.
+const EarlyVariableBytes = 64 << 20
 
 // table has the level of each feature, and the words of its refusal. A feature without words has no refusal of its own,
 // usually because clients do without it.
@@ -101,6 +105,7 @@ var table = [count]struct {
 	AskedSpeculation: {level: 6},
 	ExactValues:      {level: 6},
 	LargeMessages:    {6, "messages of more than 1MiB need", ""},
+	LargeVariables:   {6, "variables of more than 64MiB need", "divide the variable"},
 }
 
 // Level returns the first feature level that has the feature.

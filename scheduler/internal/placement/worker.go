@@ -90,6 +90,13 @@ func (w *Worker) CanFollow(t *Task) bool {
 	return unlimited && t.bucket.subqueue.job == nil && w.accepts() && t.group().has(w) && t.request() == nothing && !w.in.wanted(w)
 }
 
+// CanQueue reports whether a task that Take has dequeued can wait on the worker for a slot and for its request,
+// as one of at most ahead tasks for each slot.
+func (w *Worker) CanQueue(t *Task, ahead int) bool {
+	suits := t.group().has(w) && w.serves(t.request(), w.in.now)
+	return suits && w.accepts() && w.reserved == nil && w.load < int(w.capacity.Slots)*(1+ahead)
+}
+
 // ---- changes ----
 
 // AddWorkers adds workers with different IDs. For one that it already has, it applies a change of Has.

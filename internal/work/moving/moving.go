@@ -1,0 +1,18 @@
+// Package moving estimates what it costs to move a namespace to another worker. The scheduler and the workers
+// use the same estimate. It is a rule of the scheduler, so a change needs a new feature level.
+package moving
+
+const (
+	// LargeBytes is the size from which a namespace is worth waiting for.
+	LargeBytes = 1 << 20
+
+	nanosecondsPerByte = 10 // to fetch, decode and outline a value
+)
+
+// Cost returns the time in nanoseconds that a worker needs to load a namespace. It is 0 for a small namespace.
+func Cost(bytes int64) int64 {
+	if bytes < LargeBytes {
+		return 0
+	}
+	return bytes * nanosecondsPerByte
+}

@@ -1,0 +1,87 @@
+package scheduler
+
+import (
+	"slices"
+
+	"farm/internal/work/kinds"
+	"farm/internal/work/moving"
+	"farm/scheduler/internal/placement"
+)
+
+// A large namespace stays on its holder, even if the holder is busy and another worker has room. The holder gets the
+// task in advance, and returns it when the task has waited as long as a move would take. After maxStays such
+// attempts, the task goes to any worker.
+//
+// That rule alone could leave all large namespaces on one worker, where they wait for each other in every step.
+// So a namespace also moves if that spreads the large namespaces more evenly, and if the next steps will repay the
+// move. Each such move reduces the imbalance, so the namespaces come to rest.
+
+const (
+	maxStays      = 2   // attempts of a task that wait on a busy holder, without failed attempts
+	repayingSteps = 100 // steps whose saved waits must repay a move
+)
+
+// preferHolder returns the worker for the first task of a namespace. chosen is the choice of the placement.
+// n and chosen can be nil.
+func (s *State) preferHolder(n *NamespaceRecord, t *TaskRecord, chosen *placement.Worker, prefer placement.Preference) *placement.Worker {
+	h := prefer.Holder
+	if s.Level < stayingNamespaces || chosen == nil || h == nil || h == chosen || n.Bytes < moving.LargeBytes {
+		return chosen
+	}
+	hasWaited := t.Attempt >= t.Failures+maxStays
+	if hasWaited || prefer.Alone || slices.Contains(prefer.Unwanted, h.ID) || !h.CanQueue(&t.placing, maxAhead) {
+		return chosen
+	}
+	if s.namespaces.spreadingPays(n, h.Owner.(*Worker), chosen.Owner.(*Worker)) {
+		return chosen
+	}
+	return h
+}
+
+// spreadingPays reports whether a large namespace should leave its busy holder for a worker with fewer large namespaces.
+func (d *namespaceStore) spreadingPays(n *NamespaceRecord, from, to *Worker) bool {
+	fromSlots, toSlots := int64(from.Slots), int64(to.Slots)
+	crowded := d.largeOn[from.ID] > fromSlots
+	spreads := (d.largeOn[to.ID]+1)*fromSlots < d.largeOn[from.ID]*toSlots
+	wait := from.Average * int64(from.place.Load()) / fromSlots
+	return crowded && spreads && wait >= moving.Cost(int64(n.Bytes))/repayingSteps
+}
+
+// countLarge updates largeOn after a change of the size or the holder of a namespace.
+func (d *namespaceStore) countLarge(n *NamespaceRecord) {
+	worker := ""
+	if n.Bytes >= moving.LargeBytes {
+		worker = n.Worker
+	}
+	if worker == n.countedOn {
+		return
+	}
+	d.largeOn[n.countedOn]--
+	if d.largeOn[n.countedOn] <= 0 {
+		delete(d.largeOn, n.countedOn)
+	}
+	if worker != "" {
+		d.largeOn[worker]++
+	}
+	n.countedOn = worker
+}
+
+// earlyWorkers is an entry of Sharing.barred that no token has as its ID. It keeps the task from the workers
+// of releases without the level LargeVariables.
+const earlyWorkers = "(early workers)"
+
+// cannotLoad reports whether a task uses a namespace with a variable that is too large for the release of a worker.
+func (s *State) cannotLoad(w *Worker, t *TaskRecord) bool {
+	if s.Level < LargeVariables || w.Node != "" || w.ServesHandlers() {
+		return false
+	}
+	tooLarge := func(name string) (found bool) {
+		n := s.namespaces.get(name)
+		if n == nil || n.ChunkedBytes <= earlyVariableBytes || slices.Contains(w.Has, kinds.LevelCapability(LargeVariables)) {
+			return false
+		}
+		s.namespaces.eachItem(name, 0, func(it Item, _ uint64) { found = found || it.size() > earlyVariableBytes })
+		return found
+	}
+	return tooLarge(t.Namespace) || slices.ContainsFunc(t.Options.ImportNames(), tooLarge)
+}

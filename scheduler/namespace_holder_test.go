@@ -1,0 +1,120 @@
+package scheduler
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"testing"
+
+	"farm/internal/chunk"
+	"farm/internal/work/kinds"
+)
+
+// newHolder returns a farm whose only worker w has one slot, and holds the namespaces n0, n1 and so on.
+func newHolder(t *testing.T, level uint64, namespaces, bytes int) *bulk {
+	b := newBulk(t)
+	b.Step(&RaiseLevel{level})
+	for i := range namespaces {
+		b.complete(fmt.Sprint("n", i), Delta{Put: []Item{{Key: "v/x", Manifest: b.manifest(bytes / chunk.MaxBytes)}}})
+	}
+	return b
+}
+
+func (b *bulk) start(ns string) *TaskRecord {
+	b.tasks++
+	id := fmt.Sprint("t", b.tasks)
+	b.Step(&Submit{ID: id, Namespace: ns, Kind: Run})
+	return b.Task(id)
+}
+
+func TestLargeNamespaceWaitsForItsHolder(t *testing.T) {
+	for _, c := range []struct {
+		level        uint64
+		bytes, stays int
+	}{{stayingNamespaces, 30 << 20, maxStays}, {stayingNamespaces, 512 << 10, 0}, {stayingNamespaces - 1, 30 << 20, 0}} {
+		b := newHolder(t, c.level, 1, c.bytes)
+		b.start("")
+		b.Step(&WorkerUp{Worker: "idle", Incarnation: 1, Slots: 1})
+		x, stays := b.start("n0"), 0
+		for ; x.Worker == "w" && stays < 10; stays++ {
+			b.Step(&Return{Worker: "w", Incarnation: 1, Attempts: []AttemptRef{{x.ID, x.Attempt}}})
+		}
+		if stays != c.stays || x.Worker != "idle" {
+			t.Errorf("%+v: the task has waited %d times, and runs on %q", c, stays, x.Worker)
+		}
+	}
+}
+
+func TestLargeNamespaceLeavesDrainingHolder(t *testing.T) {
+	b := newHolder(t, stayingNamespaces, 1, 30<<20)
+	b.Step(&WorkerUp{Worker: "idle", Incarnation: 1, Slots: 1})
+	b.Step(&DrainWorker{Worker: "w", Drain: true})
+	if x := b.start("n0"); x.Worker != "idle" {
+		t.Errorf("the task runs on %q", x.Worker)
+	}
+}
+
+// TestLargeNamespacesSpreadAndRest runs rounds of steps in random order, and loads the state again between them.
+func TestLargeNamespacesSpreadAndRest(t *testing.T) {
+	for seed, took := range []int64{5e6, 30e6, 200e6} {
+		rnd := rand.New(rand.NewPCG(uint64(seed), 0))
+		b := newHolder(t, stayingNamespaces, 8, 30<<20)
+		b.Step(&WorkerUp{Worker: "x", Incarnation: 1, Slots: 1})
+		b.Step(&WorkerUp{Worker: "y", Incarnation: 1, Slots: 1})
+		before := b.Epoch
+		for range 30 {
+			for _, i := range rnd.Perm(8) {
+				b.start(fmt.Sprint("n", i))
+			}
+			for len(b.State.tasks) > 0 {
+				running := b.live.where(func(x *TaskRecord) bool { return x.State == Running })
+				x := running[rnd.IntN(len(running))]
+				b.Step(&Complete{Task: x.ID, Attempt: x.Attempt, Worker: x.Worker, Incarnation: 1, Epoch: x.Epoch, BaseVersion: 1, Status: Success, Duration: took})
+			}
+			b.Settle()
+			counted := b.namespaces.largeOn
+			b.State = mustLoad(b.rec)
+			if !maps.Equal(counted, b.namespaces.largeOn) {
+				t.Fatalf("the state has counted %v, and after loading %v", counted, b.namespaces.largeOn)
+			}
+		}
+		held := b.namespaces.largeOn
+		if moves := b.Epoch - before; moves > 8 || max(held["w"], held["x"], held["y"]) != 3 {
+			t.Errorf("steps of %d ns: after %d moves the workers hold %v", took, moves, held)
+		}
+	}
+}
+
+func TestLargeVariableNeedsItsLevel(t *testing.T) {
+	for _, c := range []struct {
+		level uint64
+		bytes int
+		want  TaskState
+	}{
+		{LargeVariables - 1, earlyValueBytes + chunk.MaxBytes, Failed},
+		{LargeVariables, MaxValueBytes, Succeeded},
+		{LargeVariables, MaxValueBytes + chunk.MaxBytes, Failed},
+	} {
+		b := newHolder(t, c.level, 0, 0)
+		if x := b.complete("n", Delta{Put: []Item{{Key: "v/x", Manifest: b.manifest(c.bytes / chunk.MaxBytes)}}}); x.State != c.want {
+			t.Errorf("%+v: %s %q", c, x.State, x.Causes)
+		}
+	}
+}
+
+func TestEarlyWorkerGetsNoLargeVariable(t *testing.T) {
+	if x := newHolder(t, LargeVariables, 1, earlyVariableBytes).start("n0"); x.Worker != "w" {
+		t.Errorf("with a variable that every worker can load, the task is %s", x.State)
+	}
+	b := newHolder(t, LargeVariables, 1, earlyVariableBytes+chunk.MaxBytes)
+	id := b.start("n0").ID
+	b.Settle()
+	b.State = mustLoad(b.rec)
+	if x := b.Task(id); x.State != Queued || x.placing.Served() {
+		t.Fatalf("the task is %s, and served: %v", x.State, x.placing.Served())
+	}
+	b.Step(&WorkerUp{Worker: "x", Incarnation: 1, Slots: 1, Has: []string{kinds.LevelCapability(LargeVariables)}})
+	if x := b.Task(id); x.Worker != "x" {
+		t.Errorf("the task runs on %q", x.Worker)
+	}
+}
