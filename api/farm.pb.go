@@ -42,6 +42,7 @@ const (
 	Code_TIMEOUT     Code = 6 // the time that the request allows is over
 	Code_NOT_LEADER  Code = 7 // used only between nodes
 	Code_DENIED      Code = 8 // the token is missing or invalid, or lacks a right
+	Code_DATA_LOST   Code = 9 // the state refers to data of which no node has an intact copy
 )
 
 // Enum value maps for Code.
@@ -56,6 +57,7 @@ var (
 		6: "TIMEOUT",
 		7: "NOT_LEADER",
 		8: "DENIED",
+		9: "DATA_LOST",
 	}
 	Code_value = map[string]int32{
 		"CODE_UNSPECIFIED": 0,
@@ -67,6 +69,7 @@ var (
 		"TIMEOUT":          6,
 		"NOT_LEADER":       7,
 		"DENIED":           8,
+		"DATA_LOST":        9,
 	}
 )
 
@@ -17744,7 +17747,7 @@ const file_farm_proto_rawDesc = "" +
 	"\rBackupRequest\" \n" +
 	"\n" +
 	"BackupData\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data*\x8b\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data*\x9a\x01\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aINVALID\x10\x01\x12\r\n" +
@@ -17756,7 +17759,8 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"NOT_LEADER\x10\a\x12\n" +
 	"\n" +
-	"\x06DENIED\x10\b*w\n" +
+	"\x06DENIED\x10\b\x12\r\n" +
+	"\tDATA_LOST\x10\t*w\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eMISSING_CHUNKS\x10\x01\x12\x10\n" +

@@ -81,7 +81,7 @@ func (r *chunkFileReader) nextChunk() ([]byte, error) {
 		return nil, err
 	}
 	if b == nil {
-		return nil, fmt.Errorf(`no node has an intact copy of chunk %x; after ten seconds, "farm status" names the jobs and namespaces with lost chunks`, h)
+		return nil, fmt.Errorf(`no node has an intact copy of chunk %x; "farm status" names the jobs and namespaces with lost chunks`, h)
 	}
 	r.next++
 	return b, nil

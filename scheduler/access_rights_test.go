@@ -116,7 +116,7 @@ func TestPatternsLimitCommands(t *testing.T) {
 		&SetQueue{Name: "mail"}, &DrainWorker{Worker: "other"},
 		worker("x", "handler:b"), &Retry{ID: "shared"}, &ChangeSchedule{Name: "shared", Change: RunNow, ID: "1"},
 		&CreateToken{Grant: adminGrant("x", testKey("x"))}, &RemoveToken{s.admin}, &Enroll{Node: "n2"}, &Rotate{2, testAuthority},
-		&WorkerLost{Worker: "other"}, &SetFull{"x"}, &FenceUploads{Below: 1},
+		&WorkerLost{Worker: "other"}, &SetFull{"x"}, &FenceUploads{Below: 1}, &EndUploads{},
 	} {
 		s.want(Denied, bob, c)
 	}

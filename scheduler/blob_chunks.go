@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"slices"
 
 	"farm/internal/chunk"
 	"farm/internal/wire"
@@ -173,8 +172,7 @@ func (c *chunkStore) putCount(h chunk.Hash, n counted) {
 const endedLeaseBytes = 32 << 20
 
 func (c *chunkStore) endOldestLeases(owner string, limit uint64) {
-	own := slices.DeleteFunc(slices.Clone(c.leasesByEnd.Items()), func(l *lease) bool { return l.owner != owner })
-	slices.SortFunc(own, compareLeases)
+	own := c.leasesOf(owner)
 	for i := 0; c.uploaders[owner] > limit-endedLeaseBytes; i++ {
 		c.endLease(own[i])
 	}

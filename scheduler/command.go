@@ -91,7 +91,8 @@ const (
 	cmdWorkerHost      = 144
 	cmdUploadFile      = 146 // Upload with FileBytes
 	cmdFenceUploads    = 147
-	cmdNewest          = cmdFenceUploads
+	cmdEndUploads      = 168
+	cmdNewest          = cmdEndUploads
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -664,6 +665,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &Upload{Owner: r.String(), Hash: chunk.Hash(r.Fixed(chunk.HashBytes)), Bytes: r.Bytes()}
 	case cmdUploadFile:
 		return readUploadFile(r)
+	case cmdEndUploads:
+		return &EndUploads{}
 	case cmdFenceUploads:
 		return &FenceUploads{Below: r.Uint()}
 	case cmdFoundCluster:

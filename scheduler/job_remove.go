@@ -122,6 +122,7 @@ func (s *State) removeJob(c *RemoveJob) Result {
 	s.retention.deleteJob(j.ID, s.moment())
 	s.blobs.releaseJob(j, s.Clock)
 	s.blobs.files.dropSpares(j.Attached)
+	s.blobs.chunks.endUploadsOfJob(j.ID, s.Level)
 	t := s.Task(names.BeginID(j.ID))
 	beganFold := t != nil && t.State.Final() && t.Namespace == j.Fold && t.Job == "" && t.By == j.By
 	if beganFold && !s.retention.needed(t.ID, s.moment()) {

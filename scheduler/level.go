@@ -201,6 +201,8 @@ const (
 	// askedSpeculation is the level from which only jobs that have asked get second attempts, and only for tasks that cannot
 	// write to a granted folder. See job_speculation.go.
 	askedSpeculation = 6
+	// EndedUploads is the level from which unused chunks go with their job, and with the command EndUploads.
+	EndedUploads = 6
 	// LargeMessages is the level from which a cell can have an attached input: the arguments of a message.
 	LargeMessages = 6
 	// stayingNamespaces is the level from which the tasks of a large namespace wait for its holder. See namespace_holder.go.

@@ -203,6 +203,8 @@ func (s *State) Step(c Command) Result {
 		r = s.foundCluster(c)
 	case *Upload:
 		r = s.blobs.upload(c, &s.workers, s.Clock, s.Level)
+	case *EndUploads:
+		r = s.blobs.chunks.endUploads(s.Level)
 	case *FenceUploads:
 		r = s.blobs.chunks.raiseFence(c, s.Level)
 	case *SetQueue:

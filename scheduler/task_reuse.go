@@ -174,6 +174,14 @@ func (s *State) reusableFor(c *Submit) *TaskRecord {
 	return nil
 }
 
+// WouldReuse returns the finished task whose result a submission with the given token would get now, or nil.
+func (s *State) WouldReuse(c *Submit, by string) *TaskRecord {
+	if c.Options.fingerprint() == nil {
+		return nil
+	}
+	return s.reusableFor(s.withProgram(c, nil).withWholeFingerprint(s.jobs[c.Job], by))
+}
+
 // Superseded reports whether a later task with the same work has ended the reuse of a successful one.
 func (s *State) Superseded(t *TaskRecord) bool {
 	if !t.reusable() {

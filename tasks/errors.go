@@ -40,6 +40,9 @@ var (
 	ErrDenied = conn.ErrDenied
 	// ErrClosed is returned if the client was closed.
 	ErrClosed = conn.ErrClosed
+	// ErrDataLost is returned if no node has an intact copy of a large value, a result or a file. Sending the same
+	// data again repairs it.
+	ErrDataLost = conn.ErrDataLost
 )
 
 // Errors about the end of a map.

@@ -12,6 +12,7 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/sys/failpoint"
 	"farm/internal/wire/bulk"
+	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
 )
 
@@ -110,6 +111,9 @@ func (e *cellExecutor) fetch(ctx context.Context, p *process, task string, m *ap
 		}
 		if reason := p.link.End(); reason != subprocess.NotInterrupted {
 			return result{interruption: reason}, false
+		}
+		if transfer.IsLost(err) {
+			return result{response: &response{failure: outcome.FailureOf(outcome.Internal, err, true)}}, false
 		}
 		e.Log.Warn("cannot fetch a large result that a task needs; retrying", "task", task, "error", err, "retry_in", delay)
 		if !agent.WaitAndDouble(ctx, &delay) {

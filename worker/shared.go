@@ -97,11 +97,14 @@ func (e *cellExecutor) fetchShared(cr *childRequest, needed []namespace.ItemName
 			}
 			var err error
 			if items[it.Key], err = fetch(it.Parts, whole); err != nil {
-				kind := outcome.Timeout
-				if errors.Is(err, chunk.ErrMismatch) {
+				kind, lost := outcome.Timeout, transfer.IsLost(err)
+				switch {
+				case lost:
+					kind = outcome.Internal
+				case errors.Is(err, chunk.ErrMismatch):
 					kind = outcome.Incomplete
 				}
-				return &outcome.Failure{Kind: kind, Message: fmt.Sprintf("cannot fetch %s of namespace %s: %v", it.Key, name.Namespace, err)}
+				return &outcome.Failure{Kind: kind, Message: fmt.Sprintf("cannot fetch %s of namespace %s: %v", it.Key, name.Namespace, err), Permanent: lost}
 			}
 		}
 	}
@@ -132,7 +135,7 @@ func (e *cellExecutor) fetchSharedItem(p *process, deadline time.Time, parts *ap
 		if errors.Is(err, chunk.ErrMismatch) {
 			misses++
 		}
-		if err == nil || misses == maxMisses || p.link.End() != subprocess.NotInterrupted || !agent.WaitAndDouble(ctx, &delay) {
+		if err == nil || transfer.IsLost(err) || misses == maxMisses || p.link.End() != subprocess.NotInterrupted || !agent.WaitAndDouble(ctx, &delay) {
 			return b, err
 		}
 	}

@@ -40,6 +40,8 @@ func (g *Agent) getPatiently(ctx context.Context, hashes []chunk.Hash, have func
 			return nil
 		case ctx.Err() != nil:
 			return ctx.Err()
+		case transfer.IsLost(err):
+			return err
 		case err != nil:
 			g.cfg.Log.Warn("cannot fetch the files of a task; retrying", "error", err, "retry_in", delay)
 		case missingFor >= missingTimeout:

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"farm/internal/agent/attempts"
@@ -53,6 +54,10 @@ func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespac
 		b, err := transfer.Assemble(*m, g.cfg.ItemBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 			return g.cfg.Chunks.Get(ctx, hashes, have)
 		})
+		if transfer.IsLost(err) && g.refuseWaiting(ns, key, m, err) {
+			delay = TransferDelayMin
+			continue
+		}
 		if err != nil {
 			g.cfg.Log.Warn("cannot fetch a large value of a namespace; retrying", "namespace", ns.Name, "item", key, "error", err, "retry_in", delay)
 			if !WaitAndDouble(ctx, &delay) {
@@ -65,4 +70,16 @@ func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespac
 		g.tracker.SetFetched(ns, key, m, b)
 		g.mu.Unlock()
 	}
+}
+
+// refuseWaiting fails the attempts that wait for a lost value of their namespace, and reports whether there were any.
+func (g *Agent) refuseWaiting(ns *attempts.CachedNamespace, key string, m *chunk.Manifest, loss error) (refused bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for a := ns.WaitingFor(key, m); a != nil; a = ns.WaitingFor(key, m) {
+		g.refuse(a, fmt.Sprintf("cannot fetch %s of namespace %s: %v", key, ns.Name, loss))
+		refused = true
+	}
+	g.Dispatch()
+	return refused
 }

@@ -119,6 +119,15 @@ groups:
           summary: "Work in {{ $labels.job }} has stopped: a problem of the kind {{ $labels.kind }}"
           description: "`farm status` names the tasks, schedule or job, and the remedy."
 
+      - alert: FarmDataLost
+        expr: max by (job) (farm_lost_chunks) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No node of {{ $labels.job }} has an intact copy of some files or large values"
+          description: "`farm status` names the jobs and namespaces. Start missing nodes, send the same data again, or restore a backup."
+
       - alert: FarmTokenExpiring
         expr: max by (job) (farm_problems{kind="token"}) > 0
         for: 5m

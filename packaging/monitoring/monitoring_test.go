@@ -2,10 +2,12 @@ package monitoring
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -26,6 +28,7 @@ func TestWithPrometheus(t *testing.T) {
 	f.await(f.block("promql") + " > 0")
 	f.checkDashboard()
 	f.checkMetrics()
+	f.loseData()
 	f.failDisks()
 	f.repeatElections()
 	f.failNodes()
@@ -61,6 +64,22 @@ func (f *watchedFarm) stopWork() {
 	f.run("", "farm", "token", "remove", "ann")
 	f.awaitAlert("FarmWorkStopped", `kind="schedule"`)
 	f.await(`count(increase(farm_failures_total{cause="panic", queue=~"default|mail"}[15m]) > 0) == 2`) // each had only one
+}
+
+func (f *watchedFarm) loseData() {
+	ns, text := f.client.Namespace("texts"), strings.Repeat("word ", 400_000)
+	f.must(ns.Set(f.Context(), "x", text))
+	f.until("the loss of all copies", func() bool { // a copy can still be on its way
+		files, err := filepath.Glob(f.path("data/*/chunks/[0-9a-f]*"))
+		f.must(err)
+		for _, file := range files {
+			f.must(os.RemoveAll(file))
+		}
+		return errors.Is(ns.Get(f.Context(), "x", new(string)), tasks.ErrDataLost)
+	})
+	f.awaitAlert("FarmDataLost", "")
+	f.must(ns.Set(f.Context(), "x", text))
+	f.await(`farm_lost_chunks == 0`)
 }
 
 func (f *watchedFarm) failDisks() {

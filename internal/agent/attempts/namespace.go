@@ -325,6 +325,14 @@ func (t *Tracker) NextMissing(ns *CachedNamespace, now time.Time) (key string, m
 	return "", nil
 }
 
+// WaitingFor returns the attempt whose turn it is, if the namespace still lacks a value from NextMissing. Otherwise it returns nil.
+func (ns *CachedNamespace) WaitingFor(key string, m *chunk.Manifest) *Attempt {
+	if ns.missing[key] != m || len(ns.queue) == 0 || ns.running != nil || ns.blockedBy != nil {
+		return nil
+	}
+	return ns.queue[0]
+}
+
 // SetFetched sets a large value that the worker has fetched, unless the namespace has
 // another one meanwhile.
 func (t *Tracker) SetFetched(ns *CachedNamespace, key string, m *chunk.Manifest, value []byte) {

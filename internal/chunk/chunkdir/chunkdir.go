@@ -182,13 +182,26 @@ func (d *Dir) content(h chunk.Hash) ([]byte, error) {
 	return b, nil
 }
 
-// Size returns the size of a chunk's file, and whether the file exists. It does not read the content.
+// Size returns the size of a chunk's file, and whether the file exists. It does not read the content. The size of a file
+// that MarkDamaged has marked is 0.
 func (d *Dir) Size(h chunk.Hash) (size uint64, exists bool) {
 	info, err := os.Stat(d.Path(h))
 	if err != nil {
 		return 0, false
 	}
+	if info.Mode().Perm() == damagedMode {
+		return 0, true
+	}
 	return uint64(info.Size()), true
+}
+
+// damagedMode is the permission that marks a file as damaged.
+const damagedMode = 0o400
+
+// MarkDamaged lets later processes notice a damaged file without reading all files. The mark is only a reason to read the
+// file, because an intact file can have replaced the damaged one just before.
+func (d *Dir) MarkDamaged(h chunk.Hash) {
+	_ = os.Chmod(d.Path(h), damagedMode) // without the mark, the next read finds the damage again
 }
 
 // Remove removes a chunk, if it exists. A power failure can bring it back.

@@ -94,11 +94,11 @@ func (r *Reader) nextChunk() ([]byte, error) {
 	for !r.at.before(r.held.end) {
 		r.nextBatch()
 	}
-	if r.held.err != nil {
-		return nil, r.held.err
-	}
 	h := hashAt(m, r.at.chunk)
 	b := r.held.chunks[h]
+	if b == nil && r.held.err != nil { // the error can be about a later value of the batch
+		return nil, r.held.err
+	}
 	r.size += uint64(len(b))
 	if len(b) == 0 || r.size > m.Size {
 		return nil, fmt.Errorf("%w: chunk %x is missing or too long", chunk.ErrMismatch, h[:6])

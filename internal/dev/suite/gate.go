@@ -51,7 +51,7 @@ var gateChoices = map[string]choice{
 		"TestBatchingChangesNoOutcome", "TestCheckpointsSurviveKills", "TestDeclaredTypesOfAProgram", "TestExamplesOfVerbs",
 		"TestFilesOfACheckpointOutliveTheirWorker", "TestFunctionsReceiveThePreview", "TestHistories", "TestJobsGiveTheirSpaceBack",
 		"TestLargeMapSurvives", "TestLongTaskNeedsALongLifetime", "TestNodesOnARealFarm", "TestRetryOfAJob", "TestRulesOfJobs",
-		"TestSignalledMachinesUseNoRetry", "TestSlowNameServer", "TestSSH", "TestStoppedLeaderReturnsItsAttempts",
+		"TestRunningAgainRepairs", "TestSignalledMachinesUseNoRetry", "TestSlowNameServer", "TestSSH", "TestStoppedLeaderReturnsItsAttempts",
 		"TestStoppedWorkersCostNothing", "TestTaskOutlivesLifetimes", "TestWorkerEndsByItself", "TestWorkerMachinesSurviveFaults",
 	}},
 	"farm/compat": {except: []string{

@@ -4,6 +4,7 @@
 package names
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"strings"
 	"unicode/utf8"
@@ -91,3 +92,6 @@ const BeginSuffix = ".begin"
 
 // BeginID returns the ID of the task that gives the fold of a map its fresh variables.
 func BeginID(job string) string { return job + BeginSuffix }
+
+// JobUploader returns the name under which the farm counts the uploads for a job. The ID of a job need not be a valid name.
+func JobUploader(job string) string { return fmt.Sprintf("job-%x", sha256.Sum256([]byte(job))) }

@@ -2,6 +2,7 @@ package trouble
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,32 +15,43 @@ const maxLackTime = 10 * time.Second
 // chunks adds the chunks that have too few copies: one problem if all nodes that answer lack the same ones, and otherwise one
 // for each node.
 func (f *finder) chunks() {
-	var overdue []*api.NodeInfo
-	for _, n := range f.Status.GetNodes() {
-		if time.Duration(n.Copies.GetLackingFor()) > maxLackTime {
-			overdue = append(overdue, n)
+	if lost := LostChunks(f.Status); lost > 0 {
+		remedy := "set the variable or run the job again, restore a backup, or remove the jobs and namespaces whose data cannot be read"
+		if !allAnswer(f.Status) {
+			remedy = "start the nodes that do not answer; otherwise " + remedy
 		}
-	}
-	if len(overdue) > 0 && f.allLack(overdue[0].Copies.Digest) {
-		p := f.add(Node, "chunks", `start the nodes that do not answer; otherwise restore a backup, or remove the jobs and namespaces whose data cannot be read`,
-			"chunks of files or large values are lost: no node that answers has an intact copy of %d of them", overdue[0].Copies.Lacking)
+		p := f.add(Node, "chunks", remedy, "chunks of files or large values are lost: no node that answers has an intact copy of %d of them", lost)
 		if len(f.LostUsers) > 0 {
 			p.Message += "; they belong to " + strings.Join(f.LostUsers, ", ")
 		}
 		return
 	}
-	for _, n := range overdue {
-		f.add(Node, "chunks of "+n.Id, "wait while it fetches them from the other nodes; if the number does not fall, check its disk and its log",
-			"chunks of files or large values have too few copies: node %s lacks %d of them", n.Id, n.Copies.Lacking)
+	for _, n := range f.Status.GetNodes() {
+		if overdue(n) {
+			f.add(Node, "chunks of "+n.Id, "wait while it fetches them from the other nodes; if the number does not fall, check its disk and its log",
+				"chunks of files or large values have too few copies: node %s lacks %d of them", n.Id, n.Copies.Lacking)
+		}
 	}
 }
 
-// allLack reports whether all nodes that answer lack the chunks with a digest.
-func (f *finder) allLack(digest []byte) bool {
-	for _, n := range f.Status.GetNodes() {
-		if n.Reachable && !bytes.Equal(n.Copies.GetDigest(), digest) {
-			return false
+// LostChunks returns the number of lacking chunks if all nodes that answer lack the same ones, and otherwise 0. If all nodes answer,
+// no copy can be on its way, so the chunks count at once.
+func LostChunks(s *api.Status) uint64 {
+	i := slices.IndexFunc(s.GetNodes(), func(n *api.NodeInfo) bool { return overdue(n) || allAnswer(s) })
+	if i < 0 {
+		return 0
+	}
+	report := s.Nodes[i].Copies
+	for _, n := range s.Nodes {
+		if n.Reachable && !bytes.Equal(n.Copies.GetDigest(), report.GetDigest()) {
+			return 0
 		}
 	}
-	return true
+	return report.GetLacking()
+}
+
+func overdue(n *api.NodeInfo) bool { return time.Duration(n.Copies.GetLackingFor()) > maxLackTime }
+
+func allAnswer(s *api.Status) bool {
+	return !slices.ContainsFunc(s.GetNodes(), func(n *api.NodeInfo) bool { return !n.Reachable })
 }

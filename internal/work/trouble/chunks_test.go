@@ -21,6 +21,7 @@ func TestChunksWithTooFewCopies(t *testing.T) {
 		"one node":         {&api.CopiesReport{}, lacks("a", time.Minute), []string{"chunks of n2"}},
 		"different chunks": {lacks("a", time.Minute), lacks("b", time.Minute), []string{"chunks of n1", "chunks of n2"}},
 		"lost":             {lacks("a", time.Minute), lacks("a", time.Second), []string{"chunks"}},
+		"just lost":        {lacks("a", 0), lacks("a", 0), []string{"chunks"}},
 	} {
 		nodes := []*api.NodeInfo{{Id: "n1", Reachable: true, Copies: test.n1}, {Id: "n2", Reachable: true, Copies: test.n2}}
 		var got []string

@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/chunk/chunkdir"
 	"farm/internal/chunk/transfer"
 	"farm/internal/net/slowlink"
 	"farm/replica/consensus"
@@ -45,11 +46,21 @@ func (k *Keeper) Read(ctx context.Context, h chunk.Hash) ([]byte, error) {
 
 // readOwn returns a chunk from the file of this node. If that fails, it notes the chunk for the inventory and returns nil.
 func (k *Keeper) readOwn(h chunk.Hash) []byte {
-	b, err := k.dir.Read(h)
+	b, err := k.readFile(h)
 	if err != nil {
 		k.inventory.note(true, h)
 	}
 	return b
+}
+
+// readFile reads the file of a chunk, and marks it if it is damaged. A local farm lives for only one command, so the inventory
+// alone would forget the damage before the user can send the data again.
+func (k *Keeper) readFile(h chunk.Hash) ([]byte, error) {
+	b, err := k.dir.Read(h)
+	if errors.Is(err, chunkdir.ErrDamaged) {
+		k.dir.MarkDamaged(h)
+	}
+	return b, err
 }
 
 // fetch asks the other members for chunks, and returns those that it got and the rest. If there is a rest and a member

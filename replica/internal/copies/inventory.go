@@ -24,6 +24,8 @@ type inventory struct {
 	notes     map[chunk.Hash]bool // chunks to examine; true if the file may be damaged
 	outdated  bool                // all chunks must be examined
 	examining bool                // notes were taken and are not examined yet
+	doubted   bool                // a note may change lacking, or nothing was examined yet
+	clearing  bool                // such notes are being examined
 	checked   uint64              // lacking is complete for the log up to this index
 	lacking   map[chunk.Hash]lack
 	digest    chunk.Hash // exclusive or of the keys of lacking
@@ -43,6 +45,8 @@ func (v *inventory) note(suspect bool, hashes ...chunk.Hash) {
 	defer v.mu.Unlock()
 	for _, h := range hashes {
 		v.notes[h] = v.notes[h] || suspect
+		_, lacks := v.lacking[h]
+		v.doubted = v.doubted || suspect || lacks
 	}
 	background.Signal(v.wake)
 }
@@ -70,6 +74,7 @@ func (v *inventory) begin() (notes map[chunk.Hash]bool, outdated bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	notes, outdated = v.notes, v.outdated
+	v.clearing, v.doubted = v.doubted, false
 	v.notes, v.outdated, v.examining = map[chunk.Hash]bool{}, false, true
 	return notes, outdated
 }
@@ -78,7 +83,7 @@ func (v *inventory) begin() (notes map[chunk.Hash]bool, outdated bool) {
 func (v *inventory) end(index uint64, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.examining = false
+	v.examining, v.clearing = false, false
 	if err != nil {
 		v.outdated = true
 		return
@@ -145,16 +150,20 @@ func (k *Keeper) takeInventory(ctx context.Context, survey bool) error {
 	return err
 }
 
-// examine compares the files of chunks with the state. It reads the suspects, and trusts the size of other files. It reports
-// whether it has found a file that the state needs.
-func (k *Keeper) examine(hashes []chunk.Hash, suspects map[chunk.Hash]bool) (found bool) {
-	var sizes []uint64
+// fileSizes returns the size that the state has for the file of each chunk, or 0. The list is empty if the state is closed.
+func (k *Keeper) fileSizes(hashes []chunk.Hash) (sizes []uint64) {
 	k.store.FSM.View(func(s *scheduler.State) {
 		for _, h := range hashes {
 			sizes = append(sizes, s.ChunkFileSize(h))
 		}
 	})
-	for i, wanted := range sizes {
+	return sizes
+}
+
+// examine compares the files of chunks with the state. It reads the suspects, and trusts the size of other files. It reports
+// whether it has found a file that the state needs.
+func (k *Keeper) examine(hashes []chunk.Hash, suspects map[chunk.Hash]bool) (found bool) {
+	for i, wanted := range k.fileSizes(hashes) {
 		h := hashes[i]
 		size, exists := k.dir.Size(h)
 		if wanted == 0 {
@@ -181,12 +190,32 @@ func (k *Keeper) intact(h chunk.Hash, suspect bool) bool {
 	if !suspect && !known {
 		return true
 	}
-	_, err := k.dir.Read(h)
+	_, err := k.readFile(h)
 	if err != nil && !known {
 		k.log.Warn("the file of a chunk is damaged: this node fetches the chunk from another one", "error", err)
 		background.Signal(k.damageFound)
+		k.lastDamage.Store(new(time.Now()))
 	}
 	return err == nil
+}
+
+// AwaitInventory waits a short time if Report would be out of date: after the start of the node, after a failed read, and
+// while lacking chunks may have arrived.
+func (k *Keeper) AwaitInventory(ctx context.Context) {
+	const limit, pause = 3 * tendPause, 2 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for k.inventory.inDoubt() {
+		if !background.Sleep(ctx, pause) {
+			return
+		}
+	}
+}
+
+func (v *inventory) inDoubt() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.doubted || v.clearing
 }
 
 // Report describes the chunks that this node lacks.

@@ -17,6 +17,7 @@ import (
 	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/store"
+	"farm/scheduler"
 )
 
 const (
@@ -49,8 +50,10 @@ type Keeper struct {
 	source    atomic.Value // ID of the node that has last sent a chunk
 	lostUsers atomic.Value // result of LostUsers
 
-	damageFound chan struct{} // signals that a file is damaged
-	stopsLocal  atomic.Bool   // a local farm has announced its end
+	damageFound chan struct{}             // signals that a file is damaged
+	lastDamage  atomic.Pointer[time.Time] // when that was last signalled
+	stopsLocal  atomic.Bool               // a local farm has announced its end
+	unwritable  atomic.Bool               // only other nodes could store the last upload of this leader
 
 	// unused has the files whose chunks the state lacked when they were examined. One goroutine examines and removes
 	// files, so the inventory never relies on a file that is about to go.
@@ -66,7 +69,7 @@ func New(st *store.Store, data *folder.Folder, others, bulk *peers.Pool, life *b
 		window:      semaphore.NewWeighted(store.UploadWindow),
 		uploads:     uploads{tickets: map[uint64]int{}, windows: map[string]*semaphore.Weighted{}},
 		promises:    promises{tickets: map[chunk.Hash]uint64{}},
-		inventory:   inventory{wake: make(chan struct{}, 1), notFound: make(chan struct{}, 1), notes: map[chunk.Hash]bool{}, lacking: map[chunk.Hash]lack{}, outdated: true},
+		inventory:   inventory{wake: make(chan struct{}, 1), notFound: make(chan struct{}, 1), notes: map[chunk.Hash]bool{}, lacking: map[chunk.Hash]lack{}, outdated: true, doubted: true},
 		damageFound: make(chan struct{}, 1),
 		unused:      map[chunk.Hash]struct{}{},
 	}
@@ -129,7 +132,11 @@ func (k *Keeper) write(hashes []chunk.Hash, size int, add func() error) error {
 		return err
 	}
 	defer k.inventory.note(false, hashes...)
-	return add()
+	if err := add(); err != nil {
+		return err
+	}
+	k.unwritable.Store(false)
+	return nil
 }
 
 // Tidy lets the node learn which of its files it can remove, so that Close can remove them without the other nodes.
@@ -138,6 +145,27 @@ func (k *Keeper) Tidy(ctx context.Context) error {
 		return nil
 	}
 	return k.requestFence(ctx)
+}
+
+// endUploads removes the chunks of interrupted uploads from the state. A local farm does that when it stops, because their
+// leases cannot end while it does not run. The leader proposes the command, and the other nodes wait for it.
+func (k *Keeper) endUploads(ctx context.Context) {
+	const limit, pause = time.Second, 2 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for k.hasUploadsToEnd() && ctx.Err() == nil {
+		if !k.store.Leads() || k.store.Commit(ctx, &scheduler.EndUploads{}) != nil {
+			background.Sleep(ctx, pause)
+		}
+	}
+}
+
+func (k *Keeper) hasUploadsToEnd() (has bool) {
+	k.store.FSM.View(func(s *scheduler.State) {
+		chunks, _ := s.Uploads()
+		has = chunks > 0 && s.Level >= scheduler.EndedUploads
+	})
+	return has
 }
 
 // TidyAlone is Tidy for a node that stops. It does nothing if the farm has other nodes, which may be stopping too.

@@ -1,11 +1,14 @@
 package copies
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
 	"farm/replica/internal/background"
 	"farm/scheduler"
 )
@@ -16,15 +19,69 @@ const (
 	// lostUsersEvery is the least time between two searches for them. A long search is followed by lostUsersRest times its duration.
 	lostUsersEvery = 3 * time.Second
 	lostUsersRest  = 20
+	// quickSearch limits the search for which a status waits.
+	quickSearch = 200 * time.Millisecond
+	// distrustTime is the time after finding a damaged file in which Absent reads each file.
+	distrustTime = 10 * time.Minute
 )
 
-// Lost reports whether the state has a chunk that this node lacks, and has not found on another one.
-func (k *Keeper) Lost(h chunk.Hash) bool { return k.inventory.get(h).sought }
+// Absent returns the given chunks that the state has in files, but this node does not have on its disk. A sender must send them
+// again. Absent trusts a file of the right size, unless the node has just found a damaged file, which is seldom the only one.
+//
+// A leader that cannot write would ask for the same chunks for ever. It returns only the chunks that it has sought in vain.
+func (k *Keeper) Absent(hashes []chunk.Hash) (absent []chunk.Hash) {
+	distrust := k.hasRecentDamage()
+	for some := range slices.Chunk(hashes, hashesPerView) {
+		for i, wanted := range k.fileSizes(some) {
+			if wanted > 0 && !k.holds(some[i], wanted, distrust) {
+				absent = append(absent, some[i])
+			}
+		}
+	}
+	return absent
+}
 
-// LostUsers names the first jobs, tasks, namespaces and schedules that had a lost chunk at the last search. The caller must not
-// change the list.
-func (k *Keeper) LostUsers() []string {
-	users, _ := k.lostUsers.Load().([]string)
+func (k *Keeper) holds(h chunk.Hash, wanted uint64, distrust bool) bool {
+	known := k.inventory.get(h)
+	if size, _ := k.dir.Size(h); size == wanted && !known.damaged && !distrust {
+		return true
+	}
+	return k.readOwn(h) != nil || (k.unwritable.Load() && !known.sought)
+}
+
+func (k *Keeper) hasRecentDamage() bool {
+	found := k.lastDamage.Load()
+	return found != nil && time.Since(*found) < distrustTime
+}
+
+// ReadOrLost is Read with the error transfer.Lost for a chunk that the farm still needs. Only a leader can tell such a chunk from
+// a removed one, so another node returns nil for both.
+func (k *Keeper) ReadOrLost(ctx context.Context, h chunk.Hash) ([]byte, error) {
+	if b, err := k.Read(ctx, h); b != nil || err != nil || !k.store.Leads() {
+		return b, err
+	}
+	if err := k.store.Barrier(ctx); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
+	needed := func() bool { return cmp.Or(k.fileSizes([]chunk.Hash{h})...) > 0 }
+	if !needed() {
+		return nil, nil
+	}
+	if b, err := k.Read(ctx, h); b != nil || err != nil || !needed() { // it can have been removed and sent again
+		return b, err
+	}
+	return nil, transfer.Lost(h)
+}
+
+// LostUsers names the first jobs, tasks, namespaces and schedules with a chunk that this node lacks. If the state is too large for
+// a quick search, it returns the result of the last search in the background. The caller must not change the list.
+func (k *Keeper) LostUsers(ctx context.Context) []string {
+	ctx, cancel := context.WithTimeout(ctx, quickSearch)
+	defer cancel()
+	users := k.findUsers(ctx)
+	if earlier, ok := k.lostUsers.Load().([]string); ok && ctx.Err() != nil {
+		return earlier
+	}
 	return users
 }
 
@@ -37,13 +94,17 @@ func (k *Keeper) watchLost(ctx context.Context) {
 		case <-k.inventory.notFound:
 		}
 		begun := time.Now()
-		k.lostUsers.Store(k.findUsers(ctx, k.inventory.lost()))
+		k.lostUsers.Store(k.findUsers(ctx))
 		background.Sleep(ctx, max(lostUsersEvery, lostUsersRest*time.Since(begun)))
 	}
 }
 
 // findUsers reads the state some records at a time, so that log entries need not wait long.
-func (k *Keeper) findUsers(ctx context.Context, chunks map[chunk.Hash]bool) (users []string) {
+func (k *Keeper) findUsers(ctx context.Context) (users []string) {
+	chunks := map[chunk.Hash]bool{}
+	for _, h := range k.inventory.all() {
+		chunks[h] = true
+	}
 	for from := ""; ctx.Err() == nil; {
 		k.store.FSM.View(func(s *scheduler.State) {
 			var more []string
@@ -60,16 +121,4 @@ func (k *Keeper) findUsers(ctx context.Context, chunks map[chunk.Hash]bool) (use
 		return append(users[:maxLostUsers], "others")
 	}
 	return users
-}
-
-func (v *inventory) lost() map[chunk.Hash]bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	lost := map[chunk.Hash]bool{}
-	for h, l := range v.lacking {
-		if l.sought {
-			lost[h] = true
-		}
-	}
-	return lost
 }

@@ -92,6 +92,7 @@ func (s server) Fence(ctx context.Context, q *api.FenceRequest) (*api.FenceReply
 // Tidy implements api.CopiesServer.
 func (s server) Tidy(ctx context.Context, _ *api.TidyRequest) (*api.TidyReply, error) {
 	s.k.stopsLocal.Store(true)
+	s.k.endUploads(ctx)
 	if err := s.k.Tidy(ctx); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}

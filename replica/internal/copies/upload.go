@@ -155,7 +155,11 @@ func (k *Keeper) replicate(ctx context.Context, u *upload) error {
 	if i := slices.IndexFunc(u.members, func(s consensus.Server) bool { return s.ID == k.store.ID }); i >= 0 {
 		answers <- answer{u.members[i], ownErr}
 	}
-	return k.awaitMajority(ctx, u.members, answers)
+	err := k.awaitMajority(ctx, u.members, answers)
+	if err == nil {
+		k.unwritable.Store(ownErr != nil)
+	}
+	return err
 }
 
 // awaitMajority reads the answers of the members until a majority of the voters has succeeded, or no longer can.

@@ -33,6 +33,9 @@ func (n *Members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 		Reachable: true, Term: term, Leader: leader, Version: n.cfg.Version, Level: max(n.cfg.Level, n.store.Level()), Clock: clock.Now(),
 		Goroutines: uint64(runtime.NumGoroutine())}
 	v.Key, v.TrustVersion = n.keys.Key[:], n.keys.TrustVersion()
+	if q.Hash { // a user asks for the status
+		n.copies.AwaitInventory(ctx)
+	}
 	v.Copies = n.copies.Report()
 	n.cfg.Describe(v)
 	d := n.folder.ReadDisk(n.store.FSM, n.log)

@@ -35,7 +35,7 @@ func (n *Router) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, err
 func (n *Router) findChunks(ctx context.Context, worker string, hashes []chunk.Hash) *api.PartsFound {
 	found, err := n.values.FindChunks(ctx, hashes)
 	if err != nil {
-		return &api.PartsFound{Error: errs.API(api.Code_UNAVAILABLE, "%v", err)}
+		return &api.PartsFound{Error: toAPIError(err)}
 	}
 	if worker != "" {
 		permitted := n.values.OfWorker(worker, hashes[:len(found)])

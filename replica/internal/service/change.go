@@ -173,7 +173,7 @@ func (x *change) planRemoval() (*scheduler.Submit, error) {
 	}
 	d, err := namespace.DeleteFrom(items, x.q.Key, n.values.LoaderOf(list))
 	switch {
-	case err != nil && (errors.Is(err, values.ErrChanged) || errors.Is(err, copies.ErrUnreachable) || n.life.Ctx.Err() != nil):
+	case err != nil && (errors.Is(err, values.ErrChanged) || errors.Is(err, copies.ErrUnreachable) || transfer.IsLost(err) || n.life.Ctx.Err() != nil):
 		return nil, err
 	case err != nil:
 		return nil, x.refuse(err)

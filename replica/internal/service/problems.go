@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"farm/api"
@@ -25,7 +26,7 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 	}
 	apiconv.ShiftTimes(overview, n.store.Clock.Shift())
 	f := trouble.Facts{Now: overview.GetOverview().Time, Status: v, Overview: overview.GetOverview(), Expiry: map[string]int64{}}
-	if limited == nil {
+	if limited == nil && trouble.LostChunks(v) > 0 {
 		f.LostUsers = n.values.LostUsers()
 	}
 	n.store.FSM.View(func(s *scheduler.State) {
@@ -65,6 +66,8 @@ type ProblemWatch struct {
 	mu        sync.Mutex
 	current   map[problemKey]bool
 	idleSince map[jobProgress]int64 // log time
+
+	LostChunks atomic.Uint64 // at the last search
 }
 
 type problemKey struct{ kind, subject string }
@@ -125,12 +128,14 @@ func (n *Service) watchProblems(ctx context.Context) {
 	for background.Sleep(ctx, problemsEvery) {
 		if !n.store.Leads() {
 			n.Problems.replace(nil)
+			n.Problems.LostChunks.Store(0)
 			continue
 		}
 		v := n.statusFor(ctx, false, true)
 		if n.addProblems(v, "", nil) != nil {
 			continue
 		}
+		n.Problems.LostChunks.Store(trouble.LostChunks(v))
 		current := map[problemKey]bool{}
 		for _, p := range v.Problems {
 			current[problemKey{p.Kind, p.Subject}] = true

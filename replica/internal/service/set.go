@@ -43,14 +43,14 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 	}
 	defer release()
 	text.Value, err = n.values.LoadItem(text)
-	if errors.Is(err, copies.ErrUnreachable) {
+	if errors.Is(err, copies.ErrUnreachable) || transfer.IsLost(err) {
 		return nil, err
 	}
 	if err != nil {
 		return nil, x.refuse(fmt.Errorf("the value was not sent, or has expired: %w", err))
 	}
 	for _, it := range list {
-		if now.items[it.Key], err = n.values.LoadItem(it); err != nil {
+		if now.items[it.Key], err = n.values.LoadReplaced(it); err != nil {
 			return nil, err
 		}
 	}

@@ -31,6 +31,9 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 		c.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
+	if s.Reuse && n.wouldReuseLost(cmd, c.By) {
+		cmd.Options.Fingerprint.Reuse = false
+	}
 	n.values.AddWritingCalls(cmd)
 	n.traceSubmit(cmd, s.Trace)
 	if s.Wait {
@@ -55,6 +58,13 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 			n.refusedSubmit(c, r)
 		}
 	})
+}
+
+// wouldReuseLost reports whether a submission would get an earlier result that nobody can read.
+func (n *Service) wouldReuseLost(cmd *scheduler.Submit, by string) bool {
+	var earlier *scheduler.TaskRecord
+	n.store.FSM.View(func(s *scheduler.State) { earlier = s.WouldReuse(cmd, by) })
+	return earlier != nil && (n.values.IsLost(earlier.OutputFiles()) || n.values.IsLost(earlier.LargeResult))
 }
 
 // submitAndWait submits a task and passes it to then when it has finished.

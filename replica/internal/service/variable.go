@@ -99,6 +99,10 @@ func (n *Service) sendJSON(c *route.Call, q *api.GetKey, list values.ItemList, v
 			return list
 		})
 	}
+	if transfer.IsLost(err) {
+		c.Fail(api.Code_DATA_LOST, "%s.%s: %v", q.Namespace, q.Key, err)
+		return
+	}
 	if err != nil {
 		c.Fail(api.Code_UNAVAILABLE, "%s.%s: %v", q.Namespace, q.Key, err)
 		return

@@ -1,6 +1,8 @@
 package service
 
 import (
+	"cmp"
+
 	"farm/api"
 	"farm/internal/work/wording"
 	"farm/replica/apiconv"
@@ -10,6 +12,10 @@ import (
 
 // Write carries out a call that changes the state. This node leads, or led a moment ago.
 func (n *Service) Write(c *route.Call) {
+	if n.values.NeedsAgain(attachedTo(c.Call)) {
+		c.FailWith(wording.MissingChunks("the leader has no intact file for a chunk"))
+		return
+	}
 	switch op := c.Op.(type) {
 	case *api.Call_Submit:
 		n.submit(c, op.Submit)
@@ -50,6 +56,11 @@ func (n *Service) Write(c *route.Call) {
 	default: // the router has refused unknown calls
 		n.operate(c, apiconv.OperationOf(c.Call))
 	}
+}
+
+// attachedTo returns the attachments of a call, or nil.
+func attachedTo(c *api.Call) *api.Attachments {
+	return cmp.Or(c.GetSubmit().GetAttached(), c.GetOpenJob().GetSpec().GetAttached(), c.GetPutSchedule().GetSchedule().GetTask().GetAttached())
 }
 
 // operate applies the command of an operation, and answers the call with the result.

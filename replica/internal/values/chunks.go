@@ -68,7 +68,7 @@ func uploadError(r scheduler.Result) error {
 }
 
 // ReadChunks passes chunks of this node's state to have in their order, or nil for a missing chunk. It reads
-// only a few at a time, so that log entries need not wait long. The error is copies.ErrUnreachable.
+// only a few at a time, so that log entries need not wait long. The error is copies.ErrUnreachable or transfer.Lost.
 func (n *Values) ReadChunks(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) (err error) {
 	for some := range slices.Chunk(hashes, chunksPerRead) {
 		var found [chunksPerRead][]byte
@@ -81,7 +81,7 @@ func (n *Values) ReadChunks(ctx context.Context, hashes []chunk.Hash, have func(
 		})
 		for i, h := range some {
 			if inFile[i] {
-				if found[i], err = n.copies.Read(ctx, h); err != nil {
+				if found[i], err = n.copies.ReadOrLost(ctx, h); err != nil {
 					return err
 				}
 			}
@@ -107,9 +107,11 @@ func (n *Values) Offer(ctx context.Context, hashes []chunk.Hash) ([]chunk.Hash, 
 
 // needed returns the chunks that are missing, lost or expire soon. renewable has the latter again, without bytes.
 func (n *Values) needed(hashes []chunk.Hash) (needed []chunk.Hash, renewable []chunk.Chunk) {
+	var known []chunk.Hash
 	n.store.FSM.View(func(s *scheduler.State) {
 		for _, h := range hashes {
-			if !s.Needed(h) && !n.copies.Lost(h) {
+			if !s.Needed(h) {
+				known = append(known, h)
 				continue
 			}
 			needed = append(needed, h)
@@ -118,11 +120,11 @@ func (n *Values) needed(hashes []chunk.Hash) (needed []chunk.Hash, renewable []c
 			}
 		}
 	})
-	return needed, renewable
+	return append(needed, n.copies.Absent(known)...), renewable
 }
 
 // LostUsers is copies.Keeper.LostUsers.
-func (n *Values) LostUsers() []string { return n.copies.LostUsers() }
+func (n *Values) LostUsers() []string { return n.copies.LostUsers(n.ctx) }
 
 // FindChunks returns the first chunks, about as many as fit into a message. A missing chunk is nil.
 // The error is that of ReadChunks.
@@ -134,6 +136,9 @@ func (n *Values) FindChunks(ctx context.Context, hashes []chunk.Hash) (found [][
 			found = append(found, b)
 		})
 		hashes = hashes[k:]
+	}
+	if len(found) > 0 && transfer.IsLost(err) { // the caller gets the error when it asks for the rest
+		return found, nil
 	}
 	return found, err
 }

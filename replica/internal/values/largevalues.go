@@ -24,11 +24,12 @@ type Values struct {
 
 	uploadWindow *semaphore.Weighted // limits the bytes of chunks that are being committed
 	largeValues  *semaphore.Weighted // limits the bytes of large values in memory
+	seen         seenValues
 }
 
 // New returns the values of a store. When ctx ends, nobody waits for memory any longer.
 func New(ctx context.Context, st *store.Store, files *copies.Keeper) *Values {
-	return &Values{st, files, ctx, semaphore.NewWeighted(store.UploadWindow), semaphore.NewWeighted(BulkBytes)}
+	return &Values{store: st, copies: files, ctx: ctx, uploadWindow: semaphore.NewWeighted(store.UploadWindow), largeValues: semaphore.NewWeighted(BulkBytes)}
 }
 
 const (
@@ -70,7 +71,7 @@ func (n *Values) ReserveMemory(size int64) (release func(), err error) {
 }
 
 // LoadItems returns items with their complete values. It reserves memory for large values until
-// release is called. The error can be ErrChanged or copies.ErrUnreachable, or mean that the node is stopping.
+// release is called. The error can be ErrChanged, copies.ErrUnreachable or transfer.Lost, or mean that the node is stopping.
 func (n *Values) LoadItems(list ItemList) (items namespace.Items, release func(), err error) {
 	if release, err = n.ReserveMemory(list.ChunkedBytes()); err != nil {
 		return nil, nil, err
@@ -165,14 +166,8 @@ func (n *Values) MoveToChunks(ctx context.Context, ns string, c *scheduler.Delta
 			continue
 		}
 		m, parts := chunk.Split(c.Put[i].Value)
-		var needed []chunk.Chunk
-		n.store.FSM.View(func(s *scheduler.State) {
-			for _, p := range parts {
-				if s.Needed(p.Hash) {
-					needed = append(needed, p)
-				}
-			}
-		})
+		hashes, _ := n.needed(m.Chunks)
+		needed := slices.DeleteFunc(parts, func(p chunk.Chunk) bool { return !slices.Contains(hashes, p.Hash) })
 		if err := n.CommitChunks(ctx, "", needed); err != nil {
 			return err
 		}

@@ -18,6 +18,7 @@ import (
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
 	"farm/internal/resources"
+	"farm/internal/work/names"
 	"farm/tasks/internal/conn"
 )
 
@@ -57,6 +58,22 @@ type Carrier struct {
 // NewCarrier returns the carrier of the client with a unique ID.
 func NewCarrier(to *conn.Conn, id string) *Carrier {
 	return &Carrier{conn: to, owner: "client-" + id, turn: make(chan struct{}, 1)}
+}
+
+// jobKey is the key of the context value that ForJob sets.
+type jobKey struct{}
+
+// ForJob returns a context whose uploads belong to a job. If they are interrupted, the removal of the job frees their space.
+func ForJob(ctx context.Context, job string) context.Context {
+	return context.WithValue(ctx, jobKey{}, job)
+}
+
+// ownerIn returns the name under which the farm counts the unused chunks of an upload.
+func (c *Carrier) ownerIn(ctx context.Context) string {
+	if job, ok := ctx.Value(jobKey{}).(string); ok {
+		return names.JobUploader(job)
+	}
+	return c.owner
 }
 
 // Counts returns the present counts.
@@ -313,7 +330,7 @@ func (c *Carrier) putChunks(ctx context.Context, chunks []chunk.Chunk) error {
 	begun := time.Now()
 	for try := 0; ; try++ {
 		err := c.conn.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) error {
-			return transfer.Upload(ctx, pc, c.owner, chunks)
+			return transfer.Upload(ctx, pc, c.ownerIn(ctx), chunks)
 		})
 		if !conn.RefusedFor(err, api.Reason_UPLOADS_FULL) || time.Since(begun) > maxUploadWait {
 			return err

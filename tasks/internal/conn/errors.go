@@ -25,6 +25,7 @@ var (
 	ErrTimeout     = error(timeoutError{})
 	ErrDenied      = errors.New("permission denied")
 	ErrClosed      = errors.New("client is closed")
+	ErrDataLost    = errors.New("data is lost")
 )
 
 // timeoutError matches context.DeadlineExceeded. It is the cause with which the context of a handler ends, and packages
@@ -57,6 +58,8 @@ func ReplyError(e *api.Error) error {
 		sentinel = ErrConflict
 	case api.Code_DENIED:
 		sentinel = ErrDenied
+	case api.Code_DATA_LOST:
+		sentinel = ErrDataLost
 	case api.Code_LIMIT:
 		sentinel = ErrLimit
 	case api.Code_TIMEOUT:

@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/internal/agent/attempts"
+	"farm/internal/chunk/transfer"
 	"farm/internal/taskopts"
 	"farm/internal/text"
 	"farm/worker/internal/outcome"
@@ -61,9 +62,12 @@ type TaskError struct{ *outcome.Failure }
 // Error implements error.
 func (e TaskError) Error() string { return e.Text() }
 
-// Blame returns a new failure for an error that the task has caused. It returns nil for all other errors, which
-// are faults of the worker.
+// Blame returns a new failure for an error that the task has caused, and for lost data, which no other worker could read
+// either. It returns nil for all other errors, which are faults of the worker.
 func Blame(err error) *outcome.Failure {
+	if transfer.IsLost(err) {
+		return outcome.FailureOf(outcome.Internal, err, true)
+	}
 	if e, ok := errors.AsType[*workdir.TaskError](err); ok {
 		return outcome.FailureOf(outcome.Limit, e, e.Permanent)
 	}

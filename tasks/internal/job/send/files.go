@@ -111,6 +111,7 @@ func (s *fileSender) flush(ctx context.Context) error {
 	if len(s.group) == 0 {
 		return nil
 	}
+	ctx = cargo.ForJob(ctx, s.plan.ID)
 	var parcels []*cargo.Parcel
 	for _, p := range s.parcels {
 		if p != nil {

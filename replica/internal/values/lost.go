@@ -1,0 +1,86 @@
+package values
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+	"farm/namespace"
+	"farm/scheduler"
+)
+
+const (
+	// seenTime is the time for which a node trusts its last look at the files of a value. Thousands of submissions in a row
+	// can have the same program.
+	seenTime = 100 * time.Millisecond
+	// lossSearchTime limits the time for which IsLost asks other nodes.
+	lossSearchTime = time.Second
+)
+
+// seenValues has the values whose files were on the disk a moment ago, by the hash of their hashes.
+type seenValues struct {
+	mu    sync.Mutex
+	since time.Time
+	ids   map[chunk.Hash]bool
+}
+
+// NeedsAgain reports whether a sender must send some attachments again although the state knows their hashes. a can be nil.
+func (n *Values) NeedsAgain(a *api.Attachments) bool {
+	if a == nil {
+		return false
+	}
+	for _, x := range a.Program {
+		if n.lacksFiles(x.GetContent()) {
+			return true
+		}
+	}
+	return n.lacksFiles(a.Shared) || n.lacksFiles(a.Input) || n.lacksFiles(a.PlainShared) || n.lacksFiles(a.PlainInput)
+}
+
+func (n *Values) lacksFiles(m *api.Manifest) bool {
+	if m.GetSize() < chunk.MinBytes {
+		return false
+	}
+	id, seen := chunk.HashOf(m.Hashes), &n.seen
+	seen.mu.Lock()
+	defer seen.mu.Unlock()
+	if seen.ids[id] && time.Since(seen.since) < seenTime {
+		return false
+	}
+	hashes, _ := chunk.ParseHashes(m.Hashes) // the conversion of the request refuses a malformed manifest
+	if len(n.copies.Absent(hashes)) > 0 {
+		return true
+	}
+	if time.Since(seen.since) >= seenTime {
+		seen.since, seen.ids = time.Now(), map[chunk.Hash]bool{}
+	}
+	seen.ids[id] = true
+	return false
+}
+
+// IsLost reports whether a chunk of a value is known to be on no disk. m can be nil.
+func (n *Values) IsLost(m *chunk.Manifest) bool {
+	if m == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(n.ctx, lossSearchTime)
+	defer cancel()
+	return transfer.IsLost(n.ReadChunks(ctx, n.copies.Absent(m.Chunks), func(chunk.Hash, []byte) {}))
+}
+
+// LoadReplaced is LoadItem for an item that may be about to get a new value. Of a lost variable it returns the first chunk, which is
+// never in a file, and which has the types that the new value must fit.
+func (n *Values) LoadReplaced(it scheduler.Item) ([]byte, error) {
+	b, err := n.LoadItem(it)
+	if !transfer.IsLost(err) || !namespace.IsVariable(it.Key) {
+		return b, err
+	}
+	err = n.ReadChunks(n.ctx, it.Manifest.Chunks[:1], func(_ chunk.Hash, first []byte) { b = first })
+	if err == nil && b == nil {
+		return nil, ErrChanged
+	}
+	return b, err
+}
