@@ -77,16 +77,16 @@ const (
 	DefaultMaxSource    = 256 << 10 // bytes of source of one cell
 	DefaultMaxVariables = 10_000    // variables of a namespace
 	DefaultMaxDecls     = 2_000     // declarations of a namespace
-	DefaultMaxValue     = 64 << 20  // encoded bytes of one variable, or of several that share memory
-	DefaultMaxDelta     = 256 << 20 // encoded bytes of one delta
+	DefaultMaxValue     = 513 << 20 // encoded bytes of one variable, or of several that share memory: 512 MiB of data with its types
+	DefaultMaxDelta     = 1 << 30   // encoded bytes of one delta
 	DefaultMaxResult    = 64 << 20  // bytes of a result's JSON
 	DefaultMaxInputs    = 100_000   // inputs of one run
 )
 
 // Upper bounds for the fields of Limits.
 const (
-	MaxValueBytes = 256 << 20 // upper bound of Limits.Value
-	MaxDeltaBytes = 256 << 20 // upper bound of Limits.Delta
+	MaxValueBytes = DefaultMaxValue // upper bound of Limits.Value
+	MaxDeltaBytes = DefaultMaxDelta // upper bound of Limits.Delta
 )
 
 // Limits restricts a run and the namespace that it leaves behind. A zero field means the default.

@@ -14,7 +14,7 @@ import (
 
 // Limits of large values, which travel in chunks.
 const (
-	// MaxSetBytes is the greatest size of the encoded value or the JSON of one Set, in bytes.
+	// MaxSetBytes is the greatest size of the JSON of one Set, in bytes. A Go value can be as large as a variable.
 	MaxSetBytes = 64 << 20
 	// MaxItemBytes is the greatest size of one variable in an Import or Export, encoded, in bytes.
 	MaxItemBytes = conn.MaxValueBytes
@@ -39,8 +39,12 @@ func (c *Client) uploadChunks(ctx context.Context, chunks []chunk.Chunk) error {
 // uploadValue uploads a value that has more than maxPlain bytes. Later calls for the same value send only the chunks
 // that have expired, and can run at the same time.
 func (c *Client) uploadValue(ctx context.Context, x *sentValue, maxPlain int) error {
-	if len(x.data) > MaxSetBytes {
-		return fmt.Errorf("%w: the value has %d bytes, the limit is %d", ErrLimit, len(x.data), MaxSetBytes)
+	limit := MaxSetBytes
+	if x.unit {
+		limit = MaxItemBytes
+	}
+	if len(x.data) > limit {
+		return fmt.Errorf("%w: the value has %d bytes, the limit is %d", ErrLimit, len(x.data), limit)
 	}
 	if x.manifest == nil && len(x.data) > maxPlain {
 		m, chunks := transfer.Split(x.data)

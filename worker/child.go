@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"strconv"
 	"strings"
 	"sync"
@@ -71,6 +72,7 @@ type host struct {
 	progress       func(done, total int) // safe for concurrent use
 	nextInput      func()                // announces each call of a function after the first
 	stuck          func(*response)       // sends the response if run cannot return; called by another goroutine
+	beforeStoring  func()                // see changes.Storing
 	limits         childLimits
 
 	// checkpoint saves data as the checkpoint of an input, or loads that checkpoint if data is empty.
@@ -115,9 +117,10 @@ func runChild(start func(host) engine) int {
 // its requests.
 func answerRequests(start func(host) engine, l childLimits, denied []string) int {
 	c := &connection{out: os.NewFile(responseFD, "responses"), nextFrames: make(chan incoming), calls: checkpointCalls{replies: make(chan []byte, 1)}}
+	c.mayStore = make(chan struct{}, 1)
 	c.in = bufio.NewReaderSize(os.NewFile(requestFD, "requests"), frame.ReadAhead)
 	stuck := func(resp *response) { _ = c.send(frameResponse, resp.append) } // after that, the worker kills this process; if sending fails, the worker has ended
-	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, stuck: stuck, limits: l, checkpoint: c.checkpoint})
+	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, stuck: stuck, limits: l, checkpoint: c.checkpoint, beforeStoring: c.beforeStoring})
 	limits := runtimeLimits{usualMemory: l.memory, usualProcessors: runtime.GOMAXPROCS(0)}
 	var allocations gcpace.AllocationCounter
 	allocations.Take()
@@ -154,9 +157,10 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 		c.requestEnded()
 		cancel()
 		resp.allocated = allocations.Take()
-		if err := c.send(frameResponse, resp.append); err != nil {
+		if err := c.respond(resp); err != nil {
 			return exitOrphan
 		}
+		c.tidyAfter(req, resp)
 	}
 }
 
@@ -223,7 +227,10 @@ type connection struct {
 	in  *bufio.Reader // requests; only one goroutine reads at a time
 	out *os.File      // responses and progress
 
-	large map[string][]byte // items of the next request
+	large    map[string][]byte // items of the next request
+	heap     [2]metrics.Sample // for beforeStoring
+	mayStore chan struct{}     // gets a token for each frameMayStore
+	tidy     *time.Timer       // see tidyAfter
 
 	lastYield time.Time // time of the last call of the Go scheduler
 	lastInput time.Time // time of the request, or of the last frameNextInput
@@ -311,6 +318,10 @@ func (c *connection) watch() {
 		}
 		if f.t == frameCheckpointReply {
 			c.calls.putReply(f.body)
+			continue
+		}
+		if f.t == frameMayStore {
+			c.mayStore <- struct{}{}
 			continue
 		}
 		if f.t != frameCancel {

@@ -134,6 +134,7 @@ func (c *child) Start(a *attempts.Attempt) {
 		cr.namespaceBytes = ns.ItemBytes
 		if ns.ItemBytes > ns.SmallBytes {
 			cr.bases, req.mayPatch = largeItems(ns.Items), true
+			req.omitValues()
 			req.separateLargeItems()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/internal/text"
+	"farm/internal/wire/changes"
 	"farm/internal/work/subtask"
 	"farm/namespace"
 	"farm/namespace/live"
@@ -24,6 +25,8 @@ type liveEngine struct {
 		ctx     context.Context
 		request *request
 	}
+
+	omitted []namespace.ItemName // variables of which the namespace has only the beginning, see omitted.go
 
 	// loadedFold is the source of the fold program that the namespace certainly contains.
 	// It is empty if unknown.
@@ -41,7 +44,8 @@ const maxPrograms = 64
 func newLiveEngine(h host) engine {
 	e := &liveEngine{programs: map[string]*foldProgram{}}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
-		Limits: namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
+		Limits:  namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
+		Storing: changes.Storing{InPlace: true, Before: h.beforeStoring},
 		SaveCheckpoint: func(ctx context.Context, input int, data []byte) error {
 			_, err := h.checkpoint(ctx, input, data)
 			return err
@@ -59,17 +63,19 @@ func newLiveEngine(h host) engine {
 }
 
 func (e *liveEngine) restore(items map[string][]byte) error {
-	e.loadedFold = ""
+	e.loadedFold, e.omitted = "", nil
 	return e.namespace.Restore(items)
 }
 
 func (e *liveEngine) update(d delta) error {
 	e.loadedFold = ""
+	e.noteReplaced(d)
 	return e.namespace.Update(namespace.Delta(d))
 }
 
 func (e *liveEngine) run(ctx context.Context, req *request) *response {
 	e.current.ctx, e.current.request = ctx, req
+	e.omitted = append(e.omitted, req.omitted...)
 	if len(req.jobCode) > 0 {
 		return checkJobCode(req.jobCode)
 	}
@@ -89,7 +95,7 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 		Engine:  req.engine,
 		Discard: req.namespace == "",
 		Encoded: req.encoded, InputType: req.inputType, Fold: req.forFold, Last: req.fold, Strict: req.strict,
-		Imports: req.imports, Omitted: req.omitted, Message: req.message,
+		Imports: req.imports, Omitted: e.omitted, Message: req.message,
 	}
 	r.Task.CPUs, r.Task.Memory, r.Task.Resources = req.allotment.cpus, req.allotment.memory, req.units
 	r.Inputs = slices.Grow(r.Inputs, len(req.inputs))
@@ -117,6 +123,7 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 	if req.fold {
 		e.loadedFold = req.source
 	}
+	e.noteReplaced(delta(res.Delta))
 	resp := successResponse(req, res)
 	if req.mayPatch {
 		resp.usePatches(e.namespace.Patches())
@@ -294,6 +301,9 @@ func (req *request) oversized() bool {
 // setVariable sets a variable to a JSON value. If that is impossible without an engine, it
 // runs a temporary function with a parameter of the variable's type.
 func (e *liveEngine) setVariable(ctx context.Context, req *request) *response {
+	if name := (namespace.ItemName{Namespace: req.namespace, Key: "v/" + req.set}); slices.Contains(e.omitted, name) {
+		return failureResponse(ctx, req, &namespace.MissingValuesError{Items: []namespace.ItemName{name}})
+	}
 	d, err := namespace.SetJSONStrict(e.namespace.Items(), req.set, req.value, req.strict)
 	switch {
 	case err == nil:
@@ -325,7 +335,7 @@ func (e *liveEngine) setWithEngine(ctx context.Context, req *request, typ string
 		Task:    namespace.TaskInfo{ID: req.task, Namespace: req.namespace, Attempt: int(req.attempt)},
 		Source:  fmt.Sprintf("func %s(v %s) { %s = v }", fn, typ, req.set),
 		Call:    fn,
-		Imports: req.imports, Omitted: req.omitted,
+		Imports: req.imports, Omitted: e.omitted,
 		Inputs: []json.RawMessage{req.value},
 		Strict: req.strict,
 	})

@@ -1,72 +1,14 @@
 package worker
 
 import (
-	"io"
-	"maps"
+	"runtime/debug"
+	"runtime/metrics"
 	"slices"
+	"time"
 
 	"farm/internal/agent/attempts"
-	"farm/internal/wire"
 	"farm/internal/wire/frame"
-	"farm/namespace"
 )
-
-// Large items precede their request one by one, each as a frameItem with the key and the size, and then its bytes.
-// So the worker copies nothing, and the child can free each item by itself.
-
-// separateLargeItems moves the large items of the namespace out of the frame of a request.
-func (req *request) separateLargeItems() {
-	items := req.loadedItems()
-	req.large = largeItems(*items)
-	if req.large != nil {
-		*items = maps.Clone(*items)
-		maps.DeleteFunc(*items, func(key string, _ []byte) bool { return req.large[key] != nil })
-	}
-}
-
-// addLargeItems undoes separateLargeItems in the child.
-func (req *request) addLargeItems(large map[string][]byte) {
-	items := req.loadedItems()
-	for key, item := range large {
-		*items = putItem(*items, key, item)
-	}
-}
-
-func (req *request) loadedItems() *map[string][]byte {
-	if req.mode == loadDelta {
-		return &req.delta.Put
-	}
-	return &req.items
-}
-
-// writeRequest sends large items and then the frame of their request. It returns the number of written bytes.
-func (p *process) writeRequest(large map[string][]byte, request []byte) (written int, err error) {
-	for key, item := range large {
-		head := wire.AppendString(frame.Start(nil, frameItem), key)
-		head, _ = frame.End(wire.AppendUint(head, uint64(len(item)))) // it is small
-		for _, b := range [][]byte{head, item} {
-			n, err := p.link.Write(b)
-			written += n
-			if err != nil {
-				return written, err
-			}
-		}
-	}
-	n, err := p.link.Write(request)
-	return written + n, err
-}
-
-// readLargeItem reads the item that a frameItem announces.
-func (c *connection) readLargeItem(head []byte) error {
-	r := wire.NewReader(head)
-	key, size := r.String(), r.Uint()
-	if r.Done() != nil || size > namespace.MaxValueBytes {
-		return frame.ErrInvalid
-	}
-	c.large = putItem(c.large, key, make([]byte, size))
-	_, err := io.ReadFull(c.in, c.large[key])
-	return err
-}
 
 // A child with a namespace of largeNamespace bytes or more gets further memory, its room. A process cannot give
 // mapped memory back, so its room never shrinks. Such a child serves only that namespace, and ends without it.
@@ -76,10 +18,67 @@ const (
 	roomPerByte    = 3         // for an item, its decoded value, and its next version
 )
 
+// roomFor returns the room of a child whose namespace has the given size.
+func (e *cellExecutor) roomFor(size int64) int64 {
+	if size < largeNamespace {
+		return 0
+	}
+	return min(baseRoom+roomPerByte*size, e.cfg.Memory)
+}
+
 // growRoom adapts the room of a child to its namespace. The caller must hold the lock.
-func (c *child) growRoom() {
-	if size := c.namespace.ItemBytes; size >= largeNamespace {
-		c.room = max(c.room, min(baseRoom+roomPerByte*size, c.executor.cfg.Memory))
+func (c *child) growRoom() { c.room = max(c.room, c.executor.roomFor(c.namespace.ItemBytes)) }
+
+// Encoding new variables needs several times their memory. So when the code of a cell has ended with a large heap, the
+// child sends frameStoring, and the worker raises its limit for the rest of the attempt.
+const (
+	storingFactor = 4 // the limit rises by this many times Limits.MemoryBytes
+	storingShare  = 8 // a heap is large from an eighth of the limit
+)
+
+// beforeStoring gets the child the memory for encoding its variables.
+func (c *connection) beforeStoring() {
+	c.heap = [2]metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/gomemlimit:bytes"}}
+	metrics.Read(c.heap[:])
+	if c.heap[0].Value.Uint64() < c.heap[1].Value.Uint64()/storingShare {
+		return
+	}
+	if c.send(frameStoring, func(b []byte) []byte { return b }) == nil {
+		go c.watch()
+		<-c.mayStore
+	}
+}
+
+// allowStoring answers frameStoring. A task that has asked for memory gets no more than that.
+func (c *child) allowStoring(cr *childRequest) error {
+	e, p, a := c.executor, c.process, cr.request.allotment
+	a.room = min(a.room+storingFactor*e.cfg.Limits.MemoryBytes, e.cfg.Memory)
+	if p.limit(p.kernelLimit(a, e.cfg.Limits)) == nil { // otherwise the old limit may still suffice
+		cr.limit = p.sizeLimit(a, e.cfg.Limits)
+		e.Agent.Lock()
+		c.limit = cr.limit
+		e.Agent.Unlock()
+	}
+	b, _ := frame.End(frame.Start(nil, frameMayStore)) // it is small
+	_, err := p.link.Write(b)
+	return err
+}
+
+// Small steps allocate too little to start a collection, so the garbage of a large step would stay for minutes.
+const (
+	largeStepBytes = 16 << 20    // allocated by a large step
+	tidyDelay      = time.Second // time without a large step after which the child frees its garbage
+)
+
+// tidyAfter plans to free the garbage of a request in a large namespace.
+func (c *connection) tidyAfter(req *request, resp *response) {
+	isLarge := req.allotment.room > 0 || len(resp.following) > 0
+	switch {
+	case !isLarge || resp.allocated < largeStepBytes:
+	case c.tidy == nil:
+		c.tidy = time.AfterFunc(tidyDelay, debug.FreeOSMemory)
+	default:
+		c.tidy.Reset(tidyDelay)
 	}
 }
 

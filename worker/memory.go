@@ -74,13 +74,23 @@ func (p *process) limit(mapped int64) *outcome.Failure {
 // free that memory for long.
 func (e *cellExecutor) footprint(cr *childRequest, resp *response) int64 {
 	const decoded = 64 // many small objects can need this many times the size of their item, with garbage
-	size := max(cr.namespaceBytes, int64(namespace.Delta(resp.delta).Size()))
-	return min(decoded*size, e.cfg.Limits.MemoryBytes/2+cr.request.allotment.room)
+	size, next := e.afterAttempt(cr, resp)
+	return min(decoded*size, e.cfg.Limits.MemoryBytes/2+next.room)
+}
+
+// afterAttempt estimates the size of the namespace after an attempt, and the allotment of a similar attempt in it.
+func (e *cellExecutor) afterAttempt(cr *childRequest, resp *response) (size int64, next allotment) {
+	size, next = max(cr.namespaceBytes, int64(namespace.Delta(resp.delta).Size())), cr.request.allotment
+	if cr.attempt != nil && cr.attempt.Namespace != nil {
+		next.room = max(next.room, e.roomFor(size))
+	}
+	return size, next
 }
 
 // bloated reports whether the attempt that has just ended leaves so much behind that the next one could lack memory.
-func (p *process) bloated(cr *childRequest, footprint int64) bool {
-	return p.meter.Bloated(p.mappable, DefaultRecycleBytes+footprint) || !p.meter.Suits(cr.request.allotment.memory)
+func (e *cellExecutor) bloated(p *process, cr *childRequest, resp *response) bool {
+	_, next := e.afterAttempt(cr, resp)
+	return p.meter.Bloated(p.kernelLimit(next, e.cfg.Limits), DefaultRecycleBytes+e.footprint(cr, resp)) || !p.meter.Suits(next.memory)
 }
 
 // runtimeLimits are the limits of the Go runtime in a child.

@@ -54,11 +54,11 @@ func (p itemPatch) fits(base []byte) bool {
 	return len(base) > 0 && len(base) == p.baseBytes && done <= len(base)
 }
 
-// usePatches replaces items of the delta by their patches, if their bases are large.
+// usePatches replaces items of the delta by their patches, if their bases are large and the patches are small.
 func (resp *response) usePatches(patches map[string]changes.Patch) {
 	for key, edits := range patches {
 		item, changed := resp.delta.Put[key]
-		if baseBytes := len(item) - edits.Growth(); changed && baseBytes >= chunk.LargeBytes {
+		if baseBytes := len(item) - edits.Growth(); changed && baseBytes >= chunk.LargeBytes && edits.NewBytes() < len(item)/2 {
 			delete(resp.delta.Put, key)
 			resp.patches = putItem(resp.patches, key, itemPatch{baseBytes, edits})
 		}

@@ -171,7 +171,9 @@ func (e *cellExecutor) serveRequests(c *child) {
 		}
 		a := cr.attempt
 		p.output.Begin(subprocess.OutputOf(e.Agent, a.Attempt))
+		p.allowStoring = func() error { return c.allowStoring(cr) }
 		res := e.runAttempt(p, cr)
+		p.allowStoring = nil
 		a.Stdout, a.Stderr = p.output.End(res.death != nil)
 		a.Usage = e.inspect(c, cr, &res)
 		e.finish(c, cr, res)
@@ -185,11 +187,11 @@ func (e *cellExecutor) serveRequests(c *child) {
 func (e *cellExecutor) inspect(c *child, cr *childRequest, res *result) *api.Usage {
 	p := c.process
 	usage := p.measure(cr)
-	res.exceeded = p.meter.Exceeded()
+	res.exceeded, res.room = p.meter.Exceeded(), cr.request.allotment.room
 	c.attempts++
 	switch {
 	case res.death != nil || res.response == nil:
-	case res.exceeded || p.bloated(cr, e.footprint(cr, res.response)):
+	case res.exceeded || e.bloated(p, cr, res.response):
 		res.response.retireChild = true
 		p.kill() // its memory must be free before the next attempt books it
 	case c.attempts%memoryCheckInterval == 0 && p.meter.Size().Resident > e.cfg.Limits.RecycleBytes+e.footprint(cr, res.response):
@@ -229,7 +231,7 @@ func (e *cellExecutor) runAttempt(p *process, cr *childRequest) result {
 	case a.Shared != nil:
 		return e.runShared(p, cr, exchange)
 	}
-	res := exchange()
+	res := cr.supplyValues(exchange)
 	if succeededInChild(res) {
 		e.applyPatches(p, res.response, cr.bases)
 	}

@@ -44,6 +44,7 @@ type process struct {
 	buf            []byte
 	checkpoints    subprocess.Relay
 	chunks         chunkMemo
+	allowStoring   func() error // nil unless an attempt runs
 }
 
 // memoryKills is a variable, so that tests can count a kill.
@@ -150,7 +151,8 @@ type result struct {
 	response     *response
 	death        *subprocess.Death
 	unsent       bool
-	exceeded     bool // the attempt has used too much memory
+	exceeded     bool  // the attempt has used too much memory
+	room         int64 // as in its allotment
 	interruption subprocess.Interruption
 }
 
@@ -161,7 +163,7 @@ type result struct {
 func (p *process) exchange(req *request, timeout time.Duration, progress func(body []byte) error) (res result) {
 	b, err := frame.End(req.append(frame.Start(p.buf[:0], frameRequest)))
 	if err != nil {
-		return result{response: &response{failure: &outcome.Failure{Kind: outcome.Limit, Message: "the task with its namespace is too large: " + err.Error(), Permanent: true}}}
+		return result{response: &response{retireChild: true, failure: &outcome.Failure{Kind: outcome.Limit, Message: "the task with its namespace is too large: " + err.Error(), Permanent: true}}}
 	}
 	p.buf = b
 	if cap(b) > frame.MaxKeptBuffer {
@@ -185,7 +187,7 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 		case err == nil:
 			p.meter.Allocated(resp.allocated)
 			resp.retireChild = resp.retireChild || asked // the child may still receive the cancellation
-			return result{response: resp, interruption: p.link.End()}
+			return p.receive(resp)
 		case !errors.Is(err, os.ErrDeadlineExceeded):
 			return result{death: p.connectionLost(err), interruption: p.link.End()}
 		case asked || p.link.Expired() == subprocess.Discarded:
@@ -224,6 +226,13 @@ func (p *process) awaitResponse(progress func(body []byte) error) (*response, er
 			p.link.NextInput()
 		case frameCheckpoint:
 			if err := p.checkpoints.Add(p.link, frameCheckpointReply, body); err != nil {
+				return nil, err
+			}
+		case frameStoring:
+			if p.allowStoring == nil {
+				return nil, frame.ErrInvalid
+			}
+			if err := p.allowStoring(); err != nil {
 				return nil, err
 			}
 		case frameProgress:

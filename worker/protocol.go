@@ -25,7 +25,8 @@ const (
 	frameRequest         = 1
 	frameCancel          = 2
 	frameCheckpointReply = 3
-	frameItem            = 4 // see largenamespace.go
+	frameItem            = 4 // see largeitems.go
+	frameMayStore        = 5 // answers frameStoring
 )
 
 // Types of frames from a child.
@@ -35,6 +36,7 @@ const (
 	frameProgress   = 3
 	frameNextInput  = 7 // the function is called with another input, see inputs.go
 	frameCheckpoint = 8 // see checkpoint.go
+	frameStoring    = 9 // see largenamespace.go
 )
 
 // delta is an encodable delta.
@@ -83,7 +85,7 @@ type request struct {
 	mayPatch bool // the worker has the large items of the namespace, see patches.go
 
 	imports namespace.Imports
-	omitted []namespace.ItemName // large variables of which items and imports have only the beginning
+	omitted []namespace.ItemName // large variables of which items, delta and imports have only the beginning
 
 	allotment allotment
 	units     map[string][]string // units of counted resources
@@ -201,6 +203,7 @@ type response struct {
 	results      outcome.Results // of the calls
 	delta        delta
 	patches      map[string]itemPatch       // further changed items
+	following    []itemSize                 // further items of delta, which follow the frame
 	imported     map[string]namespace.Delta // changes of imported namespaces
 	submitted    [][]byte                   // submitted tasks, as encoded api.Submit messages
 
@@ -231,6 +234,10 @@ func (resp *response) append(b []byte) []byte {
 	for name, d := range resp.imported {
 		b = delta(d).append(wire.AppendString(b, name))
 	}
+	b = wire.AppendUint(b, uint64(len(resp.following)))
+	for _, x := range resp.following {
+		b = wire.AppendUint(wire.AppendString(b, x.key), x.bytes)
+	}
 	return frame.AppendMap(b, resp.patches, appendItemPatch)
 }
 
@@ -260,6 +267,9 @@ func readResponse(body []byte) (*response, error) {
 		resp.valueMissing, resp.valueShown, resp.results.Missing = r.String(), r.Bytes(), readInputErrors(r)
 		resp.results.Encoded, resp.results.Type, resp.delta = frame.ReadBlobs(r), r.String(), readDelta(r)
 		resp.imported = frame.ReadMap(r, func() namespace.Delta { return namespace.Delta(readDelta(r)) })
+		for range r.Count() {
+			resp.following = append(resp.following, itemSize{r.String(), r.Uint()})
+		}
 		resp.patches = readItemPatches(r)
 	}
 	return resp, r.Done()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"farm/api"
 	"farm/internal/agent/attempts"
 	"farm/internal/chunk"
+	"farm/internal/work/feature"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
@@ -74,6 +76,9 @@ func (e *cellExecutor) report(c *child, a *runner.Attempt, r attempts.Report, re
 	if a.State == attempts.Removed || succeededInChild(res) && !succeeded {
 		c.namespace = nil // the child holds changes that the namespace does not get
 	}
+	if res.response == nil {
+		c.namespace = nil // the request with the namespace may not have reached the child
+	}
 	a.End(r)
 	if ns := a.Namespace; succeeded && ns != nil && c.namespace == ns {
 		c.contentID, c.declarationsHash = ns.Content, ns.DeclarationsHash
@@ -124,12 +129,12 @@ func (e *cellExecutor) buildReport(a *runner.Attempt, res result, memo chunkMemo
 
 // failureOf returns the reason why the attempt failed, or nil if it succeeded.
 func (e *cellExecutor) failureOf(a *runner.Attempt, res result) *outcome.Failure {
-	memory := cmp.Or(a.Assign.GetResources().GetMemory(), e.cfg.Limits.MemoryBytes)
+	memory := cmp.Or(a.Assign.GetResources().GetMemory(), e.cfg.Limits.MemoryBytes+res.room>>20<<20) // whole MiB
 	switch {
 	case res.exceeded && res.interruption != subprocess.Stopped:
 		return outcome.OutOfMemory(memory)
 	case succeededInChild(res):
-		return e.checkLevel(a.Attempt)
+		return cmp.Or(e.checkLevel(a.Attempt), e.checkVariableLevel(a.Assign, res.response))
 	case res.interruption == subprocess.Stopped:
 		return outcome.Stopped()
 	case res.interruption == subprocess.TimedOut:
@@ -142,6 +147,22 @@ func (e *cellExecutor) failureOf(a *runner.Attempt, res result) *outcome.Failure
 		return &outcome.Failure{Kind: outcome.Internal, Message: "the cell's process stopped the attempt without a request"}
 	}
 	return res.response.failure
+}
+
+// checkVariableLevel returns a failure for a variable that the workers of older nodes could not load. An operator who
+// has set Limits.ValueBytes has done so on those nodes too.
+func (e *cellExecutor) checkVariableLevel(a *api.Assign, resp *response) *outcome.Failure {
+	if a.MayAttachArguments || e.cfg.Limits.ValueBytes < namespace.DefaultMaxValue { // attached arguments have the same level
+		return nil
+	}
+	for _, d := range append(slices.Collect(maps.Values(resp.imported)), namespace.Delta(resp.delta)) {
+		for _, item := range d.Put {
+			if len(item)-len(namespace.VariableHead(item)) > feature.EarlyVariableBytes {
+				return outcome.FailureOf(outcome.Limit, feature.LargeVariables.Refusal(), true)
+			}
+		}
+	}
+	return nil
 }
 
 // fillSuccess adds the results of a successful attempt to its report. It returns a failure

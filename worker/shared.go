@@ -28,6 +28,9 @@ import (
 // headBytes is the size of the beginning of a large value, after the header of its item.
 const headBytes = 16 << 10
 
+// maxSharedBytes is the greatest size of the large values that a transaction uses.
+const maxSharedBytes = 256 << 20
+
 // maxMisses is the number of answers without a chunk after which a value counts as replaced. One is
 // not enough, because a new leader of an earlier release can answer before it has applied the log.
 const maxMisses = 6
@@ -92,7 +95,7 @@ func (e *cellExecutor) fetchShared(cr *childRequest, needed []namespace.ItemName
 					continue
 				}
 			}
-			if limit := uint64(e.cfg.Limits.DeltaBytes); size > limit {
+			if limit := uint64(min(e.cfg.Limits.DeltaBytes, maxSharedBytes)); size > limit {
 				return &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("the transaction uses more than %d bytes of large values", limit), Permanent: true}
 			}
 			var err error

@@ -1,4 +1,4 @@
-// Command peers measures farm in turn with NATS JetStream, Python and GNU parallel, and optionally with an older farm. It
+// Command peers measures farm in turn with NATS JetStream, Python, ipyparallel and GNU parallel, and optionally with an older farm. It
 // checks all results, and prints medians and ratios. "make bench-peers" runs it.
 //
 // It is a module of its own, so that farm does not depend on NATS.
@@ -22,6 +22,7 @@ type settings struct {
 	farms    []build
 	rounds   int
 	inFlight []int
+	python   string
 	dir      string // temporary
 }
 
@@ -43,7 +44,8 @@ func run(ctx context.Context) error {
 	flag.Func("farm", "`path` of the farm command", func(path string) error { return s.addFarm("farm", path) })
 	flag.Func("old", "`path` of an older farm command, for comparison", func(path string) error { return s.addFarm("old farm", path) })
 	flag.IntVar(&s.rounds, "rounds", 3, "number of measurements of each contender")
-	only := flag.String("only", "tasks,map,fold,records,program,commands,here,small,large,files,start", "cases to measure")
+	flag.StringVar(&s.python, "python", "python3", "`command` of a Python with ipyparallel and NumPy")
+	only := flag.String("only", "tasks,contexts,map,fold,records,program,commands,here,small,large,files,start", "cases to measure")
 	inFlight := flag.String("in-flight", "1,16,256,4096", "numbers of simultaneous tasks")
 	flag.Parse()
 	if len(s.farms) == 0 || s.rounds < 1 {
@@ -76,8 +78,11 @@ func (s *settings) measure(ctx context.Context, name string) (err error) {
 		return err
 	}
 	defer os.RemoveAll(s.dir)
-	if name == "tasks" {
+	switch name {
+	case "tasks":
 		return s.compareTasks(ctx)
+	case "contexts":
+		return s.compareContexts(ctx)
 	}
 	j, ok := jobs[name]
 	if !ok {

@@ -20,6 +20,9 @@ import (
 // usualBlockBytes is the setting outside tests.
 var usualBlockBytes = changes.BlockBytes
 
+// inPlace has the options of a worker's child.
+var inPlace = LoadOptions{Storing: changes.Storing{InPlace: true}}
+
 // setTracking changes the settings of trackers until the test ends.
 func setTracking(t *testing.T, blockBytes int, verifying bool) {
 	oldBytes, oldVerifying := changes.BlockBytes, changes.Verifying
@@ -179,7 +182,7 @@ func TestGeneratedWrites(t *testing.T) {
 
 func (f writeFamily) check(t *testing.T, engine string, seed uint64) {
 	setTracking(t, []int{16, 64, 200}[seed%3], true)
-	warm, cold := newOn(t, engine, LoadOptions{}), newOn(t, engine, LoadOptions{})
+	warm, cold := newOn(t, engine, LoadOptions{Storing: changes.Storing{InPlace: seed != 2}}), newOn(t, engine, LoadOptions{})
 	defer warm.Close()
 	defer cold.Close()
 	writes := strings.Split(f.writes, "\n")
@@ -321,11 +324,11 @@ func TestSmallStepsEncodeLittle(t *testing.T) {
 	setTracking(t, usualBlockBytes, false)
 	for i, s := range largeShapes {
 		t.Run(s.name, func(t *testing.T) {
-			l := New(LoadOptions{})
+			l := New(inPlace)
 			defer l.Close()
 			mustRun(t, l, shapeSource(i, s.size/16))
 			size := len(l.Items()["v/x"])
-			for source, limit := range map[string]int{s.read: size / 4, "read()": size / 4, "read(); panic(1)": size / 4, "change()": size * 7 / 4} {
+			for source, limit := range map[string]int{s.read: size / 4, "read()": size / 4, "read(); panic(1)": size / 4, "change()": size / 2} {
 				if _, err := run(t, l, source); (err != nil) != strings.Contains(source, "panic") {
 					t.Fatalf("%s: the error is %v", source, err)
 				}
@@ -357,11 +360,43 @@ func TestPatchesKeepTheLimit(t *testing.T) {
 	}
 }
 
+// The two declarations of f need different instances, and both instances decode x from the same item.
+func TestOverwriteReachesOtherInstances(t *testing.T) {
+	l := New(inPlace)
+	defer l.Close()
+	mustRun(t, l, "x := make([]float64, 5000)")
+	for i := range 6 {
+		got := mustRun(t, l, fmt.Sprintf("func f() float64 { return x[7] + 0*%d }\nf()", i%2)).JSON
+		if string(got) != strconv.Itoa(i) {
+			t.Fatalf("x[7] is %s, want %d", got, i)
+		}
+		mustRun(t, l, "x[7] = f() + 1")
+	}
+	if len(l.instances) != 2 {
+		t.Errorf("the test has used %d instances", len(l.instances))
+	}
+}
+
+func TestRefusedDeltaOverwritesNothing(t *testing.T) {
+	options := inPlace
+	options.Limits.Delta = 50_000
+	l := New(options)
+	defer l.Close()
+	mustRun(t, l, "x := make([]float64, 5000)")
+	mustRun(t, l, "y := make([]float64, 5000)")
+	if _, err := run(t, l, "x[7]++; y[7]++"); err == nil {
+		t.Fatal("the delta is accepted")
+	}
+	if got := mustRun(t, l, "x[7] + y[7]").JSON; string(got) != "0" {
+		t.Errorf("the failed cell has left %s", got)
+	}
+}
+
 // BenchmarkLargeSteps reads and changes one element of a large variable.
 func BenchmarkLargeSteps(b *testing.B) {
 	for i, s := range largeShapes {
 		b.Run(s.name, func(b *testing.B) {
-			l := New(LoadOptions{})
+			l := New(inPlace)
 			defer l.Close()
 			benchRun(b, l, shapeSource(i, s.size))
 			for _, step := range []string{"read", "change"} {
@@ -371,6 +406,24 @@ func BenchmarkLargeSteps(b *testing.B) {
 						benchRun(b, l, step+"()")
 					}
 				})
+			}
+		})
+	}
+}
+
+// BenchmarkLargeRewrites measures the steps that encode a whole variable.
+func BenchmarkLargeRewrites(b *testing.B) {
+	for _, s := range []struct{ name, setup, step string }{
+		{"list", "x := make([]float64, 3_125_000)", "x[0]++; for n := 1; n < len(x); n *= 2 { copy(x[n:], x[:n]) }"},
+		{"new pointer", "x := map[int]*int{}; for i := range 200_000 { x[i] = new(int) }", "x[len(x)] = new(int)"},
+	} {
+		b.Run(s.name, func(b *testing.B) {
+			l := New(inPlace)
+			defer l.Close()
+			benchRun(b, l, s.setup)
+			b.ReportAllocs()
+			for b.Loop() {
+				benchRun(b, l, s.step)
 			}
 		})
 	}

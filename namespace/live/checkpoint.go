@@ -173,7 +173,7 @@ func (t *tx) checkUnchanged(of string) error {
 		return nil
 	}
 	slices.SortFunc(roots, func(a, b value.Root) int { return strings.Compare(a.Name, b.Name) })
-	units, err := t.codec(t.env, t.live.lim.Value).Encode(roots)
+	units, err := t.codec(t.env, t.live.lim.variable).Encode(roots)
 	if err != nil { // the old values could be encoded
 		return fmt.Errorf("the code has changed a variable%s, %s (%w)", of, remedy, err)
 	}

@@ -74,12 +74,14 @@ type LoadOptions struct {
 	// goroutine calls Stuck with the error that Run would have returned. Set it only if the
 	// process exits after that.
 	Stuck func(error)
+	// Storing serves farm's worker.
+	Storing changes.Storing
 }
 
 // Loaded is a live namespace. Its methods are not safe for concurrent use.
 type Loaded struct {
 	opt LoadOptions
-	lim ns.Limits
+	lim limits
 
 	items       ns.Items
 	fingerprint fingerprint // identifies the declarations in items
@@ -94,6 +96,28 @@ type Loaded struct {
 
 	*engineCache // cache of the current engine
 	caches       map[string]*engineCache
+}
+
+// Values that only pass through a run get no further memory, so they have lower defaults than variables.
+const (
+	maxPassedValue  = 64 << 20  // encoded bytes of a result or an argument
+	maxPassedValues = 256 << 20 // of all messages of a run
+)
+
+// limits are the limits of a Loaded. Value and Delta apply to results, arguments and messages.
+type limits struct {
+	ns.Limits
+	variable, changes int // the same for the variables of the namespace
+}
+
+func limitsOf(given ns.Limits) limits {
+	given = given.WithDefaults()
+	l := limits{given, given.Value, given.Delta}
+	if l.Value == ns.DefaultMaxValue {
+		l.Value = maxPassedValue
+	}
+	l.Delta = min(l.Delta, maxPassedValues)
+	return l
 }
 
 // engineCache holds everything that was computed for one engine. All of it can be computed
@@ -112,7 +136,7 @@ func New(opt LoadOptions) *Loaded {
 		opt.StackBytes = DefaultStackBytes
 	}
 	opt.Stdout, opt.Stderr = orDiscard(opt.Stdout), orDiscard(opt.Stderr)
-	l := &Loaded{opt: opt, lim: opt.Limits.WithDefaults(), items: ns.Items{}, caches: map[string]*engineCache{}}
+	l := &Loaded{opt: opt, lim: limitsOf(opt.Limits), items: ns.Items{}, caches: map[string]*engineCache{}}
 	l.useEngine(ns.DefaultEngine)
 	return l
 }
@@ -293,7 +317,7 @@ func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	if err != nil {
 		return ns.RunResult{}, err
 	}
-	t := &tx{live: l, inst: inst, run: r, touched: map[string]cell.Var{}, env: l.env, submissions: &submissions{task: &r.Task, source: r.Source, sources: &l.sources, lim: l.lim}}
+	t := &tx{live: l, inst: inst, run: r, touched: map[string]cell.Var{}, env: l.env, submissions: &submissions{task: &r.Task, source: r.Source, sources: &l.sources, lim: l.lim.Limits}}
 	res, err := t.do(ctx, main, call)
 	res.Submissions = t.submissions.close()
 	l.condition = t.condition(main, len(res.Submissions) > 0)

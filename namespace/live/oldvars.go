@@ -61,7 +61,7 @@ func (t *tx) sharersOf(target value.Root, names []string) []string {
 			roots = append(roots, t.rootOf(name))
 		}
 	}
-	units, _ := t.codec(t.env, t.live.lim.Value).Encode(roots) // the run has stored these values
+	units, _ := t.codec(t.env, t.live.lim.variable).Encode(roots) // the run has stored these values
 	for _, u := range units {
 		if slices.Contains(u.Names, target.Name) {
 			return slices.DeleteFunc(u.Names, func(name string) bool { return name == target.Name })

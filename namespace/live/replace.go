@@ -48,7 +48,9 @@ func filterOrAll(names []string, match func(string) bool) []string {
 func (l *Loaded) runReplacing(ctx context.Context, r ns.Run, asked []string) (ns.RunResult, error) {
 	res, err := l.runOnce(ctx, r)
 	if unfit, ok := errors.AsType[*unfitError](err); ok {
-		before := l.items.Clone()
+		before, storing := l.items.Clone(), l.opt.Storing
+		l.opt.Storing.InPlace = false // before must keep its bytes
+		defer func() { l.opt.Storing = storing }()
 		if res, err = l.runWithoutUnfit(ctx, r, unfit); err != nil {
 			if bad := l.Restore(before); bad != nil {
 				return ns.RunResult{}, bad

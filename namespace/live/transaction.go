@@ -28,6 +28,7 @@ type tx struct {
 	undeclared  map[string]reflect.Value // the old variables whose names the cell has not declared after all
 	moved       bool                     // variables can refer to memory of the unit, which its next run overwrites
 	delta       ns.Delta
+	overwrites  []overwrite
 	submissions *submissions
 
 	literals bool // the delta adds or removes function literals
@@ -79,6 +80,7 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 		return res, err
 	}
 	if err := t.commit(main, call); err != nil {
+		t.invalidateVars() // the tracker counts on the overwrites, which have not happened
 		return res, err
 	}
 	t.reportOldVars(main)
@@ -206,7 +208,7 @@ func (t *tx) decode(name string, u *unit) error {
 		t.inst.tracker.Forget(n)
 		roots[i] = value.Root{Name: n, Type: v.Type, Value: s.v}
 	}
-	codec := t.codec(u.Env, t.live.lim.Value)
+	codec := t.codec(u.Env, t.live.lim.variable)
 	if m, ok := codec.Engine.(*vmEngine); ok && len(u.Recaptured) > 0 {
 		codec.Engine = recapturer{m, u, t.inst}
 	}
@@ -226,6 +228,9 @@ func (t *tx) codec(env *cell.Env, maxBytes int) value.Codec {
 
 func limitError(what string, err error) error {
 	if e, ok := errors.AsType[*value.LimitError](err); ok {
+		if e.What == "MaxNodes" {
+			what += ", counted in pointers, slices, maps, interfaces and the structs around them"
+		}
 		return &ns.LimitError{What: what, Limit: int64(e.Limit), Got: int64(e.Got)}
 	}
 	return err
@@ -258,8 +263,11 @@ func (t *tx) encodeChanges() error {
 	if len(roots) == 0 {
 		return nil
 	}
+	if before := t.live.opt.Storing.Before; before != nil {
+		before()
+	}
 	t.inst.eng.Aliased()
-	if err := t.inst.tracker.Encode(t.codec(t.env, t.live.lim.Value), roots, t.storeUnit); err != nil {
+	if err := t.inst.tracker.Encode(t.codec(t.env, t.live.lim.variable), roots, t.storeUnit); err != nil {
 		return limitError("value of a variable", err)
 	}
 	t.addLiterals()
@@ -295,7 +303,7 @@ func (t *tx) storeVar(name string, v item.Var, patch changes.Patch) []byte {
 	}
 	if len(patch) > 0 {
 		patch.Shift(len(b) - len(v.Data))
-		b = patch.Apply(b)
+		b = t.patched(name, b, patch)
 		t.put(key, b)
 	}
 	t.inst.vars[name].item = b
@@ -378,7 +386,7 @@ func (t *tx) finishDelta() error {
 	if err := t.checkDeclLimit(); err != nil {
 		return err
 	}
-	if n, lim := t.delta.Size(), t.live.lim.Delta; n > lim {
+	if n, lim := t.delta.Size(), t.live.lim.changes; n > lim {
 		return &ns.LimitError{What: "delta", Limit: int64(lim), Got: int64(n)}
 	}
 	return nil
@@ -402,6 +410,7 @@ func (t *tx) commit(units ...*unit) error {
 	if err := t.finishDelta(); err != nil {
 		return err
 	}
+	t.overwriteItems()
 	t.live.apply(t.delta)
 	if t.literals { // env does not contain the changed literals
 		t.live.env = nil
@@ -431,7 +440,7 @@ func (t *tx) invalidateChanged() {
 	var unchanged []string
 	mayStillRun := t.broken || t.live.spent || t.inst.eng.Broken()
 	if !mayStillRun && !t.moved {
-		unchanged = t.inst.tracker.Unchanged(t.codec(t.env, t.live.lim.Value), t.touchedRoots())
+		unchanged = t.inst.tracker.Unchanged(t.codec(t.env, t.live.lim.variable), t.touchedRoots())
 	}
 	for n := range t.touched {
 		if !slices.Contains(unchanged, n) || !sameItem(t.inst.vars[n].item, t.live.items[item.VarPrefix+n]) {

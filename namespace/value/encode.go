@@ -228,7 +228,12 @@ func (w *writer) unit(roots []*region) ([]byte, error) {
 		return nil, err
 	}
 	n := len(w.objs) - len(roots)
-	data := make([]byte, 0, len(header)+len(w.dynamic.data)+len(w.out)+8*n+20)
+	size := len(header) + len(w.dynamic.data) + 8*n + 20
+	pooled := cap(w.out) <= maxPooledBytes
+	if pooled {
+		size += len(w.out)
+	}
+	data := make([]byte, 0, size)
 	data = append(data, header...)
 	data = binary.AppendUvarint(data, uint64(len(w.dynamic.plans)))
 	data = append(data, w.dynamic.data...)
@@ -244,11 +249,14 @@ func (w *writer) unit(roots []*region) ([]byte, error) {
 			data = binary.AppendUvarint(data, uint64(r.count))
 		}
 	}
-	data = append(data, w.out...)
-	if len(data) > w.lim.MaxBytes {
-		return nil, &LimitError{"MaxBytes", w.lim.MaxBytes, len(data)}
+	size = len(data) + len(w.out)
+	switch {
+	case size > w.lim.MaxBytes:
+		return nil, &LimitError{"MaxBytes", w.lim.MaxBytes, size}
+	case pooled || size > cap(w.out):
+		return append(data, w.out...), nil
 	}
-	return data, nil
+	return slices.Insert(w.out, 0, data...), nil // a large buffer becomes the unit
 }
 
 // objectBodies encodes all objects. Encoding one object can add further objects. Maps whose keys
@@ -632,6 +640,9 @@ func (w *writer) mapEntries(r *region) error {
 	if r.keyRefs {
 		return w.mapByReferences(r, m)
 	}
+	if !r.plan.key.refs {
+		return w.mapByBytes(r.plan, m)
+	}
 	es := make([]entry, 0, r.count)
 	kp, ep := r.plan.key, r.plan.elem
 	out := w.out
@@ -648,13 +659,8 @@ func (w *writer) mapEntries(r *region) error {
 		if err := w.value(kp, key.Addr().UnsafePointer(), 1); err != nil {
 			return err
 		}
-		e := entry{sort: w.out[from:len(w.out):len(w.out)], value: it.Value()}
-		if kp.refs {
-			k := reflect.New(kp.rt).Elem()
-			k.Set(key)
-			e.key = k
-			e.sort = w.withTypes(e.sort)
-		}
+		e := entry{sort: w.withTypes(w.out[from:]), key: reflect.New(kp.rt).Elem(), value: it.Value()}
+		e.key.Set(key)
 		es = append(es, e)
 	}
 	w.dynamic, w.out = save, out
@@ -662,18 +668,52 @@ func (w *writer) mapEntries(r *region) error {
 	elem := reflect.New(ep.rt).Elem()
 	for i := range es {
 		w.beginEntry()
-		if es[i].key.IsValid() {
-			if i > 0 && bytes.Equal(es[i].sort, es[i-1].sort) {
-				return w.refuse("a map with keys that would be equal when stored, such as values that differ only in the name of their type")
-			}
-			if err := w.value(kp, es[i].key.Addr().UnsafePointer(), 1); err != nil {
-				return err
-			}
-		} else {
-			w.out = append(w.out, es[i].sort...)
+		if i > 0 && bytes.Equal(es[i].sort, es[i-1].sort) {
+			return w.refuse("a map with keys that would be equal when stored, such as values that differ only in the name of their type")
+		}
+		if err := w.value(kp, es[i].key.Addr().UnsafePointer(), 1); err != nil {
+			return err
 		}
 		elem.Set(es[i].value)
 		if err := w.value(ep, elem.Addr().UnsafePointer(), 1); err != nil {
+			return prependPath(err, "[key]")
+		}
+	}
+	return nil
+}
+
+// mapByBytes encodes a map whose keys mention neither objects nor types.
+func (w *writer) mapByBytes(pl *plan, m reflect.Value) error {
+	type sortKey struct {
+		prefix uint64 // the first bytes of the encoded key, which decide most comparisons
+		index  int
+	}
+	n := m.Len()
+	order, ends := make([]sortKey, n), make([]int, n+1)
+	key, values := reflect.New(pl.key.rt).Elem(), reflect.MakeSlice(reflect.SliceOf(pl.elem.rt), n, n)
+	keys := writer{g: w.g, lim: w.lim, rec: w.rec}
+	encoded := func(i int) []byte { return keys.out[ends[i]:ends[i+1]] }
+	for i, it := 0, m.MapRange(); it.Next(); i++ {
+		key.SetIterKey(it)
+		values.Index(i).SetIterValue(it)
+		if err := keys.value(pl.key, key.Addr().UnsafePointer(), 1); err != nil {
+			return err
+		}
+		ends[i+1] = len(keys.out)
+		var prefix [8]byte
+		copy(prefix[:], encoded(i))
+		order[i] = sortKey{binary.BigEndian.Uint64(prefix[:]), i}
+	}
+	slices.SortFunc(order, func(a, b sortKey) int {
+		if a.prefix != b.prefix {
+			return cmp.Compare(a.prefix, b.prefix)
+		}
+		return bytes.Compare(encoded(a.index), encoded(b.index))
+	})
+	for _, k := range order {
+		w.beginEntry()
+		w.out = append(w.out, encoded(k.index)...)
+		if err := w.value(pl.elem, values.Index(k.index).Addr().UnsafePointer(), 1); err != nil {
 			return prependPath(err, "[key]")
 		}
 	}

@@ -34,8 +34,8 @@ const (
 	unstated Mode = 0
 )
 
-// maxSentBytes limits a value on its way from Go to Go, in bytes. Variables and messages have lower limits.
-const maxSentBytes = 256 << 20
+// maxSentBytes limits a value on its way from Go to Go, in bytes. It is the limit of a variable; messages have a lower limit.
+const maxSentBytes = 513 << 20
 
 var sentLimits = CodecLimits{MaxBytes: maxSentBytes, MaxDepth: DefaultMaxDepth, MaxNodes: maxSentBytes}
 

@@ -328,13 +328,14 @@ func (g *graph) walkMap(r *region) error {
 	if n := m.Len(); n > g.maxEntries(r.plan) {
 		return &LimitError{"MaxBytes", g.lim.MaxBytes, n * (kp.minSize + ep.minSize)}
 	}
-	if !kp.refs && !ep.refs && !mayBeNaN(kp) {
+	checksNaN := kp.refs || mayBeNaN(kp)
+	if !checksNaN && !ep.refs {
 		return nil
 	}
 	key, elem := reflect.New(kp.rt).Elem(), reflect.New(ep.rt).Elem()
 	for it := m.MapRange(); it.Next(); {
 		key.SetIterKey(it)
-		if key.Interface() != key.Interface() {
+		if checksNaN && key.Interface() != key.Interface() {
 			return g.refuse("a map with a NaN key")
 		}
 		if err := g.walkKey(r, kp, key); err != nil {
@@ -548,8 +549,10 @@ func (g *graph) mergeRegions() error {
 
 // outerFirst orders regions by address. A region comes before the regions that it contains.
 func outerFirst(a, b *region) int {
+	if a.addr != b.addr {
+		return cmp.Compare(uintptr(a.addr), uintptr(b.addr))
+	}
 	return cmp.Or(
-		cmp.Compare(uintptr(a.addr), uintptr(b.addr)),
 		cmp.Compare(b.size(), a.size()),
 		cmp.Compare(b.root, a.root), // roots have numbers from 0, other regions have -1
 		cmp.Compare(b.nesting(), a.nesting()),

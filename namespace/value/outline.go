@@ -182,7 +182,6 @@ func (w *writer) recordBody(r *region) error {
 		w.endPiece()
 		rec.sections = append(rec.sections, section{})
 	}
-	w.out = slices.Grow(w.out, min(r.count*r.plan.minSize, w.lim.MaxBytes)) // growing block by block would leave much garbage
 	return w.recordValues(r.plan, r.addr, r.count)
 }
 

@@ -4,23 +4,24 @@ import "runtime/metrics"
 
 // This file decides which units get an outline. An outline only saves time, so it must not take memory that the cell needs.
 
+// The weight of an outline counts its objects: a pointer's target or a slice's array counts 1, and a map counts mapWeight.
 const (
-	maxWeight   = 3 << 19 // of all outlines of a tracker; an object weighs 1
+	maxWeight   = 3 << 19 // greatest total weight of the outlines of a tracker
 	mapWeight   = 4
-	weightBytes = 130 // memory for each unit of weight
-	pinBytes    = 10  // memory for each element of piece.pins, with spare capacity
+	weightBytes = 130 // bytes that an outline needs for an object of weight 1
+	pinBytes    = 10  // bytes for each element of piece.pins, with spare capacity
 
-	spareShare    = 3       // new outlines can take the free memory divided by this
-	minSpareBytes = 4 << 20 // or this much, which suffices for large lists of numbers
+	spareShare    = 3       // new outlines can take a third of the free memory
+	minSpareBytes = 4 << 20 // they can always take 4 MiB, which suffices for large lists of numbers
 )
 
-// outlineCost is what an outline needs, or what is available for new outlines.
+// outlineCost is a weight and an amount of memory: the cost of one outline, or the budget for new outlines.
 type outlineCost struct {
 	weight int
 	bytes  int64
 }
 
-// budget returns what is available for new outlines below the memory limit of the Go runtime.
+// budget returns the weight and the memory that new outlines can take. It follows the memory limit of the Go runtime.
 func (t *Tracker) budget() outlineCost {
 	samples := []metrics.Sample{{Name: "/gc/gomemlimit:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	metrics.Read(samples)
@@ -28,7 +29,7 @@ func (t *Tracker) budget() outlineCost {
 	return outlineCost{maxWeight - t.weight, max(free/spareShare, minSpareBytes)}
 }
 
-// take subtracts a cost, unless it is too high.
+// take subtracts a cost from a budget. It reports false, and subtracts nothing, if the budget is too small.
 func (c *outlineCost) take(cost outlineCost) bool {
 	if cost.weight > c.weight || cost.bytes > c.bytes {
 		return false
@@ -38,7 +39,7 @@ func (c *outlineCost) take(cost outlineCost) bool {
 	return true
 }
 
-// outlineCosts estimates the outline of each group of roots, by its representative.
+// outlineCosts estimates the cost of an outline for each group of roots. The result of groupOf is the index.
 func (g *graph) outlineCosts() []outlineCost {
 	costs := make([]outlineCost, len(g.roots))
 	add := func(r *region, weight, pins int) {

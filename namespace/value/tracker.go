@@ -29,7 +29,8 @@ type revision struct {
 }
 
 // Encode is like c.Encode, but passes each unit to store. If the patch is not empty, the unit has its earlier
-// Data, to which store must apply the patch. store returns bytes that end with the present data and never change.
+// Data, to which store must apply the patch. store returns bytes that end with the present data, and that stay the same
+// until the next store of that unit.
 // The roots must include all variables that code could reach since the last call. c must not clip slices.
 func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) []byte) error {
 	if units, ok := t.encodeSmall(c, roots); ok {
@@ -207,10 +208,12 @@ func (t *Tracker) keepApart(g *graph, list []revision) (apart []revision) {
 
 // revisions is like units, but also records the outlines that fit into a budget.
 func (g *graph) revisions(budget outlineCost) (list []revision, err error) {
-	costs := g.outlineCosts()
+	costs, sizes := g.outlineCosts(), g.leastBytes()
 	for _, roots := range g.rootGroups() {
 		w := writer{g: g, lim: g.lim, out: *getBuffer()}
-		if budget.take(costs[g.groupOf(roots[0].owner)]) {
+		group := g.groupOf(roots[0].owner)
+		w.out = slices.Grow(w.out, min(sizes[group], g.lim.MaxBytes)) // growing step by step would leave much garbage
+		if budget.take(costs[group]) {
 			w.rec = &recorder{sections: make([]section, 1)}
 		}
 		u, err := w.namedUnit(roots)
@@ -221,6 +224,17 @@ func (g *graph) revisions(budget outlineCost) (list []revision, err error) {
 		putBuffer(w.out)
 	}
 	return list, nil
+}
+
+// leastBytes estimates the encoded size of each group of roots, indexed by groupOf. The estimate suffices for
+// floats and bytes, and is too low for most other values.
+func (g *graph) leastBytes() []int {
+	const typeBytes, objectBytes = 4 << 10, 16 // for the table of types, and for the entry of an object and a reference to it
+	sizes := slices.Repeat([]int{typeBytes}, len(g.roots))
+	for _, r := range g.memory {
+		sizes[g.groupOf(r.owner)] += r.count*r.plan.minSize + objectBytes
+	}
+	return sizes
 }
 
 // verifyRevisions panics unless the revisions equal the complete encoding of the roots.

@@ -84,6 +84,7 @@ var places = []place{
 	{pkg: "tasks/...", uses: shared("tasks/...", "internal/tables/records", "namespace/value", "internal/agent/...", "internal/leaderstream", "internal/leaderstream/relay", "internal/program/gobuild")},
 	{pkg: "localfarm", uses: shared("tasks", "scheduler", "internal/sandbox")},
 	{pkg: "bench", uses: shared("localfarm", "tasks")},
+	{pkg: "bench/internal/steps", uses: []string{"localfarm", "tasks"}},
 	{pkg: "bench/internal/budget", tests: shared("replica", "worker", "tasks", "fsm", "scheduler")},
 	{pkg: "chaos/sim/...", uses: shared("chaos/sim/...", "replica/apiconv", "replica/leases", "replica/logtime", "fsm", "scheduler", "internal/agent/attempts")},
 	{pkg: "chaos/...", uses: shared("chaos/...", "tasks", "localfarm", "internal/dev/released", "internal/dev/untar"), tests: []string{"namespace", "namespace/live"}},

@@ -58,6 +58,7 @@ var gateChoices = map[string]choice{
 		"TestFailureLimitsWaitForTheUpgrade", "TestFoldDivisionWaitsForTheUpgrade", "TestHandOverOfTokensWaitsForTheUpgrade",
 		"TestHandlerMapWaitsForTheUpgrade", "TestJobRulesWaitForTheUpgrade", "TestJobsOfReleasesContinueWithTheirJSON",
 		"TestJobsOfReleasesContinueWithTheirTables", "TestLargeBatchesWaitForTheUpgrade", "TestLargeFilesDuringUpgrade",
+		"TestLargeVariablesWaitForTheUpgrade",
 		"TestLedgerProgram", "TestMillProgram", "TestMixedGoVersions", "TestMixedVersionsOfOlderReleases",
 		"TestMixedWorkersOfOlderReleases", "TestMoreWorkersWaitForTheUpgrade", "TestNewWorkerKeepsNamespacesReadable",
 		"TestOldLeaderTakesBackARunningCell", "TestPatienceWaitsForTheUpgrade", "TestPressProgram", "TestRelayWaitsForTheUpgrade",

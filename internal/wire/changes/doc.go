@@ -6,7 +6,8 @@
 // When a value.Tracker encodes a large unit of variables, it keeps an outline, which divides the bytes into
 // pieces. A piece is the encoding of a block of memory, or of neighbouring entries of a map. After a cell, the
 // tracker encodes only the pieces that may have changed, and describes the difference as a [Patch]. The child
-// sends that patch, and the worker hashes only the chunks that it touches.
+// overwrites its own item and sends the patch. The worker keeps the item as a list of chunks, and replaces only
+// the chunks that the patch touches.
 //
 // There are two ways to notice a change:
 //
@@ -30,6 +31,15 @@
 // Only that encoding reports errors. An outline is never stored, and forgetting it is always correct.
 // A unit gets none while its outline would take a large part of the free memory.
 package changes
+
+// Storing adapts the way in which a live namespace stores its variables to the child of a worker.
+type Storing struct {
+	// InPlace lets a run overwrite the items that it patches, including their spare capacity. An item is then
+	// valid only until the next run.
+	InPlace bool
+	// Before, if set, is called when the code has ended and its variables are about to be encoded.
+	Before func()
+}
 
 // Settings of all trackers in the process. Only tests change them.
 var (

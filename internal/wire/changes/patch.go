@@ -1,6 +1,9 @@
 package changes
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 // Edit replaces the bytes from the offset From up to the offset To.
 type Edit struct {
@@ -53,4 +56,43 @@ func (p Patch) Apply(base []byte) []byte {
 		done = e.To
 	}
 	return bytes.Join(append(parts, base[done:]), nil)
+}
+
+// NewBytes returns the number of bytes that the edits contain.
+func (p Patch) NewBytes() (n int) {
+	for _, e := range p {
+		n += len(e.Bytes)
+	}
+	return n
+}
+
+// Overwrite is like Apply, but uses the memory of base, which must have the capacity for the result.
+func (p Patch) Overwrite(base []byte) []byte {
+	out := base[:len(base)+p.Growth()]
+	// The bytes between the edits move first, in an order in which no move overwrites the source of a later move.
+	moveAfter := func(i, shift int) {
+		end := len(base)
+		if i+1 < len(p) {
+			end = p[i+1].From
+		}
+		copy(out[p[i].To+shift:], base[p[i].To:end])
+	}
+	shift := 0
+	for i := range p {
+		shift += p[i : i+1].Growth()
+		if shift < 0 {
+			moveAfter(i, shift)
+		}
+	}
+	for i := range slices.Backward(p) {
+		if shift > 0 {
+			moveAfter(i, shift)
+		}
+		shift -= p[i : i+1].Growth()
+	}
+	for i, e := range p {
+		copy(out[e.From+shift:], e.Bytes)
+		shift += p[i : i+1].Growth()
+	}
+	return out
 }

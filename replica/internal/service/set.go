@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
+	"farm/internal/work/feature"
 	"farm/namespace"
 	"farm/replica/internal/copies"
 	"farm/replica/internal/errs"
@@ -16,7 +17,7 @@ import (
 	"farm/scheduler"
 )
 
-// MaxSetBytes is the largest JSON text or encoded value that a client can assign to a variable.
+// MaxSetBytes is the largest JSON text that a client can assign to a variable. An encoded value can be as large as a variable.
 const MaxSetBytes = 64 << 20
 
 // planSet plans to set a variable. It reserves memory for all large values at once, so that
@@ -67,12 +68,16 @@ func givenText(q *api.SetKey) (scheduler.Item, error) {
 	if q.Parts == nil {
 		return scheduler.Item{Value: q.Json}, nil
 	}
+	limit := uint64(MaxSetBytes)
+	if q.Unit {
+		limit = namespace.DefaultMaxValue
+	}
 	m, err := transfer.DecodeManifest(q.Parts)
 	switch {
 	case err != nil:
 		return scheduler.Item{}, errs.Final(api.Code_INVALID, "%v", err)
-	case m.Size > MaxSetBytes:
-		return scheduler.Item{}, errs.Final(api.Code_LIMIT, "the value has %d bytes, the limit is %d", m.Size, MaxSetBytes)
+	case m.Size > limit:
+		return scheduler.Item{}, errs.Final(api.Code_LIMIT, "the value has %d bytes, the limit is %d", m.Size, limit)
 	}
 	return scheduler.Item{Manifest: m}, nil
 }
@@ -95,6 +100,9 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 	if err != nil {
 		return nil, x.refuse(err)
 	}
+	if err := x.checkLevel(d.Put["v/"+x.q.Key]); err != nil {
+		return nil, err
+	}
 	delta := values.DeltaOf(d)
 	old := now.items["v/"+x.q.Key]
 	if old != nil {
@@ -111,6 +119,19 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 		d.Apply(now.items)
 	}
 	return x.n.patchTask(x.q.Namespace, &delta)
+}
+
+// checkLevel refuses the item of a variable that is too large for the farm's feature level.
+func (x *change) checkLevel(item []byte) (err error) {
+	if len(item) <= feature.EarlyVariableBytes || len(item)-len(namespace.VariableHead(item)) <= feature.EarlyVariableBytes {
+		return nil
+	}
+	x.n.store.FSM.View(func(s *scheduler.State) {
+		if !feature.LargeVariables.In(s.Level) {
+			err = errs.Final(api.Code_LIMIT, "%v", feature.LargeVariables.Refusal())
+		}
+	})
+	return err
 }
 
 // changesTypes reports whether a delta does more than give the variable in an item another value of its type.

@@ -10,7 +10,7 @@ import (
 )
 
 // MaxValueBytes is the greatest size of a value that a client reads into its memory.
-const MaxValueBytes = 256 << 20
+const MaxValueBytes = 514 << 20
 
 // Download downloads a large value. It returns chunk.ErrMismatch if the farm no longer has it.
 func (c *Conn) Download(ctx context.Context, m *api.Manifest) (b []byte, err error) {

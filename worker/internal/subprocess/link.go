@@ -220,6 +220,21 @@ func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, 
 	return t, body, reserved, err
 }
 
+// ReadFull reads bytes that follow a frame.
+func (l *Link) ReadFull(b []byte) error {
+	_, err := io.ReadFull(l.reader, b)
+	return err
+}
+
+// ReserveMore adds memory for further bytes to the reserved bytes of a response, and returns their new number.
+func (l *Link) ReserveMore(budget *outcome.Budget, reserved, more int64) int64 {
+	if more < outcome.LargeResponse || budget == nil {
+		return reserved
+	}
+	budget.Release(reserved) // two responses that keep their bytes could wait for each other
+	return l.reserve(budget, reserved+more)
+}
+
 // reserve waits until there is memory for a response of n bytes, and returns the number of reserved bytes. The wait
 // does not count towards the timeout of the exchange, and an interruption ends it.
 func (l *Link) reserve(budget *outcome.Budget, n int64) int64 {

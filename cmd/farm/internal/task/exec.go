@@ -20,6 +20,7 @@ type execOptions struct {
 	selection string // selection of namespaces, as for Client.Select
 	code      string // cell, or "-" for standard input
 	engine    string
+	needs     struct{ Memory int64 }
 	addr      string
 	json      bool
 }
@@ -32,7 +33,7 @@ func (a *actions) execCommand() *cli.Command {
 		UsageText: "farm exec [flags] NS CODE",
 		Description: "The namespace NS keeps the variables and functions of the code for later cells. " + connect.SelectionHelp + " The code then runs in all of them in parallel, " +
 			"and each line of output begins with the namespace. CODE may be - for standard input. Ctrl-C cancels the task.",
-		Flags: cmdline.ClientFlags(work.EngineFlag(&o.engine)),
+		Flags: cmdline.ClientFlags(append(cmdline.OptionFlags(&o.needs), work.EngineFlag(&o.engine))...),
 		Action: cmdline.Action(2, 2, func(c *cli.Context, args []string) error {
 			o.selection, o.code = args[0], args[1]
 			o.addr, o.json = c.String("addr"), c.Bool("json")
@@ -67,11 +68,11 @@ func (a *actions) runExec(ctx context.Context, o *execOptions) error {
 		return err
 	}
 	if !many {
-		return a.execOne(ctx, conn, src, names[0], o.json)
+		return a.execOne(ctx, conn, src, names[0], o)
 	}
 	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, ns string) (func() error, error) {
 		id := tasks.NewID()
-		info, err := conn.Run(ctx, tasks.Task{ID: id, Namespace: ns, Source: src.Text, Engine: src.Engine})
+		info, err := conn.Run(ctx, tasks.Task{ID: id, Namespace: ns, Source: src.Text, Engine: src.Engine, Memory: o.needs.Memory})
 		if info == nil {
 			cancelled := work.CancelInterrupted(ctx, conn, id)
 			return func() error {
@@ -86,7 +87,7 @@ func (a *actions) runExec(ctx context.Context, o *execOptions) error {
 	})
 }
 
-func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src work.Source, ns string, json bool) error {
+func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src work.Source, ns string, o *execOptions) error {
 	if err := src.CheckIn(ctx, conn, ns); err != nil {
 		if _, missing := conn.Namespace(ns).Show(ctx); errors.Is(missing, tasks.ErrNotFound) {
 			a.io.Message("namespace %s is new, so it has no variables yet", ns)
@@ -94,7 +95,7 @@ func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src wor
 		return work.TaskEnd(a.io, src, nil, err, "")
 	}
 	id := tasks.NewID()
-	err := a.runTask(ctx, conn, src, tasks.Task{ID: id, Namespace: ns, Source: src.Text, Engine: src.Engine}, "", json)
+	err := a.runTask(ctx, conn, src, tasks.Task{ID: id, Namespace: ns, Source: src.Text, Engine: src.Engine, Memory: o.needs.Memory}, "", o.json)
 	assist.RemoveTypo(ctx, a.io, conn.Client, id, err)
 	return err
 }

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+)
+
+// step is a statement that runs repeatedly in some contexts. Steps with the same number of contexts share their variables.
+type step struct {
+	title          string
+	Contexts, Runs int
+	Go, Python     stepCode
+}
+
+// stepCode is a step in one language. The expression Check must be true after all runs.
+type stepCode struct{ Setup, Step, Check string }
+
+// randomFloats is a cell that makes a list of the given length.
+const randomFloats = "import \"math/rand\"\nlist := make([]float64, %d)\nfor i := range list { list[i] = rand.Float64() }\nn := 0"
+
+var steps = []step{
+	{title: "n++ in eight empty contexts", Contexts: 8, Runs: 25,
+		Go:     stepCode{"n := 0", "n++", "n == 25"},
+		Python: stepCode{"n = 0", "n += 1", "n == 25"}},
+	{title: "read one element of a list of 25 MB", Contexts: 1, Runs: 25,
+		Go:     stepCode{fmt.Sprintf(randomFloats, 3_125_000), "list[500]", "list[500] > 0"},
+		Python: stepCode{"floats = numpy.random.random(3_125_000)", "floats[500]", "floats[500] > 0"}},
+	{title: "change one element", Contexts: 1, Runs: 25,
+		Go:     stepCode{"list[500] = 0", "list[500]++", "list[500] == 25"},
+		Python: stepCode{"floats[500] = 0", "floats[500] += 1", "floats[500] == 25"}},
+	{title: "read one entry of a map of a million", Contexts: 1, Runs: 9,
+		Go:     stepCode{"import \"fmt\"\nwords := map[string]int{}\nfor i := range 1_000_000 { words[fmt.Sprint(\"w\", i)] = i }", `words["w500"]`, `words["w500"] == 500`},
+		Python: stepCode{"words = {'w%d' % i: i for i in range(1_000_000)}", "words['w500']", "words['w500'] == 500"}},
+	{title: "change one entry", Contexts: 1, Runs: 9,
+		Go:     stepCode{`words["w500"] = 0`, `words["w500"]++`, `words["w500"] == 9`},
+		Python: stepCode{"words['w500'] = 0", "words['w500'] += 1", "words['w500'] == 9"}},
+	{title: "n++ in eight contexts of 30 MB", Contexts: 8, Runs: 25,
+		Go:     stepCode{fmt.Sprintf(randomFloats, 3_750_000), "n++", "n == 25"},
+		Python: stepCode{"floats = numpy.random.random(3_750_000); n = 0", "n += 1", "n == 25"}},
+}
+
+// pythonSteps does with ipyparallel what bench/internal/steps does with farm.
+const pythonSteps = `
+import json, logging, sys, time
+import ipyparallel
+
+steps, medians = json.load(sys.stdin), []
+local = "127.0.0.1"
+cluster = ipyparallel.Cluster(n=max(s["Contexts"] for s in steps), log_level=logging.ERROR, controller_ip=local, controller_location=local)
+with cluster as client:
+    for s in steps:
+        view, code, times = client[:s["Contexts"]], s["Python"], []
+        view.execute("import numpy; " + code["Setup"], block=True)
+        for _ in range(s["Runs"]):
+            begun = time.perf_counter()
+            view.execute(code["Step"], block=True)
+            times.append(1000 * (time.perf_counter() - begun))
+        view.execute("assert " + code["Check"], block=True)
+        medians.append(sorted(times)[len(times) // 2])
+print(json.dumps(medians))
+`
+
+// compareContexts measures steps on small and large contexts.
+func (s *settings) compareContexts(ctx context.Context) error {
+	driver := filepath.Join(s.dir, "steps")
+	if _, err := output(command(ctx, "..", "go", "build", "-o", driver, "./internal/steps")); err != nil {
+		return err
+	}
+	var tables []*table
+	for _, x := range steps {
+		tables = append(tables, newTable(x.title, "median ms"))
+	}
+	for range s.rounds {
+		for _, farm := range s.farms {
+			if err := s.measureSteps(ctx, tables, farm.name, driver, farm.path); err != nil {
+				return err
+			}
+		}
+		if err := s.measureSteps(ctx, tables, "ipyparallel", s.python, "-c", pythonSteps); err != nil {
+			return err
+		}
+	}
+	for _, t := range tables {
+		if err := t.print(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// measureSteps runs the command of a contender in a new folder, and adds one figure to each table.
+func (s *settings) measureSteps(ctx context.Context, tables []*table, contender, name string, args ...string) error {
+	dir, err := os.MkdirTemp(s.dir, "")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	input, err := json.Marshal(steps)
+	if err != nil {
+		return err
+	}
+	cmd := command(ctx, dir, name, args...)
+	cmd.Stdin = bytes.NewReader(input)
+	cmd.Env = append(cmd.Env, "IPYTHONDIR="+dir)
+	out, err := output(cmd)
+	if err != nil {
+		return err
+	}
+	var medians []float64
+	if json.Unmarshal(out, &medians) != nil || len(medians) != len(tables) {
+		return fmt.Errorf("%s has printed %q instead of its times", contender, out)
+	}
+	for i, t := range tables {
+		t.add(contender, medians[i])
+	}
+	return nil
+}

@@ -1,0 +1,83 @@
+package worker
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"farm/api"
+	"farm/namespace"
+	"farm/namespace/live"
+)
+
+// storedBy returns version 1 of a namespace in which a cell has run.
+func storedBy(t *testing.T, s *memoryParts, source string) *api.Load {
+	l := live.New(live.LoadOptions{})
+	defer l.Close()
+	if _, err := l.Run(t.Context(), namespace.Run{Source: source}); err != nil {
+		t.Fatal(err)
+	}
+	load := loadOf(1, 0)
+	for key, item := range l.Items() {
+		load.Items = append(load.Items, s.inChunks(key, item))
+	}
+	return load
+}
+
+// TestOmittedVariablesArrive reaches a new large variable in each step, each time in another way.
+func TestOmittedVariablesArrive(t *testing.T) {
+	s := newMemoryParts()
+	l := startLarge(t, s, withRealChildren)
+	l.onReport = settleReport
+	load := storedBy(t, s, `func list(last float64) []float64 { x := make([]float64, 140_000); x[len(x)-1] = last; return x }
+		type T struct{ X []float64 }
+		a, b, c, d, e, f, boxed := list(1), list(2), list(3), list(4), list(5), list(6), any(T{list(7)})
+		end := c[139_999:]
+		func lastOfB() float64 { return b[139_999] }
+		stored := func() float64 { return d[139_999] }`)
+	for i, step := range []struct {
+		work *api.Work
+		want string
+	}{
+		{&api.Work{Source: "1 + 1"}, "2"},
+		{&api.Work{Source: "a[139_999]++; a[139_999]"}, "2"},
+		{&api.Work{Source: "lastOfB()"}, "2"},
+		{&api.Work{Source: "end[0]"}, "3"},
+		{&api.Work{Source: "stored()"}, "4"},
+		{&api.Work{Set: &api.SetKey{Key: "e", Json: []byte("[8]")}}, ""},
+		{&api.Work{Source: "func f() {}"}, ""},
+		{&api.Work{Source: "f := 9.0; e[0] + f"}, "17"},
+		{&api.Work{Source: "type T struct{ N int; X []float64 }"}, ""},
+		{&api.Work{Source: "boxed.(T).X[139_999] + a[139_999]"}, "9"},
+	} {
+		task := fmt.Sprint("t", i)
+		in := l.inNamespace("s", 1, task, "", load)
+		in.GetAssign().Work, load = encode(step.work), nil
+		l.send(in)
+		if o := l.report(task, 1).Outcome; o.Error != nil || string(o.Value) != step.want {
+			t.Fatalf("%v: %v, want %s", step.work, o, step.want)
+		}
+	}
+}
+
+// The variable fits into the memory of a cell, but its encoding does not.
+func TestStoringGetsFurtherMemory(t *testing.T) {
+	if raceDetector {
+		t.Skip("the race detector multiplies the memory of a child")
+	}
+	l := startLarge(t, newMemoryParts(), func(c *Setup) {
+		withRealChildren(c)
+		c.Memory, c.Limits.MemoryBytes = 4<<30, 256<<20
+	})
+	l.onReport = settleReport
+	const source = "x := make([]byte, 120<<20)"
+	in := l.inNamespace("s", 1, "new", source, loadOf(0, 0))
+	in.GetAssign().MayAttachArguments = true
+	l.send(in, l.inNamespace("t", 1, "old", source, loadOf(0, 0)))
+	if o := l.report("new", 1).Outcome; o.Error != nil {
+		t.Error(o.Error)
+	}
+	if o := l.report("old", 1).Outcome; !strings.Contains(o.Error.GetMessage(), "feature level 6") {
+		t.Errorf("in an older farm the error is %v", o.Error)
+	}
+}
