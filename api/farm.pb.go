@@ -12752,8 +12752,9 @@ type Complete struct {
 	Delete  []string               `protobuf:"bytes,8,rep,name=delete,proto3" json:"delete,omitempty"` // keys of deleted items, sorted
 	Outcome *Outcome               `protobuf:"bytes,9,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	Took    int64                  `protobuf:"varint,10,opt,name=took,proto3" json:"took,omitempty"`
-	Done    uint64                 `protobuf:"varint,50,opt,name=done,proto3" json:"done,omitempty"` // for a job's task: number of inputs with a result
-	Wait    int64                  `protobuf:"varint,30,opt,name=wait,proto3" json:"wait,omitempty"` // with SNOOZED: delay until the next attempt
+	Done    uint64                 `protobuf:"varint,50,opt,name=done,proto3" json:"done,omitempty"`     // for a job's task: number of inputs with a result
+	Wait    int64                  `protobuf:"varint,30,opt,name=wait,proto3" json:"wait,omitempty"`     // with SNOOZED: delay until the next attempt
+	Until   int64                  `protobuf:"varint,1670,opt,name=until,proto3" json:"until,omitempty"` // with BLOCKED, for a handler: calendar time at which the wait ends without a change; 0: never
 	// Tasks that the attempt submits. The farm accepts them together with the attempt's success, or
 	// not at all. Their field wait is ignored. Their IDs can be derived from the ID of this task
 	// (docs/develop/format.md).
@@ -12880,6 +12881,13 @@ func (x *Complete) GetDone() uint64 {
 func (x *Complete) GetWait() int64 {
 	if x != nil {
 		return x.Wait
+	}
+	return 0
+}
+
+func (x *Complete) GetUntil() int64 {
+	if x != nil {
+		return x.Until
 	}
 	return 0
 }
@@ -13931,6 +13939,10 @@ type Assign struct {
 	Left               int64                  `protobuf:"varint,81,opt,name=left,proto3" json:"left,omitempty"`                                                           // time from the assignment to the task's deadline; 0: no deadline
 	After              []*Dependency          `protobuf:"bytes,170,rep,name=after,proto3" json:"after,omitempty"`                                                         // results of the tasks that a cell depends on
 	Trace              string                 `protobuf:"bytes,200,opt,name=trace,proto3" json:"trace,omitempty"`                                                         // W3C traceparent of the attempt's span; empty without tracing
+	Now                int64                  `protobuf:"varint,1670,opt,name=now,proto3" json:"now,omitempty"`                                                           // for handlers: calendar time of the farm at the assignment; 0 if the leader does not tell it
+	MayWait            bool                   `protobuf:"varint,1671,opt,name=may_wait,json=mayWait,proto3" json:"may_wait,omitempty"`                                    // for handlers: the farm has feature level 6, so the attempt can end as BLOCKED
+	SubtaskBase        string                 `protobuf:"bytes,1672,opt,name=subtask_base,json=subtaskBase,proto3" json:"subtask_base,omitempty"`                         // replaces the task's ID in the derived IDs of its subtasks; usually empty
+	RunAt              int64                  `protobuf:"varint,1673,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`                                          // calendar time at which a user has run the task's schedule; 0 for other tasks
 	Kind               string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                                           // as in Submit
 	MayCheckpoint      bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`                   // the farm has feature level 3, so every leader answers a CheckpointRequest
 	HasCheckpoint      bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`                   // the task has a checkpoint
@@ -14117,6 +14129,34 @@ func (x *Assign) GetTrace() string {
 		return x.Trace
 	}
 	return ""
+}
+
+func (x *Assign) GetNow() int64 {
+	if x != nil {
+		return x.Now
+	}
+	return 0
+}
+
+func (x *Assign) GetMayWait() bool {
+	if x != nil {
+		return x.MayWait
+	}
+	return false
+}
+
+func (x *Assign) GetSubtaskBase() string {
+	if x != nil {
+		return x.SubtaskBase
+	}
+	return ""
+}
+
+func (x *Assign) GetRunAt() int64 {
+	if x != nil {
+		return x.RunAt
+	}
+	return 0
 }
 
 func (x *Assign) GetKind() string {
@@ -17469,7 +17509,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\xeb\x04\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\x82\x05\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -17483,7 +17523,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04took\x18\n" +
 	" \x01(\x03R\x04took\x12\x12\n" +
 	"\x04done\x182 \x01(\x04R\x04done\x12\x12\n" +
-	"\x04wait\x18\x1e \x01(\x03R\x04wait\x12)\n" +
+	"\x04wait\x18\x1e \x01(\x03R\x04wait\x12\x15\n" +
+	"\x05until\x18\x86\r \x01(\x03R\x05until\x12)\n" +
 	"\asubmits\x18( \x03(\v2\x0f.farm.v1.SubmitR\asubmits\x12(\n" +
 	"\x06access\x18\x84\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\x121\n" +
 	"\tcondition\x18\x85\x02 \x01(\v2\x12.farm.v1.ConditionR\tcondition\x125\n" +
@@ -17557,7 +17598,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xc9\b\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xb4\t\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -17580,7 +17621,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x04last\x18P \x01(\bR\x04last\x12\x12\n" +
 	"\x04left\x18Q \x01(\x03R\x04left\x12*\n" +
 	"\x05after\x18\xaa\x01 \x03(\v2\x13.farm.v1.DependencyR\x05after\x12\x15\n" +
-	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\x12\x13\n" +
+	"\x05trace\x18\xc8\x01 \x01(\tR\x05trace\x12\x11\n" +
+	"\x03now\x18\x86\r \x01(\x03R\x03now\x12\x1a\n" +
+	"\bmay_wait\x18\x87\r \x01(\bR\amayWait\x12\"\n" +
+	"\fsubtask_base\x18\x88\r \x01(\tR\vsubtaskBase\x12\x16\n" +
+	"\x06run_at\x18\x89\r \x01(\x03R\x05runAt\x12\x13\n" +
 	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12&\n" +
 	"\x0emay_checkpoint\x18\xb8\x03 \x01(\bR\rmayCheckpoint\x12&\n" +
 	"\x0ehas_checkpoint\x18\xb9\x03 \x01(\bR\rhasCheckpoint\x121\n" +

@@ -39,23 +39,6 @@ func reserveAddressSpace(path string, open func(bytes int) error) (bytes int, er
 	return 0, fmt.Errorf("%w: %d MiB are free, but the state in %s needs %d MiB", ErrAddressSpace, free>>20, path, 2*minimum>>20)
 }
 
-// freeAddressSpace returns the number of bytes of address space that the process can still
-// reserve.
-func freeAddressSpace() uint64 {
-	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_AS, &limit); err != nil {
-		return 1 << 63
-	}
-	var pages uint64 // in use; 0 if the system does not report it
-	if b, err := os.ReadFile("/proc/self/statm"); err == nil {
-		_, _ = fmt.Sscan(string(b), &pages)
-	}
-	if used := pages * uint64(os.Getpagesize()); used < limit.Cur {
-		return limit.Cur - used
-	}
-	return 0
-}
-
 // MaxBytes returns the size up to which the state file can grow. It is less than MaxStateBytes if the
 // process has little address space.
 func (m *Machine) MaxBytes() int64 {

@@ -2,12 +2,8 @@ package fsm
 
 import (
 	"bytes"
-	"os"
-	"slices"
-	"unsafe"
 
 	"go.etcd.io/bbolt"
-	"golang.org/x/sys/unix"
 
 	"farm/scheduler"
 )
@@ -47,20 +43,4 @@ func sealedValue(c *bbolt.Cursor, key, v []byte) []byte {
 		}
 	}
 	return v
-}
-
-// prefetchBytes is the size that Linux reads ahead for one request, even with its smallest usual setting.
-const prefetchBytes = 128 << 10
-
-// prefetch lets the kernel read a value of the state file in large pieces. bbolt turns reading ahead off,
-// so a chunk that is not in memory would cost one access to the disk for each page.
-func prefetch(value []byte) {
-	if len(value) == 0 {
-		return
-	}
-	start := unsafe.Pointer(&value[0])
-	inPage := int(uintptr(start) % uintptr(os.Getpagesize()))
-	for piece := range slices.Chunk(unsafe.Slice((*byte)(unsafe.Add(start, -inPage)), inPage+len(value)), prefetchBytes) {
-		_ = unix.Madvise(piece, unix.MADV_WILLNEED) // only a hint
-	}
 }

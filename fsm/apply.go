@@ -60,7 +60,11 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 		if l.Index <= m.reached.Load() {
 			continue
 		}
-		m.waitForDisk()
+		if m.inMemory {
+			m.compact(l.Index)
+		} else {
+			m.waitForDisk()
+		}
 		switch l.Type {
 		case raft.LogCommand:
 			responses[i] = m.applyCommands(l)

@@ -97,9 +97,10 @@ func (o *MachineOptions) setDefaults() {
 // raft.ConfigurationStore. Raft calls the methods of these interfaces one at a time. All other
 // methods are safe for concurrent use.
 type Machine struct {
-	opts    MachineOptions
-	files   chunkFiles
-	reached atomic.Uint64 // the state contains all entries up to this index
+	opts     MachineOptions
+	files    chunkFiles
+	inMemory bool          // see InMemory
+	reached  atomic.Uint64 // the state contains all entries up to this index
 
 	applied       progress      // the same index as reached, for callers that wait for it
 	flushes       progress      // number of the last generation on disk

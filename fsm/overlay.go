@@ -9,7 +9,7 @@ import (
 // that are only in memory. Several goroutines can read it at the same time, but not during a
 // write.
 type overlay struct {
-	store   *store
+	store   *store      // nil in memory
 	current *generation // changed since the last freeze
 	frozen  *generation // being written to the store; nil if nothing is
 	past    *past       // earlier values for pinned log indexes; nil without any
@@ -156,7 +156,7 @@ func (o *overlay) changed(key string) (value []byte, known bool) {
 
 // Get implements scheduler.Records.
 func (o *overlay) Get(key string) []byte {
-	if v, known := o.changed(key); known {
+	if v, known := o.changed(key); known || o.store == nil {
 		return v
 	}
 	return o.store.get(key)
@@ -203,7 +203,7 @@ func (o *overlay) Scan(prefix, from string, fn func(key string, value []byte) bo
 		}
 		return true
 	}
-	done := o.store.scan(prefix, from, func(key string, value func() []byte) bool {
+	done := o.store == nil || o.store.scan(prefix, from, func(key string, value func() []byte) bool {
 		if !visitChanged(key, false) {
 			return false
 		}

@@ -160,6 +160,9 @@ func (s *store) findLastKey(c checkedCursor, prefix string) string {
 // order, until fn returns false. It reports whether fn always returned true. value returns a copy
 // of the record's value.
 func (s *store) scan(prefix, from string, fn func(key string, value func() []byte) bool) bool {
+	if kind := prefixOf(prefix); kind != "" && prefix > s.lastWithPrefix(kind) {
+		return true // as in get
+	}
 	r := s.acquire()
 	defer s.release(r)
 	c := r.records

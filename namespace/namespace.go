@@ -133,6 +133,10 @@ type TaskInfo struct {
 	CPUs      int                 `json:"cpus,omitempty"`
 	Memory    int64               `json:"memory,omitempty"`
 	Resources map[string][]string `json:"resources,omitempty"`
+	// SubtaskBase replaces ID in the IDs of subtasks, unless it is empty.
+	SubtaskBase string `json:"subtask_base,omitempty"`
+	// RunAt is the Unix time in nanoseconds at which a user has run the task's schedule, or 0.
+	RunAt int64 `json:"run_at,omitempty"`
 }
 
 // TaskResult is the result of a finished task.

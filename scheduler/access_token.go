@@ -96,7 +96,7 @@ func adminGrant(name string, key Fingerprint) Grant {
 }
 
 // check checks the settings without the state.
-func (g *Grant) check() Result {
+func (g *Grant) check(level uint64) Result {
 	switch {
 	case !ValidName(g.Name) || len(g.Name) > MaxTokenName:
 		return refuse(Invalid, "%.100q is not a valid name of a token: use 1 to %d letters, digits, '.', '_' and '-'", g.Name, MaxTokenName)
@@ -106,7 +106,7 @@ func (g *Grant) check() Result {
 		return refuse(Invalid, "only a token for nodes can be limited to one use")
 	case g.Role == RoleNode && len(g.Namespaces)+len(g.Queues)+len(g.Handlers) > 0:
 		return refuse(Invalid, "a token for nodes cannot have patterns, because each node has all data")
-	case g.Role == RoleWork && (len(g.Namespaces) > 0 || !matchesAll(g.Queues)):
+	case g.Role == RoleWork && !matchesAll(g.Queues), g.Role == RoleWork && len(g.Namespaces) > 0 && level < WorkNamespaces:
 		return refuse(Invalid, "a token with the role work can only have patterns of handlers, because a worker serves its handlers in all queues")
 	case g.Role == RoleWorker && len(g.Namespaces) == 0:
 		return refuse(Invalid, "a token with the role worker needs a pattern of namespaces")
@@ -228,7 +228,7 @@ func (a *accessControl) createToken(c *CreateToken, outdated []*Token, at moment
 	if len(c.Allow) > 0 && at.level < StatedKinds {
 		return refuse(Invalid, "an allowance needs feature level %d, but the farm has level %d: upgrade all nodes", StatedKinds, at.level)
 	}
-	if r := c.check(); r.Code != OK {
+	if r := c.check(at.level); r.Code != OK {
 		return r
 	}
 	id := TokenID(c.Name, c.Key)

@@ -91,6 +91,7 @@ const (
 	cmdWorkerHost      = 144
 	cmdUploadFile      = 146 // Upload with FileBytes
 	cmdFenceUploads    = 147
+	cmdUntil           = 167 // time, then a Complete of the type 3, 15, 30, 35, 78, 81, 88, 89 or 130
 	cmdEndUploads      = 168
 	cmdNewest          = cmdEndUploads
 )
@@ -190,6 +191,9 @@ type Complete struct {
 	Discarded DiscardedFiles
 	// Named is as in ReuseTerms, for the end of the attempt. It needs the level NamedFiles, unless it is zero.
 	Named chunk.Hash
+	// Until is the calendar time at which a Blocked transaction runs again without a change. It needs the level
+	// WaitingHandlers, unless it is zero.
+	Until int64
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -352,6 +356,9 @@ func (c *Complete) AppendTo(b []byte) []byte {
 	if c.Access != nil {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
 	}
+	if c.Until != 0 {
+		b = wire.AppendInt(append(b, cmdUntil), c.Until)
+	}
 	if c.Named != (chunk.Hash{}) {
 		b = append(append(b, cmdNamedFiles), c.Named[:]...)
 	}
@@ -498,6 +505,13 @@ func (c *Tick) AppendTo(b []byte) []byte { return append(b, cmdTick) }
 
 // readComplete reads a Complete of any type after its type byte.
 func readComplete(t byte, r *wire.Reader) (*Complete, error) {
+	var until int64
+	if t == cmdUntil {
+		until, t = r.Int(), r.Byte()
+		if until == 0 {
+			return nil, wire.ErrCorrupt
+		}
+	}
 	var named chunk.Hash
 	if t == cmdNamedFiles {
 		copy(named[:], r.Fixed(len(named)))
@@ -537,7 +551,7 @@ func readComplete(t byte, r *wire.Reader) (*Complete, error) {
 	}
 	x := &Complete{Task: r.String(), Attempt: uint32(r.Uint()), Worker: r.String(), Incarnation: r.Uint(), Epoch: r.Uint(), BaseVersion: r.Uint(),
 		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage, Files: files, FailedInputs: failed, Discarded: discarded,
-		Named: named}
+		Named: named, Until: until}
 	if t == cmdCompleteIn || t == cmdCompleteSubmits {
 		x.Delta.readParts(r)
 	}
@@ -574,7 +588,7 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 			}
 		}
 		c = x
-	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles, cmdFailedInputs, cmdDiscarded, cmdNamedFiles:
+	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles, cmdFailedInputs, cmdDiscarded, cmdNamedFiles, cmdUntil:
 		x, err := readComplete(t, r)
 		if err != nil {
 			return nil, err

@@ -201,6 +201,17 @@ const (
 	// askedSpeculation is the level from which only jobs that have asked get second attempts, and only for tasks that cannot
 	// write to a granted folder. See job_speculation.go.
 	askedSpeculation = 6
+	// WaitingHandlers is the level from which a handler can wait for a change of the namespaces that it has read, or for
+	// a time. See transaction_blocked.go.
+	WaitingHandlers = 6
+	// WorkNamespaces is the level from which a token with the role work can have patterns of namespaces.
+	WorkNamespaces = 6
+	// notedDrops is the level from which a task fails if another handler holds the unique key of its subtask, and from
+	// which its causes name other subtasks and writes without an effect. See task_duplicates.go.
+	notedDrops = 6
+	// notedExpiries is the level from which the state counts the failed tasks that a short Keep has removed. See
+	// retention_expired.go.
+	notedExpiries = 6
 	// EndedUploads is the level from which unused chunks go with their job, and with the command EndUploads.
 	EndedUploads = 6
 	// LargeMessages is the level from which a cell can have an attached input: the arguments of a message.

@@ -169,7 +169,7 @@ func checkTasks(s *State) error {
 		if t.awaiting || t.Blocked() || t.stranded || t.Granted() || t.State == Queued && t.behindIn() != nil {
 			places++
 		}
-		if n == nil || !t.inBackoff(s.Clock) {
+		if (n == nil || !t.inBackoff(s.Clock)) && !t.Blocked() {
 			places += count(s.delayed.byTime.Items(), func(x delayedTask) bool { return x.TaskRecord == t })
 		}
 		if n == nil && t.placing.IsCandidate() {

@@ -35,6 +35,8 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 	switch {
 	case t.State != Queued:
 		return WaitReason{}
+	case t.Blocked() && t.isDelayed(): // it needs no person, however long it waits
+		return WaitReason{Code: waiting.Condition, Text: "a change of a namespace, or the end of its waiting time", Delayed: true}
 	case t.Blocked() && s.findCycle(t, shortCycleSteps) != nil:
 		return WaitReason{Code: waiting.Deadlock, Text: "each other (farm.Wait)", Remedy: "cancel one of these tasks", Blocked: true, Delayed: true, Stuck: true}
 	case t.Blocked():

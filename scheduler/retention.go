@@ -20,6 +20,7 @@ type retentionStore struct {
 	shelves  shelves
 	kept     keptTasks
 	parked   parkedTasks
+	expired  expiredFailures
 	limits   retentionLimits
 	observer Observer // see State.Observe
 
@@ -46,6 +47,7 @@ func newRetentionStore(rec Records, live liveWork, blobs *blobStore, checkpoints
 		shelves:     shelves{rec: rec, byName: map[string]*shelf{}},
 		kept:        keptTasks{rec: rec, byID: map[string]*kept{}},
 		parked:      parkedTasks{rec: rec, byQueue: map[string]uint64{}},
+		expired:     expiredFailures{rec: rec},
 		limits:      usualRetentionLimits(),
 		observer:    noObserver{},
 		live:        live,
@@ -170,7 +172,7 @@ func (r *retentionStore) dismiss(l *listed, aged bool, at moment) bool {
 	case at.level >= OrderedFolds && r.needed(l.id, at):
 		r.kept.add(&kept{id: l.id, ended: l.at, until: at.now + neededExtension, size: l.size})
 	case l.kind == listedParked || l.isLarge():
-		r.releaseFinished(r.removeFinished(l.id), at)
+		r.expireTask(l.id, at)
 	default:
 		r.checkpoints.remove(l.id)
 		r.observer.Removed(l.id, l.at)
@@ -263,7 +265,7 @@ func (r *retentionStore) expireSoonest(at moment) bool {
 		return false
 	}
 	r.kept.remove(k)
-	r.releaseFinished(r.removeFinished(k.id), at)
+	r.expireTask(k.id, at)
 	return true
 }
 
@@ -272,6 +274,13 @@ func (r *retentionStore) expireSoonest(at moment) bool {
 func (r *retentionStore) needed(task string, at moment) bool {
 	awaitsFold := r.live.unfolded[task] || r.live.tasks[foldID(task)] != nil
 	return awaitsFold || (at.level >= KeptDependencies && r.live.dependents[task] > 0)
+}
+
+// expireTask removes a finished task that no user has asked to remove.
+func (r *retentionStore) expireTask(id string, at moment) {
+	t := r.removeFinished(id)
+	r.expired.note(t, at)
+	r.releaseFinished(t, at)
 }
 
 // removeFinished removes the record of a finished task, and returns the task. Unless a retry follows, the

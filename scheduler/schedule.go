@@ -359,7 +359,19 @@ func (s *State) handOver(x *Schedule, token string) Result {
 }
 
 // RunID returns the ID of the task that a RunNow submits. id comes from the client.
-func RunID(schedule, id string) string { return schedule + ".run-" + id }
+func RunID(schedule, id string) string { return schedule + runMark + id }
+
+const runMark = ".run-"
+
+// RunAt returns the calendar time at which a RunNow has submitted a task. It returns 0 for other tasks, and after the
+// removal of the schedule.
+func (s *State) RunAt(t *TaskRecord) int64 {
+	i := strings.LastIndex(t.ID, runMark)
+	if i < 0 || t.Parent != "" || s.Schedule(t.ID[:i]) == nil {
+		return 0
+	}
+	return (t.Submitted + s.Shift) / second * second
+}
 
 func (s *State) runNow(x *Schedule, id string) Result {
 	t := *s.startedTask(x)

@@ -191,6 +191,7 @@ func Load(rec Records) (*State, error) {
 	each(removalPrefix, s.removals.load)
 	each("l/", s.blobs.chunks.load)
 	each(sparePrefix, s.blobs.files.loadSpare)
+	each(expiredKey, s.retention.expired.load)
 	each("k/", s.retention.kept.load)
 	each(shelfPrefix, s.retention.shelves.load)
 	each(checkpointPrefix, s.checkpoints.load)
@@ -302,6 +303,9 @@ func (s *State) loadTask(t *TaskRecord) error {
 		return fmt.Errorf("belongs to unknown namespace %q", t.Namespace)
 	case t.Blocked():
 		s.blocked.add(t)
+		if t.NotBefore > s.Clock {
+			s.delayed.add(t)
+		}
 	case t.Awaits() != nil:
 		s.startWaiting(t)
 	case t.NotBefore > s.Clock && (n == nil || !t.inBackoff(s.Clock)):

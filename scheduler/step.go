@@ -106,6 +106,10 @@ func (s *State) Advance(now int64) {
 func (s *State) startDelayed() {
 	for t := s.delayed.first(); t != nil && t.NotBefore <= s.Clock; t = s.delayed.first() {
 		s.delayed.remove(t)
+		if t.Blocked() {
+			s.blocked.remove(t)
+			s.touch(t)
+		}
 		first := t.Attempt == 0
 		if n := s.namespaces.get(t.Home()); n != nil && first {
 			n.delayed--

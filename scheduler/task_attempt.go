@@ -112,6 +112,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 			s.applyWrites(t, c.Access)
 		}
 		s.noteDuplicates(t, c.Submits, children)
+		s.noteEndedSubtasks(t, c.Submits, children)
 		for _, child := range children { // before the task, and perhaps its job, becomes final
 			s.createTask(child, t, t.By)
 		}
@@ -127,6 +128,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		s.finish(t, Cancelled, c.Outcome)
 	case Snoozed:
 		t.inputsDone = 0 // only the last attempt counts
+		s.noteSnoozedEffects(t, c.Cause)
 		s.snooze(t, c.Wait)
 	case Unfit, Disturbed:
 		t.inputsDone = 0

@@ -50,6 +50,25 @@ func derivedFrom(parent *TaskRecord, id string) bool {
 	return foldID(root) != root+"/"+last
 }
 
+// SubtaskBase returns the text from which an attempt must derive the IDs of its subtasks, or "" for the ID of its task.
+// That ID does not serve while the farm has descendants of an earlier task with the same ID.
+func (s *State) SubtaskBase(t *TaskRecord) string {
+	if strings.Contains(t.ID, "/") { // the first ancestor has made the ID unique
+		return ""
+	}
+	taken := s.live.descendants[t.ID] > 0
+	if !taken {
+		s.rec.Scan("t/"+t.ID+"/", "", func(key string, _ []byte) bool {
+			taken = key != "t/"+foldID(t.ID)
+			return !taken
+		})
+	}
+	if !taken {
+		return ""
+	}
+	return fmt.Sprintf("%s/r%d", t.ID, t.Order)
+}
+
 // submitsAllowed checks all submissions of a report. take contains those that create a task. It
 // leaves out submissions whose ID or unique key belongs to an existing task.
 func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit, r Result) {
@@ -130,9 +149,14 @@ func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 	case u == nil || r.Code != OK:
 		return r
 	case b.holders[u.Key] != "":
-		return Result{Code: Duplicate, Detail: b.holders[u.Key]}
+		r = Result{Code: Duplicate, Detail: b.holders[u.Key]}
+	default:
+		r = s.uniqueAllowed(u)
 	}
-	return s.uniqueAllowed(u)
+	if r.Code == Duplicate && s.Level >= notedDrops {
+		return firstRefusal(s.holderFits(c, r.Detail, b), r)
+	}
+	return r
 }
 
 // sameWork answers a submission whose ID belongs to an existing task or to an earlier

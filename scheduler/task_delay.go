@@ -21,13 +21,18 @@ func (t *TaskRecord) isDelayed() bool { return t.delayIndex.InHeap() }
 
 func (d *delayedTasks) add(t *TaskRecord) {
 	d.byTime.Push(delayedTask{t})
-	t.placing.CountDeferred(1)
+	if !t.Blocked() { // a blocked task is counted already
+		t.placing.CountDeferred(1)
+	}
 }
 
 // remove does nothing if the task is not delayed.
 func (d *delayedTasks) remove(t *TaskRecord) {
-	if t.isDelayed() {
-		d.byTime.Remove(delayedTask{t})
+	if !t.isDelayed() {
+		return
+	}
+	d.byTime.Remove(delayedTask{t})
+	if !t.Blocked() {
 		t.placing.CountDeferred(-1)
 	}
 }

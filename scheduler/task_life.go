@@ -334,6 +334,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 func (s *State) dequeue(t *TaskRecord) {
 	if t.Blocked() {
 		s.blocked.remove(t)
+		s.dropWaitLimit(t)
 		return
 	}
 	held := t.awaiting

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"slices"
+	"strings"
 )
 
 // liveList holds the tasks that are not final by TaskRecord.Order. Queries can therefore read them in
@@ -10,6 +11,8 @@ import (
 type liveList struct {
 	entries []liveEntry
 	gaps    int // number of entries without a task
+
+	descendants map[string]int // number of subtasks with a derived ID, by the ID of their first ancestor
 }
 
 type liveEntry struct {
@@ -22,11 +25,27 @@ const leastGaps = 64
 
 // add appends a task. Its Order must be the highest.
 func (l *liveList) add(t *TaskRecord) {
+	l.countDescendant(t, 1)
 	t.liveIndex = int32(len(l.entries))
 	l.entries = append(l.entries, liveEntry{t.Order, t})
 }
 
+func (l *liveList) countDescendant(t *TaskRecord, by int) {
+	root, _, derived := strings.Cut(t.ID, "/")
+	if !derived || t.Parent == "" {
+		return
+	}
+	if l.descendants == nil {
+		l.descendants = map[string]int{}
+	}
+	l.descendants[root] += by
+	if l.descendants[root] == 0 {
+		delete(l.descendants, root)
+	}
+}
+
 func (l *liveList) remove(t *TaskRecord) {
+	l.countDescendant(t, -1)
 	l.entries[t.liveIndex].task = nil
 	l.gaps++
 	if l.gaps < max(leastGaps, len(l.entries)/2) {

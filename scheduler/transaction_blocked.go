@@ -8,6 +8,9 @@ import (
 
 // A task is blocked if its code has found a condition to be false. It is then in no line and has no
 // worker. The next change of one of its namespaces queues it again.
+//
+// A handler names its namespaces only in its report, and can add a time at which its wait ends in any case. Such a task
+// is both blocked and delayed. The first of the two events ends both waits.
 
 // MaxBlocked is the number of tasks that can wait for changes of one namespace.
 const MaxBlocked = 10_000
@@ -24,9 +27,9 @@ type blockedTasks struct {
 	handOvers   []handOver               // likewise, see transaction_condition.go
 }
 
-// allows checks that a task can be blocked.
-func (b *blockedTasks) allows(t *TaskRecord) Result {
-	names := t.Namespaces()
+// allows checks that a task can be blocked. newNames has the namespaces that it is about to import.
+func (b *blockedTasks) allows(t *TaskRecord, newNames ...string) Result {
+	names := append(t.Namespaces(), newNames...)
 	switch {
 	case len(names) == 0:
 		return refuse(Invalid, "the task would wait forever, because it uses no namespace: run it in one, or import one")
@@ -43,7 +46,9 @@ func (b *blockedTasks) allows(t *TaskRecord) Result {
 
 func (b *blockedTasks) add(t *TaskRecord) {
 	t.sharing().Blocked = true
-	t.placing.CountDeferred(1)
+	if !t.isDelayed() {
+		t.placing.CountDeferred(1)
+	}
 	for _, name := range t.Namespaces() {
 		i, _ := slices.BinarySearchFunc(b.byNamespace[name], t, compareInLine)
 		b.byNamespace[name] = slices.Insert(b.byNamespace[name], i, t)
@@ -52,7 +57,9 @@ func (b *blockedTasks) add(t *TaskRecord) {
 
 func (b *blockedTasks) remove(t *TaskRecord) {
 	t.sharing().Blocked = false
-	t.placing.CountDeferred(-1)
+	if !t.isDelayed() {
+		t.placing.CountDeferred(-1)
+	}
 	for _, name := range t.Namespaces() {
 		list := b.byNamespace[name]
 		if i, found := slices.BinarySearchFunc(list, t, compareInLine); found && len(list) == 1 {
@@ -60,6 +67,24 @@ func (b *blockedTasks) remove(t *TaskRecord) {
 		} else if found {
 			b.byNamespace[name] = slices.Delete(list, i, i+1)
 		}
+	}
+}
+
+// limitWait lets a task that has just been blocked run again at a calendar time. 0 means never.
+func (s *State) limitWait(t *TaskRecord, until int64) {
+	if until <= 0 || s.Level < WaitingHandlers || !t.IsTransaction() {
+		return
+	}
+	t.NotBefore = max(s.logTime(min(until, s.Today()+maxDelay)), s.Clock+1)
+	t.Options.At = t.NotBefore // it follows corrections of the calendar
+	s.delayed.add(t)
+}
+
+// dropWaitLimit is the opposite of limitWait, for a wait that ends before its time.
+func (s *State) dropWaitLimit(t *TaskRecord) {
+	if t.isDelayed() {
+		s.delayed.remove(t)
+		t.NotBefore, t.Options.At = 0, 0
 	}
 }
 
@@ -100,7 +125,7 @@ const (
 func (s *State) Cycle(t *TaskRecord) []string { return s.findCycle(t, maxCycleSteps) }
 
 func (s *State) findCycle(t *TaskRecord, maxSteps int) []string {
-	if !t.Blocked() {
+	if !t.Blocked() || t.isDelayed() {
 		return nil
 	}
 	steps, seen := 0, map[*TaskRecord]bool{}
@@ -117,7 +142,7 @@ func (s *State) findCycle(t *TaskRecord, maxSteps int) []string {
 				switch {
 				case steps > maxSteps:
 					return nil
-				case !next.supplies(im):
+				case !next.supplies(im), next.isDelayed():
 				case next == t:
 					return []string{from.ID}
 				case !seen[next]:
@@ -143,6 +168,8 @@ func (t *TaskRecord) supplies(im Import) bool {
 func (s *State) describeBlocked(t *TaskRecord) string {
 	text := "a change of namespace " + someOf(t.Namespaces(), " or ")
 	switch c := t.condition(); {
+	case t.isDelayed():
+		return text + ", or the end of its waiting time"
 	case c.Closes:
 		return "earlier messages of its sender, which wait for room in a channel"
 	case c.Sent:

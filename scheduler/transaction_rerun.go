@@ -23,6 +23,8 @@ func (s *State) checkSharing(t *TaskRecord, c *Complete) (rerun bool, by string,
 		return false, "", r
 	}
 	switch {
+	case c.Status == Blocked && s.Level >= WaitingHandlers:
+		return true, s.Outdated(a.Reads), s.blocked.allows(t, a.newNames(t)...)
 	case c.Status == Blocked:
 		return true, s.Outdated(a.Reads), s.blocked.allows(t)
 	case c.Status == Incomplete:
@@ -82,6 +84,7 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 	if by == "" {
 		s.blocked.setCondition(t, condition, s.Level)
 		s.blocked.add(t)
+		s.limitWait(t, c.Until)
 		s.assignCandidates() // before a queued change wakes t, which would overtake them each time
 		return
 	}
@@ -106,6 +109,7 @@ func (s *State) wake(name string) {
 // wakeIf queues the blocked tasks of a namespace that it selects, the oldest first.
 func (s *State) wakeIf(name string, selects func(*TaskRecord) bool) {
 	for _, t := range s.blocked.take(name, selects) {
+		s.dropWaitLimit(t)
 		t.sharing().RerunBy = name
 		s.touch(t)
 		s.enqueue(t)

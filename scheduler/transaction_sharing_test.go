@@ -162,6 +162,11 @@ func (g *traffic) addAccess(c *Complete) {
 	switch k := g.rnd.IntN(20); {
 	case k < 4:
 		c.Status = Blocked
+		if g.s.Level >= WaitingHandlers && t.Namespace == "" && g.one(2) { // like a handler
+			c.Access = &Access{Reads: g.s.stamps(g.others(""))}
+			c.Until = g.s.Today() + g.rnd.Int64N(5*second) - second
+			return
+		}
 	case k < 6:
 		c.Status, reads = Incomplete, slices.Concat(reads, g.s.stamps(g.others(t.Namespace)))
 	case k < 7, k < 12 && len(t.Namespaces()) == 0: // like a handler
@@ -283,6 +288,9 @@ func checkLineMembers(s *State) error {
 func checkBlocked(s *State) error {
 	want := map[string][]*TaskRecord{}
 	for _, t := range s.live.where((*TaskRecord).Blocked) {
+		if t.isDelayed() != (t.NotBefore > s.Clock) {
+			return fmt.Errorf("task %s does not wait for its time", t.ID)
+		}
 		for _, name := range t.Namespaces() {
 			want[name] = append(want[name], t)
 		}

@@ -31,7 +31,8 @@ type Attempt struct {
 	// Last reports that no retry is left: if this attempt fails, the task fails for good. It is
 	// always false if the nodes run release bd744d1.
 	Last bool
-	// Scheduled is the time for which a schedule submitted the task. It is zero for other tasks.
+	// Scheduled is the time for which a schedule submitted the task, or the time of Client.RunSchedule. It is zero
+	// for other tasks.
 	Scheduled time.Time
 	// CPUs and Memory, in bytes, are what the task has asked for, or 0. The handler should not use more.
 	CPUs   int
@@ -69,6 +70,8 @@ type liveAttempt struct {
 	agent    *agent.Agent
 	tracked  *attempts.Attempt // the attempt as the agent knows it
 	lastBeat atomic.Int64      // time of the last sign of life, in Unix nanoseconds
+	skipped  atomic.Int64      // nanoseconds that have passed only on the clock of a test, see runner.Skip
+	failing  atomic.Bool       // the function from OnLastFailure has begun
 
 	mu           sync.Mutex
 	output       bytes.Buffer // printed output, up to maxKeptOutput
@@ -86,7 +89,7 @@ func newAttempt(a *assignment, c *Client, g *agent.Agent) *Attempt {
 	l := &liveAttempt{client: c, agent: g, tracked: a.Attempt}
 	l.lastBeat.Store(a.Started.UnixNano())
 	l.attempt = Attempt{Task: a.Task, Number: int(a.Number), Job: a.Assign.Job, Handler: a.Work.GetHandler(), Args: a.Work.GetArgs(),
-		Last: a.Assign.Last, Scheduled: taskopts.ScheduledFor(a.Task), live: l}
+		Last: a.Assign.Last, Scheduled: taskopts.ScheduledFor(a.Task, a.Assign.RunAt), live: l}
 	grant := g.Granted(a.Attempt)
 	l.attempt.CPUs, l.attempt.Memory, l.attempt.Resources = int(grant.CPUs), grant.Memory, grant.CloneUnits()
 	return &l.attempt
@@ -94,13 +97,14 @@ func newAttempt(a *assignment, c *Client, g *agent.Agent) *Attempt {
 
 // Submit submits a task together with the success of this one, and returns its ID. farm creates the
 // task in the same step in which it accepts this task's result. So it creates the task exactly
-// once, however often the handler ran, and not at all if this task fails.
+// once, however often the handler ran, and not at all if this attempt fails or snoozes.
 //
 // If t has no ID, the new task has this task's ID, a slash and a number. Repeated attempts that
 // submit in the same order get the same IDs. If a task with the ID exists, Submit refers to that
 // task; if it has other code or input, this task fails. t can run After tasks that this attempt has
 // submitted before. If another task holds the unique key of t, farm creates no task with the returned ID, and lists
-// that ID in Info.DuplicateSubtasks of this task. t.Job is empty or this task's job. t cannot be a program or a command.
+// that ID in Info.DuplicateSubtasks of this task. But if the holder has another handler, Submit returns ErrConflict or
+// this task fails. t.Job is empty or this task's job. t cannot be a program or a command.
 //
 // Only the farm can check some conditions: for example, whether the tasks in After exist and
 // whether the queue has room. If it must refuse t, this task fails with the reason. One attempt can
@@ -111,12 +115,15 @@ func (a *Attempt) Submit(t Task) (id string, err error) {
 	if l == nil {
 		return "", fmt.Errorf("submit: %w: the attempt does not belong to a worker", ErrClosed)
 	}
+	if err := l.refuseIfFailing("submit a task"); err != nil {
+		return "", fmt.Errorf("submit: %w", err)
+	}
 	a.Beat()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	derived := t.ID == ""
 	if derived {
-		t.ID = taskopts.ChildID(a.Task, len(l.submits)+1)
+		t.ID = taskopts.ChildID(cmp.Or(l.tracked.Assign.SubtaskBase, a.Task), len(l.submits)+1)
 	}
 	if k := t.kind(); k.Right == kinds.ByAllowance { // the uploads of its files could expire before the attempt ends
 		return "", fmt.Errorf("submit %s: %w: an attempt of a handler cannot submit a %s: use Client.Submit with a token that allows %s", t.ID, ErrInvalid, k.Name, k.Name.Plural())
@@ -140,6 +147,9 @@ func (a *Attempt) Submit(t Task) (id string, err error) {
 		return "", fmt.Errorf("submit %s: %w: one attempt can submit at most %d tasks", t.ID, ErrLimit, taskopts.MaxSubmissions)
 	case l.submitBytes+size > taskopts.MaxSubmissionBytes:
 		return "", fmt.Errorf("submit %s: %w: the tasks that one attempt submits can have at most %d bytes together", t.ID, ErrLimit, taskopts.MaxSubmissionBytes)
+	}
+	if err := checkEarlierHolders(l.submits, m); err != nil {
+		return "", fmt.Errorf("submit %s: %w", t.ID, err)
 	}
 	l.submits = append(l.submits, m)
 	l.submitBytes += size
@@ -251,6 +261,16 @@ func (a *Attempt) Progress(done, total int64, message string) {
 	a.live.mu.Lock()
 	defer a.live.mu.Unlock()
 	a.live.progress = &api.Progress{Task: a.Task, Attempt: uint32(a.Number), Done: done, Total: total, Message: message}
+}
+
+// Now returns the time of the farm, which decides about delays, schedules and [WaitForChange]. Unlike time.Now, it follows
+// the clock of package taskstest. Outside a worker, and with nodes of earlier releases, it is time.Now.
+func (a *Attempt) Now() time.Time {
+	l := a.live
+	if l == nil || l.tracked.Assign.Now == 0 {
+		return time.Now()
+	}
+	return time.Unix(0, l.tracked.Assign.Now+l.skipped.Load()).Add(time.Since(l.tracked.Arrived))
 }
 
 // Beat is a sign of life for StuckAfter.

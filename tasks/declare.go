@@ -53,8 +53,8 @@ func Declare[In, Out any](name string, options Task) Handler[In, Out] {
 func (h Handler[In, Out]) Name() string { return h.name }
 
 // With returns a copy of the declaration with further options. Each field of options that is not zero replaces the
-// default. At and Delay replace each other, and so do Deadline and Within. To set an option back to zero, change the
-// result of [Handler.Task].
+// default. At and Delay replace each other, and so do Deadline and Within. A Unique without a Key and a Unique with a
+// Key complete each other. To set an option back to zero, change the result of [Handler.Task].
 //
 //	task, err := Resize.With(tasks.Task{ID: "thumb-17", Priority: 1}).Submit(ctx, c, picture)
 func (h Handler[In, Out]) With(options Task) Handler[In, Out] {
@@ -64,6 +64,7 @@ func (h Handler[In, Out]) With(options Task) Handler[In, Out] {
 	if options.Within != 0 || !options.Deadline.IsZero() {
 		h.options.Within, h.options.Deadline = 0, time.Time{}
 	}
+	options.Unique = h.options.Unique.with(options.Unique)
 	to, from := reflect.ValueOf(&h.options).Elem(), reflect.ValueOf(&options).Elem()
 	for i := range from.NumField() {
 		if field := from.Field(i); field.CanSet() && !field.IsZero() {

@@ -1,29 +1,47 @@
-// Package tasks is the Go client of farm. A program submits tasks with it, waits for their
-// results, offers its own functions as handlers, and reads and writes namespaces.
+// Package tasks is the Go client of farm. It runs your functions as durable tasks, whose result, state and
+// subtasks commit together.
+//
+// Declare a handler and a variable:
+//
+//	var Book = tasks.Declare[Payment, int]("book", tasks.Task{Retries: 3})
+//	var Paid = tasks.DeclareVar[int]("paid")
+//
+//	func book(ctx context.Context, p Payment) (int, error) {
+//		account := tasks.FromContext(ctx).Tx(ctx).Namespace(p.Customer)
+//		sum, err := Paid.Get(ctx, account)
+//		if err != nil && !errors.Is(err, tasks.ErrNotFound) {
+//			return 0, err
+//		}
+//		return sum + p.Cents, Paid.Set(ctx, account, sum+p.Cents)
+//	}
+//
+// Serve the handler in one program, and call it from any:
 //
 //	c, err := tasks.Dial(ctx, "127.0.0.1:7401") // any node
-//	if err != nil {
-//		return err
-//	}
-//	defer c.Close()
-//	info, err := c.Run(ctx, tasks.Task{Source: "6 * 7"})
-//	if err != nil {
-//		return err
-//	}
-//	fmt.Println(string(info.Value)) // 42
+//	mux := tasks.NewMux()
+//	Book.Handle(mux, book)
+//	go c.Serve(ctx, mux, tasks.WorkerOptions{})
 //
-// # Where to start
+//	sum, err := Book.Call(ctx, c, Payment{Customer: "ann", Cents: 990})
 //
-//   - [Client.Run] executes a [Task] and waits for it. [Client.Submit] does not wait.
-//   - [Declare] declares a handler with its types. [Handler.Handle] registers its Go function, [Client.Serve]
-//     offers it to the farm, and [Handler.Call] calls it from any program.
+// # The names that most programs need
+//
+//   - [Dial] connects to a farm, and [Client.Serve] runs handlers.
+//   - [Declare] returns a [Handler], which registers, submits and calls. [Task] has the options.
+//   - [DeclareVar] returns a [Var]. [Client.Update] changes variables outside a handler.
+//   - [FromContext] returns the [Attempt] of a handler, with its transaction, its subtasks and the farm's time.
+//   - A handler returns [WaitForChange] to wait for its state or a time, and [DoNotRetry] to fail for good.
+//   - [Client.Schedule] submits a task again and again.
+//
+// Package [farm/tasks/taskstest] runs all of this in a unit test, with a clock that the test moves.
+//
+// # Other work than handlers
+//
+//   - [Client.Run] executes Go source, a program or a command, and waits for it. [Client.Submit] does not wait.
 //   - [Client.Map] calls a function with each of many inputs.
 //   - [Client.Build] compiles a Go package for [Task].Program and [Map].Program, and [Map].Command
 //     runs a command line for each input. [MapRun.ResultsWith] writes their files into a folder.
-//   - [Client.Namespace] gives access to the variables of a namespace, and [Client.Select] to
-//     several namespaces at once. [DeclareVar] declares a variable with its type.
-//   - [Client.Schedule] submits a task again and again.
-//   - Package farm/tasks/taskstest runs a farm in memory for tests of handlers.
+//   - [Client.Namespace] gives access to one namespace, and [Client.Select] to several at once.
 //
 // # Failures
 //

@@ -15,7 +15,7 @@ import (
 )
 
 // HandlerFunc is a handler with JSON as input and result. If it returns an error, the attempt has
-// failed, and farm retries the task as its Retries allow. See also DoNotRetry and Snooze.
+// failed, and farm retries the task as its Retries allow. See also DoNotRetry, Snooze and WaitForChange.
 type HandlerFunc func(ctx context.Context, input json.RawMessage) (json.RawMessage, error)
 
 // Middleware wraps handlers. It receives the next function and returns the one to call instead. In
@@ -56,6 +56,9 @@ func StuckAfter(d time.Duration) HandlerOption { return func(h *handler) { h.max
 // OnLastFailure sets a function that runs when an attempt fails and farm will not retry the task,
 // because no retry is left or the handler returned DoNotRetry. FromContext(ctx) returns the
 // attempt. The context ends after WorkerOptions.Grace.
+//
+// A failed task changes nothing, so Attempt.Submit and the writes of Attempt.Tx return ErrInvalid in fn. Use a Client
+// there, or let the handler record the failure and succeed if Attempt.Last is true.
 //
 // The worker calls fn before it reports the failure. Like a handler, fn can run more than once for
 // a task. It does not run if the task was cancelled or expired, if its result is too large, or if
@@ -182,14 +185,3 @@ func DoNotRetry(err error) error {
 type finalError struct{ error }
 
 func (e *finalError) Unwrap() error { return e.error }
-
-// MaxSnooze is the longest time for which Snooze can postpone a task.
-const MaxSnooze = 366 * 24 * time.Hour
-
-// Snooze returns an error with which a handler postpones its task by d. It is not a failure and
-// costs no retry. farm does not keep the output of the attempt.
-func Snooze(d time.Duration) error { return &snoozeError{min(max(d, 0), MaxSnooze)} }
-
-type snoozeError struct{ d time.Duration }
-
-func (e *snoozeError) Error() string { return fmt.Sprintf("put off for %v", e.d) }

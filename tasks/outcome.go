@@ -55,6 +55,9 @@ func callHandler(a *assignment, out *outcome) {
 	value, err := a.handler.call(a.ctx, a.input)
 	returned = true
 	*out = outcome{value: value, typ: a.handler.resultType, err: err}
+	if e := out.snoozed(); e != nil {
+		out.err = a.checkSnooze(e)
+	}
 }
 
 // stackLines returns the frames of a printed stack from the panic on, one in each line.
@@ -102,7 +105,7 @@ func (o outcome) report(a *assignment) *api.Complete {
 			out.Error = &api.TaskError{Kind: "limit", Message: o.err.Error()}
 		}
 	case o.snoozed() != nil && !errors.Is(a.cause, ErrCancelled):
-		c.Ending, c.Wait, c.Outcome = api.Ending_SNOOZED, int64(o.snoozed().d), &api.Outcome{}
+		o.snoozed().fill(c)
 	default:
 		e := o.failure(a)
 		out.Error = e
@@ -114,9 +117,9 @@ func (o outcome) report(a *assignment) *api.Complete {
 	return c
 }
 
-// snoozed returns the error of Snooze, or nil if the handler returned another one.
-func (o outcome) snoozed() (s *snoozeError) {
-	errors.As(o.err, &s)
+// snoozed returns the error of Snooze or WaitForChange, or nil if the handler returned another one.
+func (o outcome) snoozed() *snoozeError {
+	s, _ := errors.AsType[*snoozeError](o.err)
 	return s
 }
 

@@ -27,6 +27,18 @@ type Unique struct {
 	For time.Duration
 }
 
+// with returns the result of Handler.With for a default u.
+func (u Unique) with(o Unique) Unique {
+	hasTime := o.While != "" || o.For != 0
+	switch {
+	case o.Key == "" && hasTime:
+		o.Key = u.Key
+	case u.Key == "" && !hasTime:
+		o.While, o.For = u.While, u.For
+	}
+	return o
+}
+
 // While is how long a task holds its unique key.
 type While string
 

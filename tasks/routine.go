@@ -117,6 +117,7 @@ func (r *runner) lastFailure(a *assignment, out outcome) {
 			r.log.Error("a function of OnLastFailure panicked", "task", a.Task, "handler", a.visible.Handler, "panic", p)
 		}
 	}()
+	a.visible.live.failing.Store(true)
 	fn(ctx, a.input, out.err)
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"time"
 
 	"farm/internal/agent"
@@ -37,6 +38,8 @@ type runner struct {
 	log         *slog.Logger
 	baseContext context.Context // parent of all handler contexts
 	client      *Client         // client on which Serve was called
+	warnings    *slog.Logger    // like log, but never silent
+	warned      sync.Map        // has the names of the handlers about whose snoozes the worker has warned
 
 	// The agent's lock guards the fields below and everything to which they refer.
 	routines     []*routine // all goroutines for handlers, at most Slots
@@ -56,7 +59,6 @@ type assignment struct {
 	input       json.RawMessage
 	visible     *Attempt        // the attempt as the handler sees it
 	interrupted time.Time       // when the worker ended the context; zero if it has not
-	skipped     time.Duration   // time that has passed only on the clock of a test, see Skip
 	seenIdle    bool            // a test has seen that the handler only waits, see mayCompute
 	expires     bool            // the deadline of the task comes before the timeout of the attempt
 	detached    bool            // the worker has stopped waiting, but the handler still runs
@@ -77,7 +79,9 @@ func (a *assignment) Discard() {
 }
 
 // elapsed returns the time since the start of the attempt.
-func (a *assignment) elapsed() time.Duration { return time.Since(a.Started) + a.skipped }
+func (a *assignment) elapsed() time.Duration {
+	return time.Since(a.Started) + time.Duration(a.visible.live.skipped.Load())
+}
 
 // silence returns the time since the handler's last sign of life.
 func (a *assignment) silence(now time.Time) time.Duration {
@@ -88,6 +92,7 @@ func (a *assignment) silence(now time.Time) time.Duration {
 // connection.
 func newRunner(base context.Context, m *Mux, o WorkerOptions, link agent.Config) *runner {
 	r := &runner{handlers: m.wrapped(), options: o, log: o.Logger.With("worker", o.Name), baseContext: base}
+	r.warnings = r.log
 	link.ID, link.Incarnation, link.Slots, link.Has, link.Log = o.Name, uint64(time.Now().UnixNano()), o.Slots, label.Capabilities(o.Labels), r.log
 	link.AwayLeases, link.ReturnAfter, link.DrainTimeout = awayLeases, maxSlotWait, o.DrainTimeout
 	link.Patience, link.Offers = o.Patience, o.offer()

@@ -64,7 +64,7 @@ func (r *runner) Skip(d time.Duration) {
 		if a == nil || a.detached || a.mayReturnSoon() {
 			continue
 		}
-		a.skipped += d
+		a.visible.live.skipped.Add(int64(d))
 		if a.mustBeat(now) {
 			a.visible.live.lastBeat.Add(-int64(d))
 		}

@@ -66,7 +66,7 @@ type WorkerOptions struct {
 	// DrainTimeout is how long running handlers may continue when Serve ends. 0:
 	// DefaultDrainTimeout.
 	DrainTimeout time.Duration
-	Logger       *slog.Logger // gets warnings, for example while the worker cannot reach the farm; nil: no log
+	Logger       *slog.Logger // gets warnings, for example while the worker cannot reach the farm; nil: no log, but see Snooze
 	// Patience lets long handlers continue while the worker cannot reach the farm: each for as long as it
 	// has already run, up to this limit. The farm gives its task to another worker only after its context
 	// has ended, so it also waits that long if the process dies, unless a new worker takes the Name.
@@ -163,12 +163,16 @@ func workerName() string {
 // contexts of handlers at once and gives their tasks to other workers; ErrDenied if the token does
 // not permit the handlers, or becomes invalid, or if another farm has replaced this one, as after a restore.
 func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
+	silent := o.Logger == nil
 	if err := o.defaults(); err != nil {
 		return fmt.Errorf("serve: %w", err)
 	}
 	r := newRunner(context.WithoutCancel(ctx), m, o, agent.Config{Dial: newLeaderDialer(c.conn, o.Logger).dial, Echo: true,
 		Fatal: func(err error) bool { return fatalError(err) != nil }, Quit: c.conn.Context().Done()})
 	r.client = c
+	if silent {
+		r.warnings = slog.Default()
+	}
 	if n := len(r.handlers); n == 0 || n > MaxHandlers {
 		return fmt.Errorf("serve: %w: there are %d handlers; a worker has 1 to %d", ErrInvalid, n, MaxHandlers)
 	}

@@ -43,7 +43,8 @@ type TokenOptions struct {
 	Lifetime time.Duration // 0: the default; negative: NeverExpires
 	// Namespaces and Handlers are patterns in which '*' stands for any text. If both are empty, the
 	// token applies to all namespaces and handlers, and otherwise only to the listed ones. A token
-	// without namespaces cannot run cells.
+	// without namespaces cannot run cells. With RoleWork, Namespaces are the ones that handlers can use
+	// in Attempt.Tx (from feature level 6): empty Namespaces mean none, and empty Handlers mean all.
 	Namespaces, Handlers []string
 	Queues               []string // patterns of queues. Empty: all
 	Once                 bool     // for RoleNode: only one node can join
@@ -83,11 +84,11 @@ func (o TokenOptions) request(key credential.Fingerprint) *api.CreateToken {
 	if len(o.Queues) == 0 {
 		o.Queues = all
 	}
-	if len(o.Namespaces)+len(o.Handlers) == 0 {
+	switch {
+	case role == RoleWork && len(o.Handlers) == 0:
 		o.Handlers = all
-		if role != RoleWork {
-			o.Namespaces = all
-		}
+	case len(o.Namespaces)+len(o.Handlers) == 0:
+		o.Namespaces, o.Handlers = all, all
 	}
 	return &api.CreateToken{Key: key[:], Lifetime: int64(max(cmp.Or(o.Lifetime, lifetime), 0)),
 		Token: &api.Token{Name: cmp.Or(o.Name, string(role)), Role: string(role), Namespaces: o.Namespaces, Queues: o.Queues, Handlers: o.Handlers, Once: o.Once,

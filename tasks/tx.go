@@ -31,6 +31,7 @@ const (
 type Tx struct {
 	ctx      context.Context
 	readOnly bool
+	attempt  *liveAttempt // nil in the transaction of a client
 
 	mu       sync.Mutex
 	snapshot *snapshot
@@ -209,6 +210,9 @@ func (n TxNamespace) Set(key string, v any) error {
 
 func (n TxNamespace) set(ctx context.Context, key string, v reflect.Value, mode value.Mode) error {
 	tx := n.tx
+	if err := tx.attempt.refuseIfFailing("set a variable"); err != nil {
+		return fmt.Errorf("set %s in %s: %w", key, n.name, err)
+	}
 	err := tx.do(func() error {
 		if tx.readOnly {
 			return fmt.Errorf("%w: the transaction can only read: use Update", ErrInvalid)
@@ -238,7 +242,8 @@ func (n TxNamespace) set(ctx context.Context, key string, v reflect.Value, mode 
 func setBytes(q *api.SetKey) int { return len(q.GetNamespace()) + len(q.GetKey()) + len(q.GetJson()) }
 
 // Tx returns the transaction of the attempt. Its writes commit in the same log entry as the handler's
-// result, and not at all if the handler fails. ctx of the first call applies to its reads.
+// result, and not at all if the handler fails or snoozes. ctx of the first call applies to its reads.
+// The tokens of the worker and of the task must both apply to its namespaces.
 //
 // If another task gets in between, the handler runs again without using a retry. It then holds the
 // namespaces, so it must not wait for other tasks or calls of Namespace.Set in them. Outside a
@@ -252,6 +257,7 @@ func (a *Attempt) Tx(ctx context.Context) *Tx {
 	defer l.mu.Unlock()
 	if l.tx == nil {
 		l.tx = newTx(ctx, l.client)
+		l.tx.attempt = l
 		l.tx.closed, l.tx.snapshot.mayHold, l.tx.snapshot.pin = l.over, true, a.Number > 1
 	}
 	return l.tx
@@ -267,6 +273,17 @@ func (l *liveAttempt) settleFailure() bool {
 	return tx.failed
 }
 
+// refuseIfFailing returns ErrInvalid for an action of the function from OnLastFailure. It also logs the reason, because
+// that function cannot return an error. l can be nil.
+func (l *liveAttempt) refuseIfFailing(action string) error {
+	if l == nil || !l.failing.Load() {
+		return nil
+	}
+	reason := "OnLastFailure cannot " + action + " with its attempt, because a failed task changes nothing: use a Client"
+	l.attempt.logAndKeep("farm: " + reason)
+	return fmt.Errorf("%w: %s", ErrInvalid, reason)
+}
+
 // addAccess adds the transaction of a handler that has returned to its report.
 func (l *liveAttempt) addAccess(c *api.Complete) {
 	l.mu.Lock()
@@ -278,7 +295,7 @@ func (l *liveAttempt) addAccess(c *api.Complete) {
 	switch a, outdated := tx.close(); {
 	case outdated && c.Ending != api.Ending_STOPPED:
 		c.Ending, c.Access, c.Submits, c.Outcome = api.Ending_INCOMPLETE, a, nil, &api.Outcome{}
-	case c.Ending == api.Ending_SUCCESS && len(a.Reads)+len(a.Sets) > 0:
+	case c.Ending == api.Ending_SUCCESS && len(a.Reads)+len(a.Sets) > 0, c.Ending == api.Ending_BLOCKED:
 		c.Access = a
 	}
 }

@@ -89,7 +89,8 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 		return &response{}
 	}
 	r := namespace.Run{
-		Task:    namespace.TaskInfo{ID: req.task, Namespace: req.namespace, Attempt: int(req.attempt), Job: req.job, Args: req.args, Files: req.files, Results: req.taskResults()},
+		Task: namespace.TaskInfo{ID: req.task, Namespace: req.namespace, Attempt: int(req.attempt), Job: req.job, Args: req.args, Files: req.files, Results: req.taskResults(),
+			SubtaskBase: req.subtaskBase, RunAt: req.runAt},
 		Source:  req.source,
 		Call:    req.call,
 		Engine:  req.engine,

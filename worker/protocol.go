@@ -94,6 +94,8 @@ type request struct {
 	namespace   string // empty if the namespace is private
 	attempt     uint32
 	job         string
+	subtaskBase string // as in api.Assign, like runAt
+	runAt       int64
 	args        map[string]string
 	files       map[string][]byte
 	results     map[string][]byte // results of the tasks on which this one depends: JSON by task ID
@@ -138,6 +140,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendString(b, req.namespace)
 	b = wire.AppendUint(b, uint64(req.attempt))
 	b = wire.AppendString(b, req.job)
+	b = wire.AppendInt(wire.AppendString(b, req.subtaskBase), req.runAt)
 	b = frame.AppendMap(b, req.args, wire.AppendString)
 	b = frame.AppendItems(b, req.files)
 	b = wire.AppendString(b, req.source)
@@ -170,6 +173,7 @@ func readRequest(body []byte) (*request, error) {
 	req.omitted = readItemNames(r)
 	req.imports = frame.ReadMap(r, func() namespace.Items { return frame.ReadItems(r) })
 	req.task, req.namespace, req.attempt, req.job = r.String(), r.String(), uint32(r.Uint()), r.String()
+	req.subtaskBase, req.runAt = r.String(), r.Int()
 	req.args = frame.ReadMap(r, r.String)
 	req.files = frame.ReadItems(r)
 	req.source, req.call, req.inputs, req.first = r.String(), r.String(), frame.ReadBlobs(r), r.Uint()

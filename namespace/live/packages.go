@@ -121,7 +121,8 @@ func (s *hostPackages) farmMembers() map[string]any {
 		"Input":  encodeInput,
 		"Result": s.result,
 		"ScheduledFor": func() time.Time {
-			return taskopts.ScheduledFor(s.ownTask().ID)
+			task := s.ownTask()
+			return taskopts.ScheduledFor(task.ID, task.RunAt)
 		},
 		"Arg": func(name string) string { return s.arguments()[name] },
 		"Args": func() map[string]string {

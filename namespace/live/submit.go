@@ -55,7 +55,7 @@ func (s *submissions) add(t farm.Task, n farm.Needs, o farm.Options, encoded [][
 	optionsOfTask.Copy(&next.Values, &t)
 	optionsOfNeeds.Copy(&next.Values, &n)
 	furtherOptions.Copy(&next.Values, &o)
-	submitter := subtask.Submitter{ID: s.task.ID, Job: s.task.Job, Limits: s.lim, Submitted: len(s.list), CheckSource: s.sources.Check}
+	submitter := subtask.Submitter{ID: s.task.ID, Base: s.task.SubtaskBase, Job: s.task.Job, Limits: s.lim, Submitted: len(s.list), CheckSource: s.sources.Check}
 	submitter.SizeWith = s.sizeWith
 	x, err := submitter.Check(&next)
 	if err != nil {

@@ -384,7 +384,7 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 		outcome = nil
 	}
 	cmd := &scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
-		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, InputsDone: c.Done,
+		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, Until: c.Until, InputsDone: c.Done,
 		Usage: apiconv.ReportedUsage(c.Usage), Discarded: apiconv.Discarded(c), Named: apiconv.NamedFilesLeft(c)}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
@@ -505,6 +505,10 @@ func (x *Session) stop(task string, attempt uint32) {
 func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a := &api.Assign{Task: t.ID, Attempt: t.Attempt, Namespace: t.Home(), Epoch: t.Epoch, Work: t.Body, Timeout: t.Timeout, Job: t.Job, Order: t.Order}
 	a.Last = t.Failures >= t.Retries
+	a.SubtaskBase, a.RunAt = s.SubtaskBase(t), s.RunAt(t)
+	if x.hasHandlers {
+		a.Now, a.MayWait = s.Today(), s.Level >= scheduler.WaitingHandlers
+	}
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
 	a.MayBlameWorker = s.Level >= scheduler.SickWorkers
 	a.MayAttachArguments = s.Level >= scheduler.LargeMessages

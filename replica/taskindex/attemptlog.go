@@ -42,7 +42,7 @@ func spanOf(t *scheduler.TaskRecord) span {
 // findCause sets the cause that the task has stored for the attempt, if there is one.
 func (a *span) findCause(t *scheduler.TaskRecord) {
 	for _, stored := range t.Causes {
-		if number, cause := splitCause(stored); number == a.number {
+		if number, cause := splitCause(stored); number == a.number && wording.KindOf(cause) != dropped {
 			a.outcome, a.cause = scheduler.Failed.String(), cause
 			if worker, ok := wording.LostWorker(cause); ok {
 				a.outcome, a.worker = lost, worker
@@ -53,6 +53,9 @@ func (a *span) findCause(t *scheduler.TaskRecord) {
 		}
 	}
 }
+
+// dropped is the kind of a cause that names subtasks or writes without an effect. Its attempt has not failed.
+const dropped = "dropped"
 
 // attemptLog has the attempts that ended recently. Notable ones have their own ring, so that a flood
 // of quick tasks does not displace them.

@@ -145,6 +145,7 @@ func storedSpans(t *scheduler.TaskRecord) map[uint32]span {
 	for _, stored := range t.Causes {
 		a := span{task: t.ID, job: t.Job, scope: last.scope}
 		a.number, _ = splitCause(stored)
+		a.outcome = returned // unless the cause is a failure
 		a.findCause(t)
 		out[a.number] = a
 	}

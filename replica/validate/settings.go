@@ -70,6 +70,7 @@ func worker(c *scheduler.WorkerUp) *Refusal {
 var roles = []scheduler.Role{scheduler.RoleRead, scheduler.RoleRun, scheduler.RoleWork, scheduler.RoleWorker, scheduler.RoleAdmin, scheduler.RoleNode}
 
 func token(c *scheduler.CreateToken, farm Farm) *Refusal {
+	level, _ := farm()
 	patterns := slices.Concat(c.Namespaces, c.Queues, c.Handlers)
 	switch most := max(len(c.Namespaces), len(c.Queues), len(c.Handlers)); {
 	case !slices.Contains(roles, c.Role):
@@ -78,8 +79,10 @@ func token(c *scheduler.CreateToken, farm Farm) *Refusal {
 		return invalid("the token has the role %s, but only a token for nodes can be limited to one use", c.Role)
 	case c.Role == scheduler.RoleNode && len(patterns) > 0:
 		return invalid("a token for nodes cannot have patterns such as %s, because each node has all data", names.Quote(patterns[0]))
-	case c.Role == scheduler.RoleWork && (len(c.Namespaces) > 0 || !slices.Contains(c.Queues, "*")):
-		return invalid("a token with the role work can only have patterns of handlers, because a worker serves its handlers in all queues")
+	case c.Role == scheduler.RoleWork && !slices.Contains(c.Queues, "*"):
+		return invalid("a token with the role work can only have patterns of handlers and namespaces, because a worker serves its handlers in all queues")
+	case c.Role == scheduler.RoleWork && len(c.Namespaces) > 0 && level < scheduler.WorkNamespaces:
+		return invalid("a token with the role work and namespaces needs feature level %d: upgrade all nodes", scheduler.WorkNamespaces)
 	case c.Role == scheduler.RoleWorker && len(c.Namespaces) == 0:
 		return invalid("a token with the role worker needs a pattern of namespaces, such as '*', because its workers run cells")
 	case most > scheduler.MaxPatterns:

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"time"
 
+	"farm/replica/memnode"
 	"farm/scheduler"
 	"farm/tasks/internal/timeskip"
 )
@@ -16,55 +17,62 @@ const (
 	maxUnrest = 30 * time.Second
 )
 
-// advance sets the clock forward by d. It stops at each time at which the farm or a worker has something to do, and
-// lets the workers come to rest there.
-func (n *fakeNode) advance(d time.Duration) {
-	n.advancing <- struct{}{}
-	defer func() { <-n.advancing }()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	end := n.clock() + int64(d)
-	rests := n.awaitRest()
-	for n.clock() < end {
-		n.skipTo(n.nextDue(end))
-		rests = rests && n.awaitRest()
-	}
-	n.skipTo(end) // real time can have passed the end
-	if rests {
-		n.awaitRest()
-	}
+// clock moves the time of a node and of the workers in its process.
+type clock struct {
+	node *memnode.Node
+
+	advancing   chan struct{}                  // holds a token during advance, and guards the fields below
+	restless    bool                           // the workers have not come to rest within maxUnrest
+	remoteSince map[timeskip.Attempt]time.Time // when atRest first saw each attempt of a worker in another process
 }
 
-// nextDue returns the next time at which something is due, but at most end. The caller must hold mu.
-func (n *fakeNode) nextDue(end int64) int64 {
+func newClock(node *memnode.Node) *clock {
+	return &clock{node: node, advancing: make(chan struct{}, 1), remoteSince: map[timeskip.Attempt]time.Time{}}
+}
+
+// advance sets the clock forward by d. It stops at each time at which the farm or a worker has something to do, and
+// lets the workers come to rest there.
+func (c *clock) advance(d time.Duration) {
+	c.advancing <- struct{}{}
+	defer func() { <-c.advancing }()
+	c.restless = false
+	end := c.node.Now() + int64(d)
+	for last := false; !last; {
+		var step time.Duration
+		c.whenAtRest(func(s *scheduler.State) {
+			last = c.node.Now() >= end
+			step = time.Duration(max(c.nextDue(s, end)-c.node.Now(), 0))
+			for _, w := range localWorkers(s) {
+				w.Skip(step)
+			}
+			c.node.Skip(step)
+		})
+		if c.node.RunDue() != nil {
+			return // the farm is closed
+		}
+	}
+	c.whenAtRest(func(*scheduler.State) {})
+}
+
+// nextDue returns the next time at which something is due, but at most end.
+func (c *clock) nextDue(s *scheduler.State, end int64) int64 {
 	next := end
-	for _, at := range []int64{n.state.NextSchedule(), n.state.NextDeadline()} {
+	for _, at := range []int64{s.NextSchedule(), s.NextDeadline()} {
 		if at != 0 {
 			next = min(next, at)
 		}
 	}
-	for _, w := range n.localWorkers() {
+	for _, w := range localWorkers(s) {
 		if wait, found := w.NextDue(); found {
-			next = min(next, n.clock()+int64(wait))
+			next = min(next, c.node.Now()+int64(wait))
 		}
 	}
 	return next
 }
 
-// skipTo sets the clocks of the farm and its workers forward to a time, and does what is due. The caller must hold mu.
-func (n *fakeNode) skipTo(at int64) {
-	d := time.Duration(max(at-n.clock(), 0))
-	n.offset += d
-	for _, w := range n.localWorkers() {
-		w.Skip(d)
-	}
-	n.submitDue()
-	n.step(&scheduler.Tick{})
-}
-
-// localWorkers returns the workers that run in this process. The caller must hold mu.
-func (n *fakeNode) localWorkers() (list []timeskip.Worker) {
-	for _, w := range n.state.Workers() {
+// localWorkers returns the workers that run in this process.
+func localWorkers(s *scheduler.State) (list []timeskip.Worker) {
+	for _, w := range s.Workers() {
 		if local := localWorker(w); local != nil {
 			list = append(list, local)
 		}
@@ -76,32 +84,34 @@ func localWorker(w *scheduler.Worker) timeskip.Worker {
 	return timeskip.Find(timeskip.ID{Name: w.ID, Incarnation: w.Incarnation})
 }
 
-// awaitRest waits until all workers are at rest, and reports whether that has happened within maxUnrest. The caller
-// must hold mu, which awaitRest releases while it waits.
-func (n *fakeNode) awaitRest() bool {
-	began := time.Now()
-	for !n.atRest() {
-		if time.Since(began) > maxUnrest || n.ctx.Err() != nil {
-			return false
+// whenAtRest calls fn with a state in which all workers are at rest, or with any state once they are restless.
+func (c *clock) whenAtRest(fn func(*scheduler.State)) {
+	for began := time.Now(); ; c.restless = time.Since(began) > maxUnrest {
+		called := false
+		c.node.View(func(s *scheduler.State) {
+			called = c.restless || c.atRest(s)
+			if called {
+				fn(s)
+			}
+		})
+		if called {
+			return
 		}
-		n.mu.Unlock()
 		select {
-		case <-n.reported:
+		case <-c.node.Changed():
 		case <-time.After(restPoll):
 		}
-		n.mu.Lock()
 	}
-	return true
 }
 
 // atRest reports whether all workers are at rest. A worker in another process is at rest when it has had each of
-// its attempts for timeskip.Wait. The caller must hold mu.
-func (n *fakeNode) atRest() bool {
+// its attempts for timeskip.Wait.
+func (c *clock) atRest(s *scheduler.State) bool {
 	rests := true
 	remote := map[timeskip.Attempt]bool{}
-	for _, w := range n.state.Workers() {
+	for _, w := range s.Workers() {
 		view := timeskip.View{Slots: int(w.Slots), Attempts: map[timeskip.Attempt]bool{}}
-		for _, t := range n.state.Assigned(w.ID) {
+		for _, t := range s.Assigned(w.ID) {
 			view.Attempts[timeskip.Attempt{Task: t.ID, Number: t.Attempt}] = t.Cancelling
 		}
 		if local := localWorker(w); local != nil {
@@ -110,15 +120,15 @@ func (n *fakeNode) atRest() bool {
 			maps.Copy(remote, view.Attempts)
 		}
 	}
-	maps.DeleteFunc(n.remoteSince, func(a timeskip.Attempt, _ time.Time) bool {
+	maps.DeleteFunc(c.remoteSince, func(a timeskip.Attempt, _ time.Time) bool {
 		_, assigned := remote[a]
 		return !assigned
 	})
 	for a := range remote {
-		if n.remoteSince[a].IsZero() {
-			n.remoteSince[a] = time.Now()
+		if c.remoteSince[a].IsZero() {
+			c.remoteSince[a] = time.Now()
 		}
-		rests = rests && time.Since(n.remoteSince[a]) >= timeskip.Wait
+		rests = rests && time.Since(c.remoteSince[a]) >= timeskip.Wait
 	}
 	return rests
 }

@@ -11,7 +11,7 @@
 //		…
 //	}
 //
-// The farm in memory uses the scheduler of a real farm, so queues, retries, delays and leases
-// behave in the same way; one test suite checks both. But it has only one node, no disk, no
-// namespaces, and no worker for cells: a submitted cell waits for ever. It refuses programs and commands.
+// The farm in memory runs the code of a real node, so handlers have everything there: queues, retries,
+// schedules, namespaces, transactions and waiting. But it has only one node, no disk, no tokens, and no
+// worker for cells: a submitted cell waits for ever. It refuses programs, commands and folds.
 package taskstest

@@ -9,27 +9,29 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-
-	"farm/api"
 	"farm/internal/net/hosts"
-	"farm/internal/text"
+	"farm/replica/memnode"
 	"farm/tasks"
 )
 
 // startTimeout limits the start of a farm, and of a worker in it.
 const startTimeout = 10 * time.Second
 
+// Times between two looks at a worker that starts, and at a task that runs.
+const (
+	attachPoll  = 100 * time.Microsecond
+	settledPoll = 5 * time.Millisecond
+)
+
 // Farm is a farm in memory. It is safe for concurrent use.
 type Farm struct {
-	node   *fakeNode
-	server *grpc.Server
+	node   *memnode.Node
+	clock  *clock
 	client *tasks.Client
 	addr   string
 
-	mu      sync.Mutex
-	stops   []func() error // functions that stop the workers
-	stopped sync.WaitGroup
+	mu    sync.Mutex
+	stops []func() error // functions that stop the workers
 }
 
 // New starts a farm that is closed when the test ends.
@@ -53,13 +55,11 @@ func Start() (*Farm, error) {
 	if err != nil {
 		return nil, fmt.Errorf("taskstest: %w", err)
 	}
-	f := &Farm{node: newNode(l.Addr().String()), addr: l.Addr().String(),
-		server: grpc.NewServer(grpc.ForceServerCodecV2(text.NewCodec(text.Repair)), grpc.MaxRecvMsgSize(api.MaxWorkerMessage), grpc.MaxSendMsgSize(api.MaxWorkerMessage))}
-	api.RegisterFarmServer(f.server, f.node)
-	api.RegisterWorkersServer(f.server, f.node)
-	api.RegisterPartsServer(f.server, f.node)
-	f.stopped.Go(func() { _ = f.server.Serve(l) }) // Serve returns after Stop
-	f.stopped.Go(f.node.tick)
+	node, err := memnode.Start(l)
+	if err != nil {
+		return nil, fmt.Errorf("taskstest: %w", err)
+	}
+	f := &Farm{node: node, clock: newClock(node), addr: l.Addr().String()}
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	if f.client, err = (tasks.Options{NoToken: true}).Dial(ctx, f.addr); err != nil {
@@ -82,9 +82,7 @@ func (f *Farm) Close() error {
 	if f.client != nil {
 		errs = append(errs, f.client.Close())
 	}
-	f.node.close()
-	f.server.Stop()
-	f.stopped.Wait()
+	f.node.Stop()
 	return errors.Join(errs...)
 }
 
@@ -107,13 +105,15 @@ func (f *Farm) Serve(mux *tasks.Mux, o tasks.WorkerOptions) (stop func() error) 
 	stop = sync.OnceValue(func() error { cancel(); return <-ended })
 	limit := time.NewTimer(startTimeout)
 	defer limit.Stop()
-	select {
-	case <-f.node.whenAttached(o.Name):
-	case err := <-ended:
-		cancel()
-		panic(fmt.Sprintf("taskstest: the worker ended: %v", err))
-	case <-limit.C:
-		panic("taskstest: the worker did not connect")
+	for !f.node.Attached(o.Name) {
+		select {
+		case <-time.After(attachPoll):
+		case err := <-ended:
+			cancel()
+			panic(fmt.Sprintf("taskstest: the worker ended: %v", err))
+		case <-limit.C:
+			panic("taskstest: the worker did not connect")
+		}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -124,7 +124,7 @@ func (f *Farm) Serve(mux *tasks.Mux, o tasks.WorkerOptions) (stop func() error) 
 // Settled waits until no attempt of the task is running, and returns the task. Then the task has
 // ended, or waits, for example for a retry.
 func (f *Farm) Settled(ctx context.Context, id string) (*tasks.Info, error) {
-	tick := time.NewTicker(tickTime)
+	tick := time.NewTicker(settledPoll)
 	defer tick.Stop()
 	for {
 		i, err := f.client.Get(ctx, id)
@@ -140,7 +140,8 @@ func (f *Farm) Settled(ctx context.Context, id string) (*tasks.Info, error) {
 }
 
 // Advance sets the farm's clock forward, and does in order what a real farm would do in that time. It starts delayed
-// tasks, retries and the tasks of schedules, and keeps to the rates of queues. It ends attempts at their timeouts,
+// tasks, retries, handlers whose wait is over and the tasks of schedules,
+// and keeps to the rates of queues. It ends attempts at their timeouts,
 // deadlines and StuckAfter, and removes expired tasks. It returns when the handlers that are due have run.
 // A retry waits for its whole backoff, which a real farm shortens by up to a quarter.
 //
@@ -149,8 +150,9 @@ func (f *Farm) Settled(ctx context.Context, id string) (*tasks.Info, error) {
 // returned by then counts as running throughout the skipped time. If tasks follow each other without a pause for 30 real
 // seconds, Advance stops waiting for handlers.
 //
-// Advance does not change time.Now or the timers of a handler. It ends attempts only for workers in this process.
-func (f *Farm) Advance(d time.Duration) { f.node.advance(d) }
+// Advance changes tasks.Attempt.Now, but not time.Now or the timers of a handler.
+// It ends attempts only for workers in this process.
+func (f *Farm) Advance(d time.Duration) { f.clock.advance(d) }
 
 // Now returns the time of the farm's clock.
-func (f *Farm) Now() time.Time { return time.Unix(0, f.node.now()) }
+func (f *Farm) Now() time.Time { return time.Unix(0, f.node.Now()) }

@@ -70,7 +70,7 @@ var places = []place{
 	{pkg: "replica/internal/copies", uses: nodePart("store", "peers", "folder")},
 	{pkg: "replica/internal/membership", uses: nodePart("store", "peers", "security", "folder", "copies")},
 	{pkg: "replica/internal/dispatch", uses: append(nodePart("store", "security", "values", "watch"), "internal/leaderstream")},
-	{pkg: "replica/internal/route", uses: append(nodePart("store", "peers", "security", "gate", "values"), "worker", "internal/leaderstream/relay")},
+	{pkg: "replica/internal/route", uses: append(nodePart("store", "peers", "security", "gate", "values"), "internal/leaderstream", "internal/leaderstream/relay")},
 	{pkg: "replica/internal/service", uses: append(nodePart("store", "peers", "security", "folder", "copies", "values", "watch", "dispatch", "route"), "namespace")},
 	{pkg: "replica/...", uses: shared("replica/...", "fsm", "scheduler", "worker", "namespace", "namespace/value"), tests: []string{"tasks", "internal/agent/...", "internal/leaderstream/..."}},
 	{pkg: "engine/internal/gosrc"},
@@ -80,7 +80,7 @@ var places = []place{
 	{pkg: "worker/internal/comparison", tests: []string{"localfarm"}},
 	{pkg: "worker/internal/...", uses: workerPart("worker/internal/...", "internal/program/protocol", "namespace"), tests: []string{"embedded", "tasks", "worker", "internal/program/gobuild"}},
 	{pkg: "worker", uses: workerPart("worker/internal/...", "namespace/...", "engine/cell")},
-	{pkg: "tasks/taskstest", uses: shared("tasks", "tasks/internal/timeskip", "replica/apiconv", "replica/leases", "replica/taskindex", "replica/validate", "scheduler", "internal/leaderstream"), tests: []string{"tasks/...", "replica"}},
+	{pkg: "tasks/taskstest", uses: shared("tasks", "tasks/internal/timeskip", "replica/memnode", "scheduler"), tests: []string{"tasks/...", "replica"}},
 	{pkg: "tasks/...", uses: shared("tasks/...", "internal/tables/records", "namespace/value", "internal/agent/...", "internal/leaderstream", "internal/leaderstream/relay", "internal/program/gobuild")},
 	{pkg: "localfarm", uses: shared("tasks", "scheduler", "internal/sandbox")},
 	{pkg: "bench", uses: shared("localfarm", "tasks")},
@@ -133,7 +133,7 @@ var outside = map[string][]string{
 	"gonum.org/v1/gonum":                  {"engine/vm/gonum", "namespace/live"},
 	"github.com/bufbuild/protocompile":    {"api/generate"},
 	"google.golang.org/protobuf":          {"api/...", "replica", "replica/internal/...", "replica/apiconv", "replica/leases", "replica/taskindex", "worker/...", "tasks/...", "internal/...", "chaos/sim", "cmd/..."},
-	"google.golang.org/grpc":              {"api", "replica", "replica/internal/...", "tasks/...", "worker/...", "internal/...", "localfarm", "chaos/...", "cmd/..."},
+	"google.golang.org/grpc":              {"api", "replica", "replica/internal/...", "replica/memnode", "tasks/...", "worker/...", "internal/...", "localfarm", "chaos/...", "cmd/..."},
 	"github.com/urfave/cli":               {"cmd/..."},
 	"golang.org/x/net":                    {"replica", "replica/internal/route"},
 	"golang.org/x/term":                   {"internal/frontend/console", "cmd/..."},
@@ -170,7 +170,7 @@ var pure = []string{
 
 // engineFree lists packages that are part of client programs. They must not depend on an
 // engine, not even indirectly.
-var engineFree = []string{"tasks", "api", "namespace", "engine/cell", "namespace/value", "engine/typeinfo", "scheduler", "fsm"}
+var engineFree = []string{"tasks", "tasks/taskstest", "api", "namespace", "engine/cell", "namespace/value", "engine/typeinfo", "scheduler", "fsm"}
 
 // notInTasks lists what package tasks must not link: the code for cells, the sandbox, and the large libraries for data files.
 var notInTasks = []string{"farm/engine/...", "farm/worker/...", "farm/internal/sandbox/...",

@@ -56,6 +56,7 @@ var gateChoices = map[string]choice{
 	}},
 	"farm/compat": {except: []string{
 		"TestFailureLimitsWaitForTheUpgrade", "TestFoldDivisionWaitsForTheUpgrade", "TestHandOverOfTokensWaitsForTheUpgrade",
+		"TestHandlerRulesWaitForTheUpgrade",
 		"TestHandlerMapWaitsForTheUpgrade", "TestJobRulesWaitForTheUpgrade", "TestJobsOfReleasesContinueWithTheirJSON",
 		"TestJobsOfReleasesContinueWithTheirTables", "TestLargeBatchesWaitForTheUpgrade", "TestLargeFilesDuringUpgrade",
 		"TestLargeVariablesWaitForTheUpgrade",
@@ -72,6 +73,7 @@ var gateChoices = map[string]choice{
 	"farm/examples": {except: []string{
 		"TestExamples", "TestExamplesSurviveTheirLeader", "TestFoldsOfFolders", "TestOperatePages", "TestPagesOnAFarm", "TestStart",
 	}},
+	"farm/examples/billing": {except: []string{"TestProduction"}},
 	"farm/internal/jupyter": {except: []string{
 		"TestFloodOfOutput", "TestKilledLeader", "TestLoadLargeTable", "TestMapOfLargeValues", "TestMapOutlivesItsKernel",
 	}},

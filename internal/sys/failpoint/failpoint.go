@@ -112,6 +112,7 @@ func (p *point) pass() error {
 	case "stall":
 		select {}
 	}
-	_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
+	self, _ := os.FindProcess(os.Getpid()) // it finds each running process
+	_ = self.Kill()
 	select {} // until the signal arrives
 }

@@ -2,11 +2,6 @@
 // if it cannot open the next file of its log, so connections and processes must leave room for it.
 package openfiles
 
-import (
-	"math"
-	"syscall"
-)
-
 // Least is the smallest limit with which a node works, not counting the segments of its log.
 const Least = 512
 
@@ -48,15 +43,6 @@ const (
 
 // Limit is a number of files that a process may open.
 type Limit int
-
-// Current returns the limit of this process.
-func Current() Limit {
-	var files syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) != nil {
-		return math.MaxInt32
-	}
-	return Limit(min(files.Cur, math.MaxInt32))
-}
 
 // Web returns the greatest number of connections at the HTTP port.
 func (l Limit) Web() int { return l.share(8, MaxWeb) }

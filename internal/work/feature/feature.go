@@ -49,6 +49,7 @@ const (
 	TokenHandOver // tokens can be handed over
 
 	AskedSpeculation // only jobs that ask for them get second attempts
+	WaitingHandlers  // a handler can wait for a change
 	ExactValues      // nodes convert Go values without JSON, and declare their types
 	LargeMessages    // the arguments of a message can travel in chunks
 	LargeVariables   // a variable can have more than EarlyVariableBytes
@@ -103,6 +104,7 @@ var table = [count]struct {
 	TokenHandOver: {level: 5},
 
 	AskedSpeculation: {level: 6},
+	WaitingHandlers:  {6, "WaitForChange needs", "use Snooze"},
 	ExactValues:      {level: 6},
 	LargeMessages:    {6, "messages of more than 1MiB need", ""},
 	LargeVariables:   {6, "variables of more than 64MiB need", "divide the variable"},

@@ -5,6 +5,7 @@
 package subtask
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -32,6 +33,7 @@ type Task struct {
 // Submitter is the task that submits others.
 type Submitter struct {
 	ID, Job string
+	Base    string // replaces ID in the IDs of subtasks, unless it is empty
 	// Program reports whether it runs a program. A subtask without Source, Namespace and Handler then calls a function
 	// of that program.
 	Program   bool
@@ -56,7 +58,7 @@ func (s *Submitter) Check(t *Task) (namespace.Submission, *namespace.SubmitError
 		return namespace.Submission{}, &namespace.SubmitError{Number: s.Submitted + 1, Task: fmt.Sprintf("%.*s", maxShownID, t.ID), Err: err}
 	}
 	if x.ID == "" && s.ID != "" {
-		x.ID = taskopts.ChildID(s.ID, s.Submitted+1)
+		x.ID = taskopts.ChildID(cmp.Or(s.Base, s.ID), s.Submitted+1)
 	}
 	return x, nil
 }

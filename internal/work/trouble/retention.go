@@ -2,6 +2,8 @@ package trouble
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 )
 
@@ -19,6 +21,22 @@ func (f *finder) lostFailures() {
 		remedy := fmt.Sprintf(`correct the cause, and use "farm task retry %s" or "farm task remove %[1]s"`, selection)
 		f.add(Lost, q.Queue, remedy, "farm has removed failed tasks of %s early, because there are too many: they stay for %s instead of %s",
 			whose, Stay(time.Duration(q.Failed)), Stay(time.Duration(r.Usual)))
+	}
+}
+
+// ExpiredFailures are failed tasks that a short retention period has removed.
+type ExpiredFailures struct {
+	Count uint64
+	Last  string // ID of the last one
+}
+
+// expiredFailures adds a problem for each queue that has ExpiredFailures.
+func (f *finder) expiredFailures() {
+	const remedy = "submit the work again, with a --keep that leaves time to retry or remove a failed task; this message ends 7 days after the failure"
+	for _, queue := range slices.Sorted(maps.Keys(f.ExpiredFailures)) {
+		x := f.ExpiredFailures[queue]
+		f.add(Failed, "expired in "+queue, remedy, "in queue %s, %s failed and expired because of a short --keep; the last one was %s",
+			queue, tasksThat(x.Count, "has", "have"), x.Last)
 	}
 }
 

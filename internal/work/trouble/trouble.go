@@ -59,6 +59,8 @@ type Facts struct {
 	// revoked tokens.
 	Expiry   map[string]int64
 	IdleJobs []IdleJob
+	// ExpiredFailures has the failed tasks that their own retention period has removed early, by queue.
+	ExpiredFailures map[string]ExpiredFailures
 	// LostUsers names what has lost chunks, as in "job render".
 	LostUsers []string
 }
@@ -87,6 +89,7 @@ func Find(facts Facts) []*api.Problem {
 	f.stalledJobs()
 	f.failures()
 	f.lostFailures()
+	f.expiredFailures()
 	return f.found
 }
 

@@ -53,7 +53,7 @@ type Dispatcher struct {
 	calendarMoved     atomic.Bool     // the calendar may have changed, so rewindSchedules must run
 	full              atomic.Bool     // the farm refuses new work because disks are full
 	recordsUsage      atomic.Bool     // the farm has the level RecordedUsage
-	loggedRevisions   map[uint64]bool // revisions of unreadable schedules that were logged; only run uses it
+	loggedRevisions   map[uint64]bool // revisions of unreadable schedules that were logged; mu guards it
 
 	mu           sync.Mutex
 	roster       *leases.Roster
@@ -84,9 +84,9 @@ func (d *Dispatcher) followLeadership(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case c := <-d.store.Raft.Leadership():
+		case c := <-d.store.Log.Leadership():
 			d.log.Info("the leadership has changed", "leads", c.Leader, "term", c.Term)
-			d.setLeading(c.Leader)
+			d.SetLeading(c.Leader)
 			if c.Leader && d.store.Cluster() == "" {
 				d.store.Propose(&scheduler.FoundCluster{Cluster: store.NewClusterID()}, func(scheduler.Result, error) {})
 			}
@@ -124,8 +124,8 @@ func (d *Dispatcher) SendEffects(s *scheduler.State, effects []scheduler.Effect)
 	d.roster.SendEffects(s, effects)
 }
 
-// setLeading tells the dispatcher whether this node leads.
-func (d *Dispatcher) setLeading(leader bool) {
+// SetLeading tells the dispatcher whether this node leads.
+func (d *Dispatcher) SetLeading(leader bool) {
 	d.store.FSM.View(func(s *scheduler.State) { // the state cannot change meanwhile
 		d.nextDeadline.Store(s.NextDeadline())
 		d.nextSchedule.Store(s.NextSchedule())
@@ -181,7 +181,7 @@ func (d *Dispatcher) nodeSilent(node string) bool {
 	if node == d.store.ID {
 		return false
 	}
-	heard := d.store.Raft.LastAnswer(node)
+	heard := d.store.Log.LastAnswer(node)
 	if begun := d.leadingSince.Add(-d.heartbeat); heard.Before(begun) {
 		heard = begun
 	}

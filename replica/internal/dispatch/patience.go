@@ -69,7 +69,7 @@ func newNodeProbe(st *store.Store, life *background.Group) *nodeProbe {
 // ended reports whether a node was removed or has just refused a connection. It does not wait: if it
 // does not know, it starts a probe for the next calls.
 func (p *nodeProbe) ended(node string) bool {
-	servers := p.store.Raft.Servers()
+	servers := p.store.Log.Servers()
 	i := slices.IndexFunc(servers, func(s consensus.Server) bool { return s.ID == node })
 	if i < 0 {
 		return len(servers) > 0

@@ -19,6 +19,9 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	if c.Condition != nil && (x.HasHandlers() || x.d.store.Level() < scheduler.Conditions) {
 		c.Condition = nil
 	}
+	if c.Until != 0 && x.d.store.Level() < scheduler.WaitingHandlers { // older nodes could not read the command
+		c.Until = 0
+	}
 	if !x.d.recordsUsage.Load() { // older nodes could not read the command
 		c.Usage = nil
 	}

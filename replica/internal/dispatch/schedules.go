@@ -1,6 +1,8 @@
 package dispatch
 
 import (
+	"context"
+
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )
@@ -18,6 +20,19 @@ func (d *Dispatcher) runSchedules(now int64) {
 	if at := d.nextSchedule.Load(); at != 0 && at <= now {
 		d.fireDue(now)
 	}
+}
+
+// RunDue does what is due without waiting for the next tick, and returns when the log has applied it.
+func (d *Dispatcher) RunDue(ctx context.Context) error {
+	now := d.store.Clock.LogTime()
+	schedule, deadline := d.nextSchedule.Load(), d.nextDeadline.Load()
+	switch today := now + d.store.Clock.Shift(); {
+	case schedule != 0 && schedule <= today:
+		d.fireDue(today)
+	case deadline == 0 || deadline > now:
+		return nil
+	}
+	return d.store.Commit(ctx, &scheduler.Tick{})
 }
 
 // rewindSchedules corrects the next times of schedules after the calendar was set back. While
@@ -75,9 +90,10 @@ func (d *Dispatcher) fireDue(now int64) {
 	}
 }
 
-// logUnreadable logs that this build cannot read a schedule, once for each revision. Only run
-// may call it.
+// logUnreadable logs that this build cannot read a schedule, once for each revision.
 func (d *Dispatcher) logUnreadable(x *scheduler.Schedule, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	if d.loggedRevisions == nil {
 		d.loggedRevisions = map[uint64]bool{}
 	}

@@ -10,8 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"farm/fsm"
 	"farm/internal/sys/failpoint"
 	"farm/replica/internal/background"
@@ -139,7 +137,5 @@ func FileSystem(dir string) (free, size uint64, err error) {
 	if errors.Is(failpoint.Err("disk.free"), syscall.ENOSPC) {
 		return 0, neededShare * neededSpace, nil
 	}
-	var s unix.Statfs_t
-	err = unix.Statfs(dir, &s)
-	return s.Bavail * blockBytes(&s), s.Blocks * blockBytes(&s), err
+	return statFileSystem(dir)
 }

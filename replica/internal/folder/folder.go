@@ -7,8 +7,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
 	"farm/internal/sys/durable"
 	"farm/replica/consensus"
 	"farm/replica/internal/security"
@@ -126,7 +124,7 @@ func checkWritable(dir string) error {
 	case !info.IsDir():
 		return fmt.Errorf("%s is not a folder", dir)
 	}
-	if err := unix.Access(dir, unix.W_OK|unix.X_OK); err != nil {
+	if err := mayWrite(dir); err != nil {
 		return fmt.Errorf("cannot write into %s: %w", dir, err)
 	}
 	return nil

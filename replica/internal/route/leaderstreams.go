@@ -54,7 +54,7 @@ func (n *Router) followLeader(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.store.Raft.LeaderChanged():
+		case <-n.store.Log.LeaderChanged():
 		}
 		if addr := n.store.LeaderAPI(); addr != "" {
 			n.leaderStreams.keepOnly(addr)

@@ -25,7 +25,7 @@ func (n locator) Locate(ctx context.Context, _ *api.LocateRequest) (*api.Locatio
 	if !leads && l.Leader == n.store.APIAddr { // a worker would conclude that it has reached another node
 		l.Leader = ""
 	}
-	for _, s := range n.store.Raft.Servers() {
+	for _, s := range n.store.Log.Servers() {
 		_, addr, _ := consensus.SplitAddress(s.Address)
 		l.Nodes = append(l.Nodes, addr)
 	}

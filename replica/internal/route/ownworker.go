@@ -9,13 +9,13 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/leaderstream"
 	"farm/internal/text"
 	"farm/scheduler"
-	"farm/worker"
 )
 
 // DialLeader opens a stream on which the node's own worker receives tasks.
-func (n *Router) DialLeader(ctx context.Context) (worker.Stream, error) {
+func (n *Router) DialLeader(ctx context.Context) (leaderstream.Stream, error) {
 	addr := n.store.LeaderAPI()
 	if addr == "" {
 		return nil, errors.New("there is no leader")
@@ -39,11 +39,11 @@ func (n *Router) OwnLevel() uint64 { return max(n.store.Level(), n.assignedLevel
 
 // ownStream is the stream of the node's own worker. It notes the level that its tasks prove.
 type ownStream struct {
-	worker.Stream
+	leaderstream.Stream
 	n *Router
 }
 
-// Recv implements worker.Stream.
+// Recv implements leaderstream.Stream.
 func (s ownStream) Recv() (*api.ToWorker, error) {
 	m, err := s.Stream.Recv()
 	for _, i := range m.GetInstructions() {
@@ -55,13 +55,13 @@ func (s ownStream) Recv() (*api.ToWorker, error) {
 }
 
 // OwnChunks returns the access of the node's own worker to the chunks of the farm.
-func (n *Router) OwnChunks() worker.Parts { return workerChunks{n} }
+func (n *Router) OwnChunks() WorkerChunks { return WorkerChunks{n} }
 
-// workerChunks gives the node's worker access to the chunks of the farm.
-type workerChunks struct{ n *Router }
+// WorkerChunks gives the node's worker access to the chunks of the farm.
+type WorkerChunks struct{ n *Router }
 
 // Put implements worker.Parts.
-func (p workerChunks) Put(ctx context.Context, owner string, parts []chunk.Chunk) error {
+func (p WorkerChunks) Put(ctx context.Context, owner string, parts []chunk.Chunk) error {
 	c, fault := p.n.leaderChunks(false)
 	if fault != nil {
 		return &transfer.RefusedError{Err: fault}
@@ -70,7 +70,7 @@ func (p workerChunks) Put(ctx context.Context, owner string, parts []chunk.Chunk
 }
 
 // Get implements worker.Parts. It asks the leader only for chunks that this node lacks.
-func (p workerChunks) Get(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+func (p WorkerChunks) Get(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 	var missing []chunk.Hash
 	err := p.n.values.ReadChunks(ctx, hashes, func(h chunk.Hash, b []byte) {
 		if b == nil {

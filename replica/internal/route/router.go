@@ -288,7 +288,7 @@ func isRead(c *api.Call) bool {
 func (n *Router) answerReads(calls []*Call) {
 	ctx, cancel := context.WithTimeout(n.life.Ctx, HoldTime)
 	defer cancel()
-	if err := n.store.Raft.ReadBarrier(ctx); err != nil {
+	if err := n.store.Log.ReadBarrier(ctx); err != nil {
 		for _, c := range calls {
 			n.Forward(c)
 		}
@@ -303,7 +303,7 @@ func (n *Router) answerReads(calls []*Call) {
 // answerStale answers a read from this node's state without a barrier. It adds the possible age
 // of the state to the reply.
 func (n *Router) answerStale(c *Call) {
-	age := time.Since(n.store.Raft.LastContact())
+	age := time.Since(n.store.Log.LastContact())
 	if n.store.Leads() {
 		age = 0
 	}

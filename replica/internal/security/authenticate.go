@@ -84,7 +84,9 @@ func (n *Guard) identifyKey(key credential.Fingerprint) (who Caller, err error) 
 // PeerOf returns the other side of the connection on which a call has arrived.
 func PeerOf(ctx context.Context) *gate.Peer {
 	if p, ok := peer.FromContext(ctx); ok {
-		return p.Addr.(*gate.Peer)
+		if admitted, ok := p.Addr.(*gate.Peer); ok { // a node in memory has no gate
+			return admitted
+		}
 	}
 	return &gate.Peer{} // has no key
 }

@@ -64,6 +64,13 @@ func OpenKeyring(dir, node string, token *credential.Token) (*Keyring, error) {
 	return k, err
 }
 
+// EmptyKeyring returns the keyring of an open node without a data folder.
+func EmptyKeyring() *Keyring {
+	k := &Keyring{}
+	k.trust.Store(&scheduler.Trust{})
+	return k
+}
+
 // StoredAuthority returns an authority in the form for the state.
 func StoredAuthority(a *credential.Authority) scheduler.Authority {
 	return scheduler.Authority{Certificate: a.Chain[0], PrivateKey: a.PrivateKey}

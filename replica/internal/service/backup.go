@@ -109,7 +109,7 @@ func (n *Backups) oldLeaderApplied(ctx context.Context) uint64 {
 	if err != nil {
 		return 0
 	}
-	_, _, term := n.store.Raft.Leader()
+	_, _, term := n.store.Log.Leader()
 	r, _ := api.NewFarmClient(c).One(ctx, &api.Call{Op: &api.Call_Status{Status: &api.GetStatus{}}})
 	v := r.GetStatus()
 	for _, node := range v.GetNodes() {

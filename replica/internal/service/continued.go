@@ -58,7 +58,7 @@ func (n *Service) openJob(c *route.Call, q *api.OpenJob) {
 			continuing = q.Run
 		}
 	})
-	term, _ := n.store.Raft.IsLeader()
+	term, _ := n.store.Log.IsLeader()
 	show := o.Reply
 	o.Reply = func(s *scheduler.State) *api.Reply {
 		r := show(s)
@@ -75,7 +75,7 @@ const maxRunBytes = 64
 
 // cancelUnlessContinued cancels a job, unless the request comes from a map whose job another one has continued.
 func (n *Service) cancelUnlessContinued(c *route.Call, q *api.CancelJob) {
-	term, _ := n.store.Raft.IsLeader()
+	term, _ := n.store.Log.IsLeader()
 	if q.GetRun() != "" && n.continued.byAnother(term, q.Id, q.Run) {
 		n.show(c, apiconv.ShowJob(q.Id))
 		return

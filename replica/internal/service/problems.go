@@ -31,6 +31,7 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 	}
 	n.store.FSM.View(func(s *scheduler.State) {
 		f.Limits = NearLimits(s.LimitUsagesSeenBy(limited))
+		f.ExpiredFailures = expiredFailures(s.ExpiredFailures(n.indexTime()), limited)
 		f.IdleJobs = n.Problems.IdleJobs(s, limited, f.Now-s.Shift)
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
 		addToken := func(id string) {
@@ -49,6 +50,17 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 	})
 	v.Problems, v.Examined = trouble.Find(f), true
 	return nil
+}
+
+// expiredFailures adds up the expired failures of each queue. A token with patterns sees only its own.
+func expiredFailures(list []scheduler.ExpiredFailures, limited *scheduler.Token) map[string]trouble.ExpiredFailures {
+	byQueue := map[string]trouble.ExpiredFailures{}
+	for _, x := range list {
+		if limited == nil || limited.SeesJob(x.By) {
+			byQueue[x.Queue] = trouble.ExpiredFailures{Count: byQueue[x.Queue].Count + x.Count, Last: x.Task}
+		}
+	}
+	return byQueue
 }
 
 // NearLimits returns the limits at which the farm will soon refuse requests.

@@ -45,7 +45,7 @@ const askEvery = 2 * streams.BeatTime
 // workers or queues.
 func (n *Service) memberStatus() *api.Status {
 	v := &api.Status{Cluster: n.store.Cluster(), Nodes: n.members.Nodes(n.life.Ctx, true, false)}
-	v.Leader, _, v.Term = n.store.Raft.Leader()
+	v.Leader, _, v.Term = n.store.Log.Leader()
 	n.store.FSM.View(func(s *scheduler.State) {
 		v.Level = s.Level
 		v.AskAfter = int64(min(askEvery*time.Duration(pace.Factor(max(len(s.Workers()), n.router.Clients()))), pace.MaxFactor*streams.BeatTime))
@@ -58,7 +58,7 @@ func (n *Service) memberStatus() *api.Status {
 // them answer.
 func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 	v := &api.Status{Cluster: n.store.Cluster()}
-	v.Leader, _, v.Term = n.store.Raft.Leader()
+	v.Leader, _, v.Term = n.store.Log.Leader()
 	v.Nodes = n.members.Nodes(ctx, stale, own)
 	if own {
 		v.Asked = n.store.ID

@@ -16,7 +16,7 @@ const barrierTimeout = 3 * time.Second
 func (n *Store) Barrier(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, barrierTimeout)
 	defer cancel()
-	if err := n.Raft.ReadBarrier(ctx); err != nil {
+	if err := n.Log.ReadBarrier(ctx); err != nil {
 		return status.Errorf(codes.Unavailable, "node %s cannot confirm that its state is current: %v", n.ID, err)
 	}
 	return nil

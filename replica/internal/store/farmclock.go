@@ -3,6 +3,7 @@ package store
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"farm/internal/sys/clock"
 	"farm/replica/logtime"
@@ -39,6 +40,14 @@ func (s *Clock) FollowLeader(now int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.clock.Told(now, clock.Elapsed())
+}
+
+// Skip sets the log time forward. Only a node in memory may call it.
+func (s *Clock) Skip(d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := logtime.Reading{Wall: clock.Now(), Elapsed: clock.Elapsed()}
+	s.clock.Told(s.clock.Now(r)+int64(d), r.Elapsed)
 }
 
 // PeekCalendarTime is CalendarTime for any node. It reads a copy of the clock, because a reading makes

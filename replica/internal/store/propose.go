@@ -48,12 +48,12 @@ var uploadBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 func (n *Store) proposeValid(cmd scheduler.Command, done func(consensus.Result, error)) error {
 	if _, ok := cmd.(*scheduler.Upload); !ok {
-		return n.Raft.ProposeAsync(Encode(cmd), done)
+		return n.Log.ProposeAsync(Encode(cmd), done)
 	}
 	b := uploadBuffers.Get().(*[]byte)
 	defer uploadBuffers.Put(b)
 	*b = cmd.AppendTo((*b)[:0])
-	return n.Raft.ProposeAsync(*b, done)
+	return n.Log.ProposeAsync(*b, done)
 }
 
 // LevelAndTime is the validate.Farm of this node.
@@ -114,7 +114,7 @@ func (n *Store) ProposeInTurn(ctx context.Context, cmd scheduler.Command, done f
 	}
 	b := Encode(cmd)
 	for {
-		err := n.Raft.ProposeAsync(b, withSchedulerResult(done))
+		err := n.Log.ProposeAsync(b, withSchedulerResult(done))
 		if !errors.Is(err, consensus.ErrOverloaded) {
 			return err
 		}

@@ -1,10 +1,12 @@
 package store
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"farm/fsm"
 	"farm/replica/consensus"
@@ -20,12 +22,29 @@ type Store struct {
 	// The node sets these fields while it starts, before it serves calls.
 	FSM      *fsm.Machine
 	APIAddr  string
-	Raft     *consensus.Raft
+	Log      Log
+	Raft     *consensus.Raft // the same log, with its members and files; nil in a node in memory
 	RaftAddr string
 
 	// reign is nil unless this node leads. Its channel is closed when the node ceases to lead.
 	reign atomic.Pointer[chan struct{}]
 }
+
+// Log has the methods of consensus.Raft that a node needs to serve clients and workers.
+type Log interface {
+	ProposeAsync(cmd []byte, done func(consensus.Result, error)) error
+	ReadBarrier(context.Context) error
+	Leader() (id, address string, term uint64)
+	IsLeader() (term uint64, ok bool)
+	Leadership() <-chan consensus.LeadershipChange
+	LeaderChanged() <-chan struct{}
+	Servers() []consensus.Server
+	LastContact() time.Time
+	LastAnswer(id string) time.Time
+}
+
+// InMemory reports whether the node has no data folder, see package memnode.
+func (n *Store) InMemory() bool { return n.Raft == nil }
 
 // MaxEntry is the largest size of a log entry in bytes. The largest command must fit: the end
 // of a task with the largest change, outcome and submissions.
@@ -38,6 +57,7 @@ func (n *Store) OpenRaft(c consensus.Config) (err error) {
 	c.FSM, c.Snapshots, c.Now = n.FSM, n.FSM.Snapshots(), n.Clock.LogTime
 	c.MaxEntryBytes, c.NewEntry, c.Results = MaxEntry, fsm.NewEntry, entryResults
 	if n.Raft, err = consensus.Start(c); err == nil {
+		n.Log = n.Raft
 		n.RaftAddr, _, _ = consensus.SplitAddress(n.Raft.Address())
 	}
 	return err
@@ -83,7 +103,7 @@ func (n *Store) SetLeading(leads bool) {
 
 // LeaderAPI returns the API address of the leader, or "" if the leader is unknown.
 func (n *Store) LeaderAPI() string {
-	_, addr, _ := n.Raft.Leader()
+	_, addr, _ := n.Log.Leader()
 	_, a, _ := consensus.SplitAddress(addr)
 	return a
 }
@@ -116,6 +136,6 @@ func (n *Store) Trust() *scheduler.Trust {
 
 // IsRemoved reports whether the configuration that this node knows no longer contains it.
 func (n *Store) IsRemoved() bool {
-	servers := n.Raft.Servers()
+	servers := n.Log.Servers()
 	return len(servers) > 0 && !slices.ContainsFunc(servers, func(s consensus.Server) bool { return s.ID == n.ID })
 }

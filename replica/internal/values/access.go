@@ -2,8 +2,10 @@ package values
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
@@ -82,10 +84,31 @@ func CheckNamespace(s *scheduler.State, name string, tokens ...string) *api.Erro
 	}
 	for _, token := range tokens {
 		if r := s.PermitsNamespace(token, name); r.Code != scheduler.OK {
-			return errs.API(api.Code_DENIED, "%s", r.Detail)
+			return errs.API(api.Code_DENIED, "%s%s", r.Detail, tokenAdvice(s.Token(token), name))
 		}
 	}
 	return nil
+}
+
+// tokenAdvice names the command that creates a token for handlers with one more namespace. It returns "" for other
+// tokens, and for nil.
+func tokenAdvice(t *scheduler.Token, name string) string {
+	if t == nil || len(t.Handlers) == 0 || t.CoversNamespace(name).Code == scheduler.OK {
+		return ""
+	}
+	var flags strings.Builder
+	add := func(flag string, values ...string) {
+		for _, v := range values {
+			fmt.Fprintf(&flags, " --%s '%s'", flag, v)
+		}
+	}
+	add("handler", t.Handlers...)
+	if !slices.Contains(t.Queues, "*") {
+		add("queue", t.Queues...)
+	}
+	add("ns", t.Namespaces...)
+	add("ns", name)
+	return fmt.Sprintf(`: use a token from "farm token create --role %s%s %s", where '*' in --ns stands for any text`, t.Role, &flags, t.Name)
 }
 
 // planWrite fills w with the items that the sets change, and adds their bytes to size.

@@ -24,6 +24,9 @@ const chunksPerRead = 8
 func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.Chunk) error {
 	g, each := errgroup.WithContext(ctx)
 	inLog, messages := divideChunks(parts, n.store.Level())
+	if n.store.InMemory() {
+		inLog, messages = parts, nil
+	}
 	for _, files := range messages {
 		g.Go(func() error { return n.commitFiles(each, owner, files) })
 	}

@@ -59,7 +59,7 @@ func (x *execution) Start(a *attempts.Attempt) {
 	x.request = protocol.Request{Task: a.Task, Job: in.Job, Args: work.Args, CPUs: int(grant.CPUs), Memory: grant.Memory, Units: grant.Units,
 		Attempt: x.attempt.NumberForCode(),
 		Call:    cmp.Or(work.Call, a.JobSpec.GetCall()), Inputs: work.Inputs, ForFold: a.JobSpec.GetFoldCall() != "", Strict: a.JobSpec.GetStrict()}
-	if at := taskopts.ScheduledFor(a.Task); !at.IsZero() {
+	if at := taskopts.ScheduledFor(a.Task, in.RunAt); !at.IsZero() {
 		x.request.ScheduledFor = at.UnixNano()
 	}
 	x.identity.facts, x.identity.spec = factsOf(&x.request), a.JobSpec

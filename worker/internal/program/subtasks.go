@@ -82,7 +82,7 @@ func (x *execution) submit(body []byte) (string, error) {
 	var request *api.Submit
 	var total int
 	submitter := subtask.Submitter{ID: x.attempt.Task, Job: x.request.Job, Program: true, Limits: namespace.Limits{}.WithDefaults(),
-		Submitted: len(s.list), CheckSource: x.checkSource}
+		Base: x.attempt.Assign.SubtaskBase, Submitted: len(s.list), CheckSource: x.checkSource}
 	submitter.SizeWith = func(next *namespace.Submission) (_ int, err error) {
 		request, err = subtask.Request(next)
 		if err != nil {

@@ -49,7 +49,7 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 	return &cli.Command{
 		Name: "create", Usage: "create a token and print it", UsageText: "farm token create [flags] [NAME]",
 		Description: "farm cannot show the token again. Its public ID begins with NAME.\n\n" +
-			"The role read can only read. The role run can also submit tasks and change namespaces. The role work can serve handlers. " +
+			"The role read can only read. The role run can also submit tasks and change namespaces. The role work can serve handlers, which can use the namespaces of --ns. " +
 			"The role admin can do everything.\n\n" +
 			"Only administrators without patterns and tokens with --allow can start programs and commands. " +
 			"A command can do whatever the user of its worker can.\n\n" +

@@ -225,10 +225,13 @@ func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t ta
 }
 
 // reportDuplicate reports that the farm created no task, because another one has the unique
-// key.
+// key, or has the ID and has not succeeded.
 func (a *actions) reportDuplicate(h *tasks.Submitted) {
-	if h.Duplicate {
+	switch {
+	case h.Duplicate:
 		a.io.Message("no new task, because task %s has the unique key", h.ID)
+	case h.Existing == tasks.Failed, h.Existing == tasks.Cancelled:
+		a.io.Message(`no new task, because a %s task has this ID: use another ID, or "farm task retry %s"`, h.Existing, h.ID)
 	}
 }
 
@@ -241,7 +244,7 @@ func (a *actions) runDetached(ctx context.Context, conn *connect.Connection, t t
 	a.reportDuplicate(h)
 	a.farm.WarnLocalFarmStops(conn)
 	if asJSON {
-		return a.io.PrintJSON(view.IDJSON{ID: h.ID, Duplicate: h.Duplicate})
+		return a.io.PrintJSON(view.IDJSON{ID: h.ID, Duplicate: h.Duplicate, Existing: string(h.Existing)})
 	}
 	fmt.Fprintln(a.io.Out, h.ID)
 	return nil

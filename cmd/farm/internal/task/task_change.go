@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -32,7 +33,16 @@ func (a *actions) taskRetryCommand() *cli.Command {
 	return a.bulkCommand(bulkVerb{name: "retry", usage: "run failed or cancelled tasks again", participle: "retried", states: parkedStates, defaultStates: "failed",
 		description: "A retried task keeps its ID and is the last one in its queue. If it depends on a failed task, retry that one first. " +
 			"If you give the ID of a task that waits for its next attempt, the command ends that backoff, so that the task runs now.",
-		changeSelected: (*connect.Connection).RetryAll, changeOne: (*connect.Connection).Retry, inOrder: true})
+		changeSelected: (*connect.Connection).RetryAll, changeOne: a.retryTask, inOrder: true})
+}
+
+// retryTask retries a task, and tells the user if the task still waits for its start time.
+func (a *actions) retryTask(conn *connect.Connection, ctx context.Context, id string) (*tasks.Info, error) {
+	i, err := conn.Retry(ctx, id)
+	if err == nil && i.State == tasks.Queued && i.Attempt == 0 && i.NotBefore.After(time.Now()) {
+		a.io.Message("task %s has not run yet, so it keeps its start time: to run it now, cancel it and then retry it", id)
+	}
+	return i, err
 }
 
 func (a *actions) taskCancelCommand() *cli.Command {

@@ -1,0 +1,60 @@
+package memnode
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/internal/work/finding"
+	"farm/internal/work/kinds"
+	"farm/replica/internal/route"
+	"farm/replica/internal/security"
+	"farm/replica/internal/service"
+	"farm/scheduler"
+)
+
+// limitedService refuses the calls that need keys, or a worker for other work than handlers.
+type limitedService struct{ *service.Service }
+
+// Write implements route.CallServer.
+func (s limitedService) Write(c *route.Call) {
+	const remedy = "start a real one with package localfarm"
+	job := c.GetOpenJob().GetSpec()
+	kind := kinds.Of(cmp.Or(c.GetSubmit().GetKind(), job.GetKind(), c.GetPutSchedule().GetSchedule().GetTask().GetKind()), "")
+	switch {
+	case kind.Has(kinds.Bundles):
+		c.Fail(api.Code_INVALID, "a farm in memory runs no %s: %s", kind.Name.Plural(), remedy)
+	case job.GetFoldNamespace() != "":
+		c.Fail(api.Code_INVALID, "a farm in memory runs no folds: %s", remedy)
+	case c.GetSecure() != nil:
+		c.Fail(api.Code_INVALID, "a farm in memory has no tokens: %s", remedy)
+	default:
+		s.Service.Write(c)
+	}
+}
+
+func skipCodeCheck(context.Context, *api.CheckCode) (*api.Findings, error) {
+	return finding.NotChecked("a farm in memory has no compiler"), nil
+}
+
+func refuseBackup(security.Caller, api.Farm_BackupServer) error {
+	return status.Error(codes.Unimplemented, "a farm in memory has no backups")
+}
+
+// alone is the service.Members of a node without others.
+type alone struct{ addr string }
+
+// Nodes implements service.Members.
+func (a alone) Nodes(context.Context, bool, bool) []*api.NodeInfo {
+	return []*api.NodeInfo{{Id: nodeID, Api: a.addr, Role: "leader", Voter: true, Reachable: true, Level: scheduler.NewestLevel}}
+}
+
+// LeaveOpenStage implements service.Members.
+func (alone) LeaveOpenStage(context.Context, *scheduler.Secure) error { return errors.ErrUnsupported }
+
+// AwaitSpread implements service.Members.
+func (alone) AwaitSpread(context.Context, bool) string { return "" }

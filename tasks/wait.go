@@ -1,0 +1,119 @@
+package tasks
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"farm/api"
+	"farm/internal/text"
+	"farm/internal/work/feature"
+)
+
+// MaxSnooze is the longest time for which Snooze can postpone a task.
+const MaxSnooze = 366 * 24 * time.Hour
+
+// Snooze returns an error with which a handler postpones its task by d. It is not a failure and
+// costs no retry. farm does not keep the output of the attempt.
+//
+// farm also discards the subtasks and writes of the attempt, and says so in Info.Causes. The worker logs a warning once
+// for each handler, with slog.Default if it has no Logger. To keep them, succeed and submit the next step with a Delay.
+func Snooze(d time.Duration) error { return &snoozeError{d: min(max(d, 0), MaxSnooze)} }
+
+// WaitForChange returns an error with which a handler waits until a namespace changes that it has read with [Attempt.Tx],
+// but at most until the given time. A zero time means no limit. The task holds no slot meanwhile, and uses no retry. Then
+// the handler starts again from its beginning, also if the change concerns another variable.
+//
+//	if !account.Paid && attempt.Now().Before(invoice.Due) {
+//		return tasks.WaitForChange(invoice.Due)
+//	}
+//
+// Take the time from the input or the state, so that it is the same in each attempt. The task fails for good if the time
+// had passed when the attempt began. It also fails if the attempt has submitted a task or set a variable, because only a
+// success commits these. WaitForChange needs feature level 6.
+func WaitForChange(until time.Time) error { return &snoozeError{forChange: true, until: until} }
+
+// snoozeError is the error of Snooze or WaitForChange.
+type snoozeError struct {
+	d         time.Duration
+	forChange bool
+	until     time.Time
+	dropped   string // cause that names the discarded effects, or empty
+}
+
+func (e *snoozeError) Error() string {
+	if e.forChange {
+		return "waits for a change"
+	}
+	return fmt.Sprintf("put off for %v", e.d)
+}
+
+// fill makes a report postpone its task.
+func (e *snoozeError) fill(c *api.Complete) {
+	c.Ending, c.Wait, c.Outcome = api.Ending_SNOOZED, int64(e.d), &api.Outcome{}
+	c.Cause = text.Clip(e.dropped, maxCause)
+	if e.forChange {
+		c.Ending = api.Ending_BLOCKED
+	}
+	if !e.until.IsZero() {
+		c.Until = e.until.UnixNano()
+	}
+}
+
+// checkSnooze returns the error with which an attempt ends whose handler has returned e.
+func (a *assignment) checkSnooze(e *snoozeError) error {
+	effects, hasRead := a.visible.live.uncommitted()
+	if !e.forChange {
+		return &snoozeError{d: e.d, dropped: a.warnOfDropped(effects)}
+	}
+	now, limited := a.visible.Now(), !e.until.IsZero()
+	switch {
+	case !a.Assign.MayWait:
+		return fmt.Errorf("%w: %w", ErrInvalid, feature.WaitingHandlers.Refusal())
+	case effects != "":
+		return DoNotRetry(fmt.Errorf("%w: WaitForChange would discard %s: wait first, or succeed and submit a task that waits", ErrInvalid, effects))
+	case limited && !e.until.After(time.Unix(0, a.Assign.Now)):
+		return DoNotRetry(errors.New("the handler waits for a change until " + e.until.UTC().Format(time.RFC3339) + ", but that time has passed"))
+	case !hasRead && limited:
+		return Snooze(e.until.Sub(now))
+	case !hasRead:
+		return DoNotRetry(fmt.Errorf("%w: WaitForChange would wait for ever, because the handler has read nothing with Attempt.Tx", ErrInvalid))
+	case e.until.Sub(now) > MaxSnooze:
+		return WaitForChange(now.Add(MaxSnooze))
+	}
+	return e
+}
+
+// warnOfDropped logs that a snooze discards effects, and returns the cause for the task. It returns "" without effects.
+func (a *assignment) warnOfDropped(effects string) string {
+	if effects == "" {
+		return ""
+	}
+	message := "Snooze has discarded " + effects + ": to keep them, succeed and submit the next step with a Delay"
+	if _, warned := a.runner.warned.LoadOrStore(a.visible.Handler, true); !warned {
+		a.runner.warnings.Warn(message, "task", a.Task, "handler", a.visible.Handler)
+	}
+	return "dropped: " + message
+}
+
+// uncommitted describes the subtasks and writes of the attempt, and reports whether it has read a namespace. The
+// description is empty if there are neither subtasks nor writes.
+func (l *liveAttempt) uncommitted() (effects string, hasRead bool) {
+	l.mu.Lock()
+	subtasks, tx := len(l.submits), l.tx
+	l.mu.Unlock()
+	var parts []string
+	if subtasks > 0 {
+		parts = append(parts, fmt.Sprintf("the attempt's subtasks (%d)", subtasks))
+	}
+	if tx != nil {
+		tx.mu.Lock()
+		defer tx.mu.Unlock()
+		hasRead = len(tx.snapshot.stamps) > 0
+		if len(tx.sets) > 0 {
+			parts = append(parts, fmt.Sprintf("the attempt's writes (%d)", len(tx.sets)))
+		}
+	}
+	return strings.Join(parts, " and "), hasRead
+}
