@@ -117,6 +117,7 @@ func TestJobAndItsSlowInput(t *testing.T) {
 
 	b.open("job?id=sweep")
 	b.see("#failures code", "40")
+	b.until("$('progress.failed + #failures') != null")
 	b.until("$$('#results figure b').map((e) => e.innerText) == 'Height,Energy'")
 	b.press("#results", "Next")
 	b.see("#results td", "3481")

@@ -145,9 +145,9 @@ type Submitted struct {
 	// Duplicate reports that another task already held the unique key. Then nothing was submitted,
 	// and ID names that other task.
 	Duplicate bool
-	// Existing is empty if the submission has created a task. Otherwise it is the state of the task that already
-	// had the ID or the unique key. That task keeps its options, and does not run again if it has ended. If the
-	// client had to repeat its request, the existing task can be the one from the first request.
+	// Existing is the state of the task that already had the ID, or empty if there was none. That task keeps
+	// its options, and does not run again if it has ended. If the client had to repeat its request, the
+	// existing task can be the one from the first request.
 	Existing State `json:",omitempty"`
 	c        *Client
 }
@@ -192,7 +192,7 @@ func (c *Client) submit(ctx context.Context, t *Task) (msg *api.Submit, answer *
 // submitted returns the handle for the answer to a submission.
 func submitted(c *Client, msg *api.Submit, answer *api.Task) *Submitted {
 	if isDuplicate(msg, answer.GetId()) || holderIsGone(msg, answer) {
-		return &Submitted{ID: answer.GetId(), Duplicate: true, Existing: State(answer.GetState()), c: c}
+		return &Submitted{ID: answer.GetId(), Duplicate: true, c: c}
 	}
 	if answer.GetSubmitted() != 0 { // the answer for a new task has no times
 		return &Submitted{ID: msg.Id, Existing: State(answer.GetState()), c: c}

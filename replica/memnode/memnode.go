@@ -72,7 +72,7 @@ func (n *Node) startParts() *route.Router {
 	silent, keys := slog.New(slog.DiscardHandler), security.EmptyKeyring()
 	n.peers = peers.NewPool(n.store.Cluster, keys.Handshake)
 	guard := security.NewGuard(keys, n.store, n.peers, silent)
-	vals := values.New(n.life.Ctx, n.store, &copies.Keeper{}) // all chunks are in the state, so the keeper stays empty
+	vals := values.New(n.life.Ctx, n.store, copies.WithoutFiles(n.store))
 	hub := watch.NewHub(func(id string) (live bool) {
 		n.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live

@@ -100,7 +100,7 @@ var places = []place{
 	{pkg: "cmd/farm/internal/lineedit"},
 	{pkg: "cmd/...", uses: shared("cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "replica", "replica/monitor", "worker", "namespace", "tasks",
 		"internal/frontend/...", "internal/httpapi", "internal/jupyter", "internal/remote/...", "internal/tables/...",
-		"internal/agent", "internal/leaderstream/...", "internal/program/gobuild", "internal/dev/released"), tests: []string{"tasks/taskstest/conform", "internal/sandbox"}},
+		"internal/agent", "internal/leaderstream/...", "internal/program/gobuild", "internal/dev/released"), tests: []string{"tasks/taskstest/...", "internal/sandbox"}},
 }
 
 // nodePart returns what a part of a node can import: the named other parts, and the packages that all

@@ -474,7 +474,7 @@ func Job(j *tasks.Job) JobJSON {
 type IDJSON struct {
 	ID        string `json:"id" about:"ID of the task"`
 	Duplicate bool   `json:"duplicate,omitempty" about:"whether this is an existing task with the same unique key"`
-	Existing  string `json:"existing,omitempty" about:"state of the task, if it already had the ID or the unique key"`
+	Existing  string `json:"existing,omitempty" about:"state of the task, if its ID existed before the submission"`
 }
 
 // QueueJSON is a queue.

@@ -76,6 +76,9 @@ func New(st *store.Store, data *folder.Folder, others, bulk *peers.Pool, life *b
 	return k, k.dir.RemoveUnfinished()
 }
 
+// WithoutFiles returns the keeper of a node in memory, whose chunks are all in its state. It must not be started.
+func WithoutFiles(st *store.Store) *Keeper { return &Keeper{store: st} }
+
 // Start starts the goroutines of the keeper.
 func (k *Keeper) Start() { k.life.Run(k.tend, k.scrub, k.watchLost) }
 
