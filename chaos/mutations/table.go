@@ -51,7 +51,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "stale-read", what: "the leader reads without a check that it still leads", promise: "linearizable", scenario: "pauses", minutes: 1,
-		edits: []edit{{"replica/internal/route/router.go", "if err := n.store.Raft.ReadBarrier(ctx); err != nil {", "if err := ctx.Err(); err != nil {"}},
+		edits: []edit{{"replica/internal/route/router.go", "if err := n.store.Log.ReadBarrier(ctx); err != nil {", "if err := ctx.Err(); err != nil {"}},
 	},
 	{
 		name: "blame", what: "waiting tasks lose an attempt with their worker", promise: "blame", scenario: "blame",
