@@ -6074,6 +6074,7 @@ type Task struct {
 	// If the task called a function for inputs: the results as JSON, in the order of the inputs; empty
 	// for failed inputs.
 	Results      [][]byte      `protobuf:"bytes,18,rep,name=results,proto3" json:"results,omitempty"`
+	Encoded      []byte        `protobuf:"bytes,1660,opt,name=encoded,proto3" json:"encoded,omitempty"` // for a method with Work.is_message: the value in farm's own encoding
 	Order        uint64        `protobuf:"varint,19,opt,name=order,proto3" json:"order,omitempty"`
 	Inputs       [][]byte      `protobuf:"bytes,50,rep,name=inputs,proto3" json:"inputs,omitempty"`                                  // only if GetTask.inputs is set
 	First        uint64        `protobuf:"varint,51,opt,name=first,proto3" json:"first,omitempty"`                                   // only if GetTask.inputs is set: position of the first input in its job
@@ -6288,6 +6289,13 @@ func (x *Task) GetCauses() []string {
 func (x *Task) GetResults() [][]byte {
 	if x != nil {
 		return x.Results
+	}
+	return nil
+}
+
+func (x *Task) GetEncoded() []byte {
+	if x != nil {
+		return x.Encoded
 	}
 	return nil
 }
@@ -16851,7 +16859,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\x9c\x10\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xb7\x10\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -16873,7 +16881,8 @@ const file_farm_proto_rawDesc = "" +
 	"\astarted\x18\x0f \x01(\x03R\astarted\x12\x1a\n" +
 	"\bfinished\x18\x10 \x01(\x03R\bfinished\x12\x16\n" +
 	"\x06causes\x18\x11 \x03(\tR\x06causes\x12\x18\n" +
-	"\aresults\x18\x12 \x03(\fR\aresults\x12\x14\n" +
+	"\aresults\x18\x12 \x03(\fR\aresults\x12\x19\n" +
+	"\aencoded\x18\xfc\f \x01(\fR\aencoded\x12\x14\n" +
 	"\x05order\x18\x13 \x01(\x04R\x05order\x12\x16\n" +
 	"\x06inputs\x182 \x03(\fR\x06inputs\x12\x14\n" +
 	"\x05first\x183 \x01(\x04R\x05first\x12+\n" +

@@ -161,6 +161,7 @@ func withFreePorts(t *testing.T, script string) string {
 // needsOfPages has a shell command for each page that not every machine can run. If it fails, the shell
 // of the page ends with exitSkipped.
 var needsOfPages = map[string]string{
+	"methods.md":  allows + "program",
 	"programs.md": allows + "program",
 	"commands.md": runsCommands,
 	"here.md":     runsCommands,
@@ -226,7 +227,7 @@ func TestPagesOnAFarm(t *testing.T) {
 	if _, err := localfarm.Build(bin); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "commands", "here", "transactions", "backup", "security",
+	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "commands", "here", "transactions", "backup", "security",
 		"ssh", "handlers", "troubleshooting", "faq",
 		"coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/river", "coming-from/asynq"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })

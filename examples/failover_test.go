@@ -3,6 +3,7 @@ package examples
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"farm/examples/kmeans/model"
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -99,7 +101,7 @@ func (f *fragileFarm) killLeaderDuring(ctx context.Context, t *testing.T, p work
 
 func TestExamplesSurviveTheirLeader(t *testing.T) {
 	f, here := &fragileFarm{dir: t.TempDir()}, filepath.Join(checkout(t), "examples")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", f.dir, "./bank", "./heat/plain").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", f.dir, "./bank", "./kmeans", "./heat/plain").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	var err error
@@ -118,14 +120,33 @@ func TestExamplesSurviveTheirLeader(t *testing.T) {
 			t.Errorf("the bank prints\n%s", out)
 		}
 	})
-	t.Run("heat", func(t *testing.T) {
-		f.run(t, workCounter{"strip{0..3}", "Steps", 400}, "sh", here+"/heat/run.sh")
-		got, err := os.ReadFile(filepath.Join(f.dir, "plate.json"))
+	checkPlate := func(t *testing.T, file string) {
+		got, err := os.ReadFile(filepath.Join(f.dir, file))
 		noError(t, err)
 		want, err := exec.CommandContext(t.Context(), filepath.Join(f.dir, "plain")).Output()
 		noError(t, err)
 		if !bytes.Equal(got, want) {
 			t.Errorf("the plate is\n%sbut the serial program computes\n%s", got, want)
+		}
+	}
+	t.Run("heat", func(t *testing.T) {
+		f.run(t, workCounter{"strip{0..3}", "Steps", 400}, "sh", here+"/heat/run.sh")
+		checkPlate(t, "plate.json")
+	})
+	t.Run("stencil", func(t *testing.T) {
+		f.run(t, workCounter{"stencil{0..3}", "Steps", 400}, "sh", here+"/stencil/run.sh")
+		checkPlate(t, "stencil.json")
+	})
+	t.Run("kmeans", func(t *testing.T) {
+		progress := workCounter{"kmeans{0..3}", "rounds", 400}
+		out := f.run(t, progress, "./kmeans", "-model", here+"/kmeans/model", "-points", "2000", "-rounds", "100")
+		if want := plainCentres(2000, 100); out != want {
+			t.Errorf("the output is\n%sbut one process computes\n%s", out, want)
+		}
+		view, err := f.client.Select(t.Context(), progress.namespaces)
+		noError(t, err)
+		if rounds, err := tasks.Pull[int](t.Context(), view, "rounds"); !slices.Equal(rounds, []int{100, 100, 100, 100}) {
+			t.Errorf("the shards have counted %v rounds: %v", rounds, err)
 		}
 	})
 	t.Run("descent", func(t *testing.T) {
@@ -134,4 +155,23 @@ func TestExamplesSurviveTheirLeader(t *testing.T) {
 			t.Errorf("the output is %q, want %q", out, want)
 		}
 	})
+}
+
+// plainCentres returns the output of the example kmeans, computed without farm.
+func plainCentres(points, rounds int) (out string) {
+	shards, sums := make([]model.Shard, 4), make([]model.Sums, 4)
+	for i := range shards {
+		shards[i].Generate(uint64(i), points)
+	}
+	centres := model.FirstCentres()
+	for range rounds {
+		for i := range shards {
+			sums[i] = shards[i].Assign(centres)
+		}
+		centres = model.Means(sums)
+	}
+	for _, centre := range centres {
+		out += fmt.Sprintf("centre near %.1f: %v\n", centre[0], centre[:2])
+	}
+	return out
 }

@@ -45,6 +45,11 @@ if "$FARM" worker list -o '{{.allows}}' | grep -q program; then
 	"$FARM" submit --out-dir photos "$here/pictures" -- -count 20
 	"$FARM" map --call Thumb --files 'photos/**/*.jpg' --out-dir thumbs "$here/pictures"
 	ls thumbs/photos/album1/005.small.jpg
+	echo "== kmeans"
+	(cd "$here" && go build -o "$dir/kmeans" ./kmeans)
+	FARM_ADDR=$("$FARM" node list -o '{{.api}}' | paste -s -d, -) ./kmeans -model "$here/kmeans/model"
+	echo "== stencil"
+	sh "$here/stencil/run.sh"
 else
 	echo "== no programs: this machine cannot confine them"
 fi

@@ -45,3 +45,22 @@ func Owner(variable []byte) string {
 	}
 	return v.Owner
 }
+
+// UnitNames returns the variables whose values are in the item of a variable, beginning with its own name. It returns nil
+// if another variable owns the value, or if the bytes are not the head of a variable.
+func UnitNames(name string, variable []byte) []string {
+	v, err := item.ParseVar("", variable)
+	if err != nil || v.Owner != "" {
+		return nil
+	}
+	return append([]string{name}, v.Shares...)
+}
+
+// UnitHeads returns the VariableHead of each variable of a unit without functions. The data belongs after the first head.
+func UnitHeads(names []string, types map[string]string) [][]byte {
+	heads := [][]byte{item.Var{Type: types[names[0]], Shares: names[1:]}.Encode()}
+	for _, name := range names[1:] {
+		heads = append(heads, item.Var{Type: types[name], Owner: names[0]}.Encode())
+	}
+	return heads
+}

@@ -228,6 +228,12 @@ func (a *Attachments) areArguments(k *kinds.Kind, level uint64) bool {
 	return level >= LargeMessages && k.Name == kinds.Cell && len(a.Manifests()) == 1 && a.Input != nil
 }
 
+// hasMethodArguments reports whether a submission calls a method with attached arguments.
+func (c *Submit) hasMethodArguments(level uint64) bool {
+	a := c.Options.attached()
+	return level >= Methods && c.Namespace != "" && c.Options.workKind().Name == kinds.Program && a != nil && a.Input != nil
+}
+
 // hold adds a reference to each value of the attachments, which can be nil.
 func (b *blobStore) hold(a *Attachments) {
 	for _, m := range a.Manifests() {

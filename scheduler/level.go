@@ -214,6 +214,8 @@ const (
 	notedExpiries = 6
 	// EndedUploads is the level from which unused chunks go with their job, and with the command EndUploads.
 	EndedUploads = 6
+	// Methods is the level from which a program can run in a namespace. Its attached input has the arguments of its method.
+	Methods = 6
 	// LargeMessages is the level from which a cell can have an attached input: the arguments of a message.
 	LargeMessages = 6
 	// stayingNamespaces is the level from which the tasks of a large namespace wait for its holder. See namespace_holder.go.

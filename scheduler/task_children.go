@@ -98,7 +98,7 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 		case Duplicate:
 			b.duplicates[c.ID] = r.Detail
 		case Missing:
-			if c.Options.attached().areArguments(c.Options.workKind(), s.Level) { // the worker can send only those again
+			if c.Options.attached().areArguments(c.Options.workKind(), s.Level) || c.hasMethodArguments(s.Level) { // the worker can send only those again
 				return nil, r
 			}
 			return nil, refuse(Conflict, "%s: the farm no longer has its program or its files: %s", nameSubmission(i, c), r.Detail)

@@ -40,6 +40,9 @@ func (c *Client) Transfers() (t Transfers) { return Transfers(c.farm.Cargo.Count
 
 func (t *Task) content() cargo.Content {
 	f := cargo.Content{Program: t.Program.cargo(), Shared: t.Shared, Files: t.Files, Grants: t.Grants, Stored: t.shared}
+	if t.arguments != nil {
+		f.Arguments = t.arguments.large
+	}
 	if t.Shell || t.Bash {
 		f.Scripted, _ = cargo.ScriptPrograms(t.Command)
 	} else if len(t.Command) > 0 && cargo.Travels(t.Command[0]) {
@@ -53,7 +56,7 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (cargo.At
 	if err := c.conn.CheckLevel(ctx, msg); err != nil {
 		return cargo.Attachments{}, err
 	}
-	if err := t.Program.cargo().CheckCall(ctx, t.Call); err != nil {
+	if err := t.Program.cargo().CheckTask(ctx, msg); err != nil {
 		return cargo.Attachments{}, err
 	}
 	content := t.content()
@@ -73,7 +76,7 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (cargo.At
 
 // choosePlain gives the shared files of a task a twin if they need one.
 func (c *Client) choosePlain(ctx context.Context, t *Task, msg *api.Submit, a *cargo.Attachments) error {
-	if !a.HasAttributes() {
+	if !a.HasAttributes() || t.Namespace != "" { // all workers for methods know attributes
 		return nil
 	}
 	demand := cargo.Demand{Kind: kinds.Of(msg.Kind, ""), Labels: t.Labels, Grants: t.Grants, CPUs: t.CPUs, Memory: t.Memory, Resources: t.Resources}
@@ -98,6 +101,9 @@ func (c *Client) doTask(ctx context.Context, t *Task, msg *api.Submit, call *api
 
 // doProgram makes a call that contains msg, which has the attachments a. p is their program, or nil.
 func (c *Client) doProgram(ctx context.Context, p *cargo.Program, a cargo.Attachments, msg *api.Submit, call *api.Call) (r *api.Reply, err error) {
+	if msg.Namespace != "" {
+		p = p.ForMethods()
+	}
 	err = p.OrReleased(ctx, func(p *cargo.Program) (err error) {
 		sent := a.With(p)
 		msg.Attached = sent.Message
@@ -138,7 +144,7 @@ func (c *Client) doNeighbours(ctx context.Context, first *Task, calls []*api.Cal
 		return err
 	}
 	for _, call := range calls[1:] {
-		if err := first.Program.cargo().CheckCall(ctx, call.GetSubmit().Work.Call); err != nil {
+		if err := first.Program.cargo().CheckTask(ctx, call.GetSubmit()); err != nil {
 			return err
 		}
 		a.AddTo(call.GetSubmit())

@@ -48,6 +48,9 @@ func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 			return conn.Invalid(err)
 		}
 	}
+	if err := t.addMethod(s); err != nil {
+		return conn.Invalid(err)
+	}
 	w.Env, err = cargo.Environment(t.Env)
 	return err
 }
@@ -79,6 +82,7 @@ func (t *Task) readProcess(s *api.Submit) {
 	switch kinds.Name(s.GetKind()) {
 	case kinds.Program:
 		t.Program, t.Argv = storedProgram(s.GetAttached().GetProgram()), w.GetArgv()
+		t.readArguments(s)
 	case kinds.Command:
 		t.Command, t.Env = w.GetArgv(), cargo.Variables(w.GetEnv())
 	default:

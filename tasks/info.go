@@ -67,8 +67,8 @@ type Task struct {
 	Handler string
 	Input   json.RawMessage
 	// Program is a compiled Go package, instead of Source. See Client.Build. With Call, the task calls
-	// that function of the package. Otherwise it runs the function main, with Argv as its arguments. Such
-	// a task has no namespace. Programs and commands need feature level 3.
+	// that function of the package. Otherwise it runs the function main, with Argv as its arguments. With a
+	// Namespace, Call names a method: see Program.Method. Programs and commands need feature level 3.
 	Program *Program
 	Argv    []string
 	// Command is the name of an executable and its arguments, instead of Source. If
@@ -164,8 +164,9 @@ type Task struct {
 	Job   string
 	First uint64
 
-	shared  *api.Manifest // in the Task of a ScheduleInfo: the shared files that the farm has
-	invalid error         // in the result of Handler.Task: the reason why it has no valid input
+	shared    *api.Manifest // in the Task of a ScheduleInfo: the shared files that the farm has
+	arguments *arguments    // in the result of Program.Method
+	invalid   error         // in the result of Handler.Task: the reason why it has no valid input
 }
 
 // MaxFiles is the greatest size of all files of a task or job together, in bytes.
@@ -209,6 +210,8 @@ func (t *Task) checkWork(k *kinds.Kind) error {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	case len(t.Input) > MaxInput && plainjson.Size(t.Input) > MaxInput:
 		return fmt.Errorf("%w: the input has %d bytes, the limit is %d", ErrLimit, plainjson.Size(t.Input), MaxInput)
+	case t.arguments != nil && t.Program == nil:
+		return fmt.Errorf("%w: the call of a method needs its Program", ErrInvalid)
 	case t.Input != nil && !json.Valid(t.Input):
 		return fmt.Errorf("%w: the input of the handler is not valid JSON", ErrInvalid)
 	}
@@ -360,6 +363,8 @@ type Info struct {
 	// DuplicateSubtasks has the submissions of this task that created no task because of their unique key. It maps the
 	// ID of each to the task that held the key. A farm records them from feature level 5.
 	DuplicateSubtasks map[string]string
+
+	encoded []byte // exact result of a task from Program.Method
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.
@@ -387,7 +392,11 @@ func (i *Info) Err() error {
 
 // Decode stores the result of the task in v, like json.Unmarshal. It returns ErrNotFound if the
 // task has no result, and ErrLimit if the Info does not contain it; then Missing has the reason.
+// The result of a task from Program.Method arrives exactly, without JSON.
 func (i *Info) Decode(v any) error {
+	if len(i.encoded) > 0 {
+		return i.decodeExactly(v)
+	}
 	if i.Missing != "" {
 		return fmt.Errorf("%w: the result of task %s is missing: %s", ErrLimit, i.ID, i.Missing)
 	}
@@ -412,7 +421,7 @@ func newInfo(t *api.Task) *Info {
 	i.StdoutEnd, i.StderrEnd = record.EndAfter(t.GetStdout(), t.GetStdoutEnd(), t.GetStdoutBytes()), record.EndAfter(t.GetStderr(), t.GetStderrEnd(), t.GetStderrBytes())
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
-	i.Alone = t.GetAlone()
+	i.Alone, i.encoded = t.GetAlone(), t.GetEncoded()
 	i.readTimes(t)
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())

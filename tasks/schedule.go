@@ -185,6 +185,9 @@ func readTask(s *api.Submit) Task {
 	if _, handlers := label.SplitCapabilities(s.GetNeeds()); t.Handler == "" && len(handlers) > 0 { // a list omits the work, but the needs name the handler
 		t.Handler = handlers[0]
 	}
+	if t.arguments != nil {
+		return t
+	}
 	for _, in := range w.GetInputs() {
 		t.Inputs = append(t.Inputs, in)
 	}

@@ -53,7 +53,7 @@ func (c *Client) TaskInput(ctx context.Context, id string) (*TaskInput, error) {
 	if in.Kind == string(kinds.Command) {
 		in.Argv, in.Command = nil, in.Argv
 	}
-	if w.GetIsMessage() {
+	if w.GetIsMessage() && in.Kind != string(kinds.Program) {
 		in.Kind = "message"
 	}
 	for i, j := range w.GetInputs() {

@@ -141,6 +141,9 @@ func (e *cellExecutor) errorOfCheck(res result) error {
 
 // checkSource is the child's side of a check. Its failure has the kind that a cell with this subtask would get.
 func (e *liveEngine) checkSource(ctx context.Context, req *request) *response {
+	if items, binds := req.imports[boundNamespace]; binds {
+		return bindReceiver(items, req.value)
+	}
 	err := e.sources.Check(&namespace.Submission{Namespace: req.namespace, Source: req.source, Call: req.call, Engine: req.engine})
 	if err == nil {
 		return &response{}

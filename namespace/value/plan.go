@@ -148,6 +148,9 @@ func planOfStatic(t types.Type, rt reflect.Type, extended bool) *plan {
 	if t == nil {
 		return planOfReflect(rt)
 	}
+	if compiled, ok := t.(compiledType); ok {
+		return compiled.plan
+	}
 	if b, ok := t.(*types.Basic); ok {
 		if p := basicPlans[b.Kind()]; p != nil && p.rt == rt {
 			return p

@@ -99,7 +99,8 @@ func (m *typeMaker) named(i int, desc *typeDesc) *plan {
 	if desc.pkg == "" && desc.name == "error" {
 		return planOfReflect(errorType)
 	}
-	if m.d.codec.Engine != nil && desc.pkg == celljson.Path && desc.name == "RawMessage" {
+	_, inProgram := m.d.codec.Engine.(*programTypes)
+	if m.d.codec.Engine != nil && !inProgram && desc.pkg == celljson.Path && desc.name == "RawMessage" {
 		return planOfReflect(reflect.TypeFor[celljson.RawMessage]())
 	}
 	if rt := stdTypes[desc.pkg+"."+desc.name]; rt != nil {

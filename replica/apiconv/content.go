@@ -187,6 +187,10 @@ func sameInputs(a, b *api.Work) bool {
 	if a.First != b.First || len(a.Inputs) > len(b.Inputs) || len(a.Inputs) < len(b.Inputs) && a.DividedAfter == 0 {
 		return false
 	}
+	lacksJSON := slices.ContainsFunc(a.Inputs, func(j []byte) bool { return len(j) == 0 })
+	if lacksJSON && !slices.EqualFunc(a.Encoded, b.Encoded, bytes.Equal) {
+		return false
+	}
 	for i := range a.Inputs {
 		if !sameJSON(a.Inputs[i], b.Inputs[i]) {
 			return false

@@ -16,8 +16,8 @@ import (
 // notCompared has the fields in which a request with an existing ID may differ, each with the reason.
 var notCompared = map[string]string{
 	"Work.engine":          "a namespace keeps its own engine, so this is an option",
-	"Work.is_message":      "only tasks send messages, with IDs that farm derives",
-	"Work.encoded":         "it is another form of inputs",
+	"Work.is_message":      "it only selects the form of the inputs",
+	"Work.encoded":         "it is another form of inputs, and counts only if these lack their JSON",
 	"Work.divisible":       "the oldest clients do not set it",
 	"Work.divided_after":   "the farm sets it",
 	"Work.fold_part":       "the farm sets it",

@@ -34,6 +34,7 @@ func TestClientsKnowTheLevelsOfTheScheduler(t *testing.T) {
 		feature.RaisedRetries:   scheduler.RaisedRetries,
 		feature.Speculation:     scheduler.Speculation,
 		feature.WaitingHandlers: scheduler.WaitingHandlers,
+		feature.Methods:         scheduler.Methods,
 		feature.LargeMessages:   scheduler.LargeMessages,
 		feature.TokenHandOver:   scheduler.InheritedWork,
 	} {

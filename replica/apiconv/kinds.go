@@ -59,6 +59,8 @@ func checkProcess(k *kinds.Kind, s *api.Submit) error {
 		}
 	}
 	switch w := s.Work; {
+	case s.Namespace != "":
+		return checkMethod(s)
 	case len(w.Inputs) > 1 && (w.KeepFiles || s.Attached.GetInput() != nil):
 		return fmt.Errorf("the task has %d inputs, but one with input files or output files can have only one", len(w.Inputs))
 	case w.KeepFailedFiles && !slices.Contains(s.Needs, kinds.LevelCapability(scheduler.AccountedFiles)):
@@ -73,6 +75,24 @@ func checkProcess(k *kinds.Kind, s *api.Submit) error {
 		return errors.New("the task has inputs, but names no function of its program")
 	}
 	return argv.Check(append([]string{"program"}, s.Work.Argv...))
+}
+
+// checkMethod is checkProcess for a program with a namespace.
+func checkMethod(s *api.Submit) error {
+	w, need := s.Work, kinds.LevelCapability(scheduler.Methods)
+	calls := len(w.Inputs)
+	if w.IsMessage {
+		calls = 1
+	}
+	switch err := kinds.CheckMethod(w.Call, s.Job, calls); {
+	case err != nil:
+		return err
+	case !slices.Contains(s.Needs, need): // an earlier worker would ignore the namespace
+		return fmt.Errorf("a task that calls a method must need %s", need)
+	case len(w.Argv) > 0, s.Reuse, w.ReadAt != 0, !w.IsMessage && s.Attached.GetInput() != nil:
+		return errors.New("the call of a method has no command line, no input files, no reused result and no earlier state")
+	}
+	return nil
 }
 
 // addKind states the kind of a submission in its options, and adds the capability that it needs.

@@ -33,6 +33,9 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 	if t.State != scheduler.Failed || len(o.Failed) > 0 {
 		v.Value, v.Type, v.Results, v.Failed = o.Value, o.Type, o.Results, o.Failed
 		v.ValueMissing, v.ValueShown, v.Missing = o.ValueMissing, o.ValueShown, o.Missing
+		if t.Namespace != "" && t.Job == "" && len(o.Encoded) == 1 {
+			v.Encoded = o.Encoded[0]
+		}
 		v.LargeResult = transfer.EncodeManifest(t.LargeResult)
 	}
 	v.Stdout, v.Stderr, v.StdoutCut, v.StderrCut = o.Stdout, o.Stderr, o.StdoutCut, o.StderrCut

@@ -60,6 +60,7 @@ func options(c *scheduler.Submit, farm Farm) *Refusal {
 	}
 	return cmp.Or(
 		kind(o, farm),
+		method(c, farm),
 		attachments(o.Attached, farm),
 		requirements(o.Requires, c.Timeout, farm),
 		lossLimit(o.FailAfterLosses, farm),
@@ -245,6 +246,17 @@ func imports(home string, s *scheduler.Sharing) *Refusal {
 		if x.Name == home {
 			return invalid("the task runs in namespace %s, so it cannot import it: use its variables without a prefix", home)
 		}
+	}
+	return nil
+}
+
+// method checks the level for a program with a namespace.
+func method(c *scheduler.Submit, farm Farm) *Refusal {
+	if c.Namespace == "" || c.Options.Work != string(kinds.Program) {
+		return nil
+	}
+	if level, _ := farm(); level < scheduler.Methods {
+		return invalid("%v", feature.Methods.Refusal())
 	}
 	return nil
 }

@@ -55,6 +55,7 @@ var gateChoices = map[string]choice{
 		"TestStoppedWorkersCostNothing", "TestTaskOutlivesLifetimes", "TestWorkerEndsByItself", "TestWorkerMachinesSurviveFaults",
 	}},
 	"farm/compat": {except: []string{
+		"TestMethodsDuringAnUpgrade",
 		"TestFailureLimitsWaitForTheUpgrade", "TestFoldDivisionWaitsForTheUpgrade", "TestHandOverOfTokensWaitsForTheUpgrade",
 		"TestHandlerRulesWaitForTheUpgrade",
 		"TestHandlerMapWaitsForTheUpgrade", "TestJobRulesWaitForTheUpgrade", "TestJobsOfReleasesContinueWithTheirJSON",

@@ -5,7 +5,7 @@
 // in the values of package-level variables, unless the task runs the function main. In a test, where no worker has
 // started the process, they describe an empty task, and Submit panics.
 //
-// It has the members of package farm for cells, except Send and Wait, which need a namespace.
+// It has the members of package farm for cells, except Wait.
 package farm
 
 import (
@@ -30,8 +30,19 @@ func Attempt() int { return max(int(host.Current("Attempt").Attempt), 1) }
 // Job returns the ID of the task's job, or "" if the task belongs to none.
 func Job() string { return host.Current("Job").Job }
 
-// Namespace returns "", because a program runs in no namespace.
-func Namespace() string { return "" }
+// Namespace returns the namespace of the running method, and "" anywhere else.
+func Namespace() string { return host.Namespace() }
+
+// Send sends a message from a method, and returns the ID of its task. A name such as "Strip.Edge" calls that method of this
+// program in the namespace, with the same shared files and grants. A name without a dot calls a function that a cell has
+// declared there. The message leaves if the sending method succeeds, and arrives exactly once.
+func Send(namespace, function string, args ...any) string {
+	id, err := host.Current("Send").Send(namespace, function, args)
+	if err != nil {
+		panic("farm.Send: " + err.Error())
+	}
+	return id
+}
 
 // Source returns "". So a task with this Source and a Call calls a function of the same program, as in a cell.
 func Source() string { return "" }
@@ -120,6 +131,12 @@ func Logf(format string, args ...any) { fmt.Fprintln(os.Stderr, fmt.Sprintf(form
 
 // InternalRegister is for the code that farm adds to a program. It makes a function available for calls.
 func InternalRegister(name string, function any) { host.Register(name, function) }
+
+// InternalRegisterMethod is like InternalRegister for a method.
+func InternalRegisterMethod(name string, method any) { host.RegisterMethod(name, method) }
+
+// InternalRegisterType is for the code that farm adds to a program. It lets interfaces in stored fields hold a type.
+func InternalRegisterType(sample any) { host.RegisterType(sample) }
 
 // InternalOnlyComputes is for the code that farm adds to a program. It states that no call can change a file.
 func InternalOnlyComputes() { host.OnlyComputes() }

@@ -55,8 +55,8 @@ func TestSameMembersAsInCells(t *testing.T) {
 		}
 		return list
 	}
-	cells := members(cell.FarmPackage(imports), "Send", "Wait", "InternalDecodePart", "InternalEncodePart")
-	programs := members(own, "InternalRegister", "InternalOnlyComputes", "InternalServe")
+	cells := members(cell.FarmPackage(imports), "Wait", "InternalDecodePart", "InternalEncodePart")
+	programs := members(own, "InternalRegister", "InternalRegisterMethod", "InternalRegisterType", "InternalOnlyComputes", "InternalServe")
 	if !slices.Equal(cells, programs) {
 		t.Errorf("cells have\n%q\nbut programs\n%q", cells, programs)
 	}

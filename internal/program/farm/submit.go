@@ -14,7 +14,8 @@ type Task struct {
 	// or input is an error, which fails this task. If ID is empty, farm chooses one, which is the same in every
 	// attempt of this task.
 	ID string
-	// Namespace is the namespace in which Source runs, or whose function is called.
+	// Namespace is the namespace in which Source runs, or whose function is called. With a Call such as
+	// "Shard.Assign", that method of this program runs there.
 	Namespace string
 	// Source is a cell. If Call is set, Source contains the function.
 	Source string

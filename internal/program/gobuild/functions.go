@@ -50,6 +50,8 @@ func (p *Package) CheckCall(ctx context.Context, name string) error {
 	switch {
 	case name == "" && p.HasMain(), fn != nil && p.callable(fn):
 		return nil
+	case fn == nil && p.CheckMethod(name) == nil:
+		return fmt.Errorf("%s is a method, so it needs a namespace for its fields, as in \"farm submit --ns NAME --call %[1]s %s\"", name, p.Dir)
 	case fn != nil && fn.Type.TypeParams != nil:
 		return fmt.Errorf("%s: %s is generic, so farm does not know its types: add a function without type parameters that calls it", p.Fset.Position(fn.Name.Pos()), name)
 	case fn != nil:
@@ -80,8 +82,10 @@ func (s *Source) Callable() (names []string) {
 }
 
 // candidates names the functions that the user may have meant.
-func (s *Source) candidates(wanted string) string {
-	names := s.Callable()
+func (s *Source) candidates(wanted string) string { return suggest(s.Callable(), wanted) }
+
+// suggest returns the end of an error for a name that is not in a list.
+func suggest(names []string, wanted string) string {
 	if i := slices.IndexFunc(names, func(n string) bool { return strings.EqualFold(n, wanted) }); i >= 0 {
 		return "did you mean " + names[i] + "?"
 	}

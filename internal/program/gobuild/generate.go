@@ -27,6 +27,9 @@ func (p *Package) generate(ctx context.Context, s *Source, arch, release string)
 			code = fmt.Appendf(code, "\t%s.InternalRegister(%q, %[2]s)\n", farm, fn.Name.Name)
 		}
 	}
+	if HasMethods(release) {
+		code = s.appendMethods(code, farm)
+	}
 	if s.onlyComputes() {
 		code = fmt.Appendf(code, "\t%s.InternalOnlyComputes()\n", farm)
 	}

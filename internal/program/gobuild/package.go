@@ -47,6 +47,9 @@ type Package struct {
 	added       map[string][]byte // files that every go command gets through the overlay
 	fset        *token.FileSet
 
+	methodsOnce sync.Once
+	methods     []string // see findMethods
+
 	mu      sync.Mutex
 	imports map[string]listed // by import path
 }

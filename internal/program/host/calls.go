@@ -27,12 +27,17 @@ var functions = map[string]any{}
 
 // Register makes a function of the user's package available. Only init functions can call it.
 func Register(name string, function any) {
-	if len(functions) == 0 {
+	notePackage(name, function)
+	functions[name] = function
+}
+
+// notePackage finds the user's package in the symbol of its first function or method, which ends with the given name.
+func notePackage(name string, function any) {
+	if len(functions)+len(methods) == 0 {
 		symbol := runtime.FuncForPC(reflect.ValueOf(function).Pointer()).Name()
 		userpackage.Set(strings.TrimSuffix(symbol, "."+name))
 		userSymbols = append(userSymbols, strings.TrimSuffix(symbol, name))
 	}
-	functions[name] = function
 }
 
 // onlyComputes is true if the folders need no check between two calls.
@@ -44,6 +49,7 @@ func OnlyComputes() { onlyComputes = true }
 // server answers the requests for calls.
 type server struct {
 	first       *protocol.Request // nil before it has arrived
+	state       *state            // nil unless the process calls methods
 	goroutines  goroutines
 	files       files
 	temp        tempFolders
@@ -88,7 +94,9 @@ func (s *server) answer(req *protocol.Request) {
 		resp.Allocated = s.allocations.Take()
 		worker.send(protocol.FrameResponse, resp.Append)
 	}()
-	if c, err := newCaller(req); err == nil {
+	if req.Method != nil && answerMethod != nil {
+		answerMethod(s, req, resp)
+	} else if c, err := newCaller(req); err == nil {
 		s.callEach(c, req, resp)
 	} else {
 		resp.Refusal = err.Error()

@@ -90,7 +90,7 @@ func (t *Task) call(frameType byte, data []byte) ([]byte, error) {
 		return nil, errNoTask
 	case t.abandon != nil && len(data) > 0 && goroutineID() != servingGoroutine: // the data may be that of another input
 		t.abandon()
-	case frameType == protocol.FrameSubmit:
+	case frameType == protocol.FrameSubmit, frameType == protocol.FrameSend:
 		t.submitted = true
 	case t.submitted && len(data) > 0:
 		return nil, errors.New("the code has submitted a task, which a later attempt would not repeat: submit after the last checkpoint")
@@ -100,6 +100,9 @@ func (t *Task) call(frameType byte, data []byte) ([]byte, error) {
 
 // SaveCheckpoint stores v as the checkpoint of the present input. Without a worker, it only checks v.
 func (t *Task) SaveCheckpoint(v any) error {
+	if t.Method != nil {
+		return errors.New("a later attempt would lack the changes of the fields: divide the work of a method into several calls")
+	}
 	data, err := checkpoint.Encode(v)
 	if err == nil && worker != nil {
 		_, err = t.call(protocol.FrameCheckpoint, data)

@@ -30,14 +30,16 @@ var errorType = reflect.TypeFor[error]()
 type caller struct {
 	function reflect.Value
 	all      []reflect.Value // variables for the arguments
-	args     []reflect.Value // those that an input sets: all but a first context
+	args     []reflect.Value // those that an input sets: all but a receiver and a first context
+	context  reflect.Value   // the variable for that context, if there is one
 	methods  []bool          // for each of them: methods of its type read JSON
 	values   int             // results without a final error
 	options  value.ReadOptions
 	forFold  bool
 
-	directArgs    *directjson.Arguments // can be nil
-	directResults *directjson.Results   // can be nil
+	encodeResult  func(reflect.Value) protocol.Result // can be nil
+	directArgs    *directjson.Arguments               // can be nil
+	directResults *directjson.Results                 // can be nil
 }
 
 func newCaller(req *protocol.Request) (*caller, error) {
@@ -45,14 +47,19 @@ func newCaller(req *protocol.Request) (*caller, error) {
 	if !ok {
 		return nil, fmt.Errorf("%.100s is not a function of the program: call a top-level function without type parameters", req.Call)
 	}
-	c := &caller{function: reflect.ValueOf(function), options: value.ReadOptions{Strict: req.Strict}, forFold: req.ForFold}
+	return callerOf(reflect.ValueOf(function), nil, req)
+}
+
+// callerOf returns the caller of a function whose first arguments are given.
+func callerOf(function reflect.Value, given []reflect.Value, req *protocol.Request) (*caller, error) {
+	c := &caller{function: function, options: value.ReadOptions{Strict: req.Strict}, forFold: req.ForFold}
 	t := c.function.Type()
 	for in := range t.Ins() {
 		c.all = append(c.all, reflect.New(in).Elem())
 	}
-	c.args = c.all
-	if c.takesContext() {
-		c.args = c.all[1:]
+	c.args = c.all[copy(c.all, given):]
+	if len(c.args) > 0 && c.args[0].Type() == contextType {
+		c.context, c.args = c.args[0], c.args[1:]
 	}
 	for _, arg := range c.args {
 		c.methods = append(c.methods, value.HasUnmarshaler(arg.Type()))
@@ -72,8 +79,6 @@ func newCaller(req *protocol.Request) (*caller, error) {
 	}
 	return c, nil
 }
-
-func (c *caller) takesContext() bool { return len(c.all) > 0 && c.all[0].Type() == contextType }
 
 // isError reports whether t is an error that can be nil, such as error or *MyError.
 func isError(t reflect.Type) bool {
@@ -138,11 +143,16 @@ func (c *caller) call(input []byte) protocol.Result {
 	if err := c.setArgs(input); err != nil {
 		return protocol.Result{Error: clip(badValue + ": " + err.Error())}
 	}
-	announceContext(c.takesContext())
-	if c.takesContext() {
+	return c.invoke()
+}
+
+// invoke calls the function with the arguments that are set.
+func (c *caller) invoke() protocol.Result {
+	announceContext(c.context.IsValid())
+	if c.context.IsValid() {
 		ctx, end := callContext()
 		defer end()
-		c.all[0].Set(reflect.ValueOf(ctx))
+		c.context.Set(reflect.ValueOf(ctx))
 	}
 	var out []reflect.Value
 	if c.function.Type().IsVariadic() {
@@ -158,6 +168,9 @@ func (c *caller) call(input []byte) protocol.Result {
 	case 0:
 		return protocol.Result{JSON: []byte("null")}
 	case 1:
+		if c.encodeResult != nil {
+			return c.encodeResult(out[0])
+		}
 		if j := c.directResults.JSON(out[0]); j != nil {
 			return protocol.Result{JSON: j}
 		}

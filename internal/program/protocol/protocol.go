@@ -44,6 +44,12 @@ const (
 	// for requests, and waits a moment before it kills the process.
 	FrameContext = 8
 	FrameTemp    = 9 // one of the following events; it needs Setting.ReadsTemp
+
+	// The following frames need Request.Method.
+	FrameBind  = 10 // the JSON of a schema.Receiver; the reply has the strings of schema.Binding.New
+	FrameLoad  = 11 // the reply has the next Field that the process lacks, or nothing
+	FrameStore = 12 // a Change; there is no reply
+	FrameSend  = 13 // like FrameSubmit, with a namespace, a function and the encoded arguments in place of the JSON
 )
 
 // Events in FrameTemp.
@@ -134,6 +140,7 @@ type Request struct {
 	ForFold bool     // a fold gets the results
 	Strict  bool     // refuse JSON with fields that a type lacks
 	Folder  FolderState
+	Method  *Method // nil unless the task has a namespace
 }
 
 // Append appends the body of the frame.
@@ -147,7 +154,8 @@ func (r *Request) Append(b []byte) []byte {
 	b = wire.AppendInt(wire.AppendInt(b, int64(r.CPUs)), r.Memory)
 	b = frame.AppendMap(b, r.Units, frame.AppendStrings)
 	b = frame.AppendBlobs(wire.AppendString(b, r.Call), r.Inputs)
-	return append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
+	b = append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
+	return r.Method.append(b)
 }
 
 // ReadRequest is the opposite of Append. It ignores what a later worker appends.
@@ -160,13 +168,14 @@ func ReadRequest(body []byte) (*Request, error) {
 	r.Units = frame.ReadMap(in, func() []string { return frame.ReadStrings(in) })
 	r.Call, r.Inputs = in.String(), frame.ReadBlobs(in)
 	r.Skipped, r.ForFold, r.Strict, r.Folder = int(in.Uint()), in.Bool(), in.Bool(), FolderState(in.Byte())
+	r.Method = readMethod(in)
 	return r, in.Err()
 }
 
 // Result is the outcome of one call. It has JSON, Missing or Error.
 type Result struct {
 	JSON    []byte
-	Encoded []byte // for a fold: the value in the encoding of package value, unless JSON has it exactly
+	Encoded []byte // the value in the encoding of package value: with Method.Exact, and for a fold unless JSON has it exactly
 	Missing string // reason why the value has no JSON
 	Error   string
 }

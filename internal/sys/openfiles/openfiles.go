@@ -31,6 +31,8 @@ const (
 	PerProgram = 8
 	// IdlePrograms is the number of processes that can wait for a task.
 	IdlePrograms = 2
+	// MaxReceivers is the greatest result of Limit.Receivers.
+	MaxReceivers = 64
 	// Bundles is the number of bundles that can wait on disk for their upload, in each of the two lanes.
 	Bundles = 4
 	// perSupervisor counts the connection to the supervisor of commands, and its handle.
@@ -59,6 +61,10 @@ func (l Limit) Peers() int { return l.share(16, MaxPeers) }
 // Relays returns the greatest number of connections that a node opens to the leader for workers. They are
 // part of the room for outgoing connections.
 func (l Limit) Relays() int { return l.share(32, MaxRelays) }
+
+// Receivers returns the number of waiting processes that can hold a namespace, beyond IdlePrograms for each slot. Their
+// files are a sixty-fourth of the limit.
+func (l Limit) Receivers() int { return l.share(64*PerProgram, MaxReceivers) }
 
 func (l Limit) share(parts, most int) int { return min(max(int(l)/parts, 1), most) }
 

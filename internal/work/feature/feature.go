@@ -50,6 +50,7 @@ const (
 
 	AskedSpeculation // only jobs that ask for them get second attempts
 	WaitingHandlers  // a handler can wait for a change
+	Methods          // programs run in namespaces
 	ExactValues      // nodes convert Go values without JSON, and declare their types
 	LargeMessages    // the arguments of a message can travel in chunks
 	LargeVariables   // a variable can have more than EarlyVariableBytes
@@ -105,6 +106,7 @@ var table = [count]struct {
 
 	AskedSpeculation: {level: 6},
 	WaitingHandlers:  {6, "WaitForChange needs", "use Snooze"},
+	Methods:          {6, "methods of programs need", ""},
 	ExactValues:      {level: 6},
 	LargeMessages:    {6, "messages of more than 1MiB need", ""},
 	LargeVariables:   {6, "variables of more than 64MiB need", "divide the variable"},

@@ -58,7 +58,7 @@ type Kind struct {
 var All = []*Kind{
 	{Name: Cell, Level: 1, Parts: Code | Function | Namespace | Files | Batch, Right: ByNamespace},
 	{Name: Handler, Level: 1, Parts: HandlerName | Input, Needs: HandlerName, Right: ByHandler},
-	{Name: Program, Level: 3, Parts: Executables | Function | Batch | Argv | Bundles | KeptFiles | Grants, Needs: Executables, Right: ByAllowance},
+	{Name: Program, Level: 3, Parts: Executables | Function | Namespace | Batch | Argv | Bundles | KeptFiles | Grants, Needs: Executables, Right: ByAllowance},
 	{Name: Command, Level: 3, Parts: Argv | Env | Input | Bundles | KeptFiles | Grants, Needs: Argv, Right: ByAllowance, Secured: true},
 }
 

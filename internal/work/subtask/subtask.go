@@ -13,6 +13,7 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
+	"farm/internal/work/kinds"
 	"farm/namespace"
 )
 
@@ -85,9 +86,9 @@ func (s *Submitter) check(t *Task) (x namespace.Submission, err error) {
 	return x, err
 }
 
-// CallsProgram reports whether a subtask calls a function of the submitter's program.
+// CallsProgram reports whether a subtask calls a function or method of the submitter's program.
 func (s *Submitter) CallsProgram(t *Task) bool {
-	return s.Program && t.Handler == "" && t.Source == "" && t.Namespace == ""
+	return s.Program && t.Handler == "" && t.Source == "" && (t.Namespace == "" || kinds.ReceiverOf(t.Call) != "")
 }
 
 // checkFields checks all that needs neither a compiler nor the other subtasks.
@@ -96,7 +97,7 @@ func (s *Submitter) checkFields(t *Task) error {
 	switch {
 	case t.InJob && s.Job == "":
 		err = invalid("InJob is set, but the task that submits it does not belong to a job")
-	case t.InJob && s.Program && !s.CallsProgram(t):
+	case t.InJob && s.Program && (!s.CallsProgram(t) || t.Namespace != ""):
 		err = invalid("a task with InJob calls a function of the program, so it has no Source, Namespace or Handler")
 	case t.Handler != "":
 		err = checkHandler(t)

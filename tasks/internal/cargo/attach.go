@@ -19,14 +19,15 @@ import (
 
 // Content has the fields of a task or map that decide what travels to its workers.
 type Content struct {
-	Program  *Program
-	Command  string   // first word of the command line
-	Scripted []string // see ScriptPrograms
-	Shared   map[string]string
-	Files    map[string][]byte
-	Grants   []string
-	Stored   *api.Manifest // shared files that only the farm has, for the task of a schedule
-	Store    Store
+	Program   *Program
+	Command   string   // first word of the command line
+	Scripted  []string // see ScriptPrograms
+	Shared    map[string]string
+	Files     map[string][]byte
+	Grants    []string
+	Stored    *api.Manifest // shared files that only the farm has, for the task of a schedule
+	Store     Store
+	Arguments *Parcel // of a method, if they are large
 
 	Attributes bool // the files keep their modes and the order of their times
 }
@@ -46,7 +47,7 @@ func (a Attachments) With(p *Program) Attachments {
 		return a
 	}
 	files := a.Parcels[len(a.Message.GetProgram()):]
-	a.Message, a.Parcels = &api.Attachments{Shared: a.Message.GetShared(), PlainShared: a.Message.GetPlainShared()}, nil
+	a.Message, a.Parcels = &api.Attachments{Shared: a.Message.GetShared(), PlainShared: a.Message.GetPlainShared(), Input: a.Message.GetInput()}, nil
 	for _, e := range p.executables {
 		a.Message.Program = append(a.Message.Program, &api.Executable{Arch: e.arch, Content: e.Manifest})
 		a.Parcels = append(a.Parcels, e.Parcel)
@@ -68,7 +69,11 @@ func (c *Carrier) Attachments(ctx context.Context, f Content) (a Attachments, er
 			a.Shared = shared.List.Entries()
 		}
 	}
-	return a.With(f.Program), nil
+	a = a.With(f.Program)
+	if f.Arguments != nil {
+		a.Message.Input, a.Parcels = f.Arguments.Manifest, append(a.Parcels, f.Arguments)
+	}
+	return a, nil
 }
 
 // sharedParcel returns the bundle of the shared files, or nil if there are none.
@@ -169,7 +174,7 @@ func (f Content) CheckGrants(entries []bundle.Entry) error {
 
 // Same reports whether two tasks have the same attachments, without a look at the files.
 func (f Content) Same(g Content) bool {
-	return f.Program == g.Program && f.Command == g.Command && slices.Equal(f.Scripted, g.Scripted) && f.Stored == g.Stored &&
+	return f.Program == g.Program && f.Command == g.Command && slices.Equal(f.Scripted, g.Scripted) && f.Stored == g.Stored && f.Arguments == g.Arguments &&
 		maps.Equal(f.Shared, g.Shared) && maps.EqualFunc(f.Files, g.Files, bytes.Equal) && slices.Equal(f.Grants, g.Grants)
 }
 

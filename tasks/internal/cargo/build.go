@@ -74,6 +74,9 @@ func (s loadedSource) parameters(function string) (names []string) {
 func (s loadedSource) asReleased(ctx context.Context, p *Program) iter.Seq[*Program] {
 	return func(yield func(*Program) bool) {
 		for _, release := range gobuild.Releases() {
+			if p.forMethods && !gobuild.HasMethods(release) {
+				continue
+			}
 			built, err := s.BuildAs(ctx, release, p.Archs())
 			if err != nil { // the package can use functions that the release lacks
 				continue

@@ -15,12 +15,14 @@ import (
 type Program struct {
 	executables []executable  // sorted by architecture
 	source      programSource // nil for the program of a schedule
+	forMethods  bool          // see ForMethods
 }
 
 // programSource answers questions about the package of a program. It is an interface, so that only the
 // users of Client.Build link a parser.
 type programSource interface {
 	CheckCall(ctx context.Context, name string) error
+	CheckMethod(name string) error
 	FoldSource(ctx context.Context, name string) (string, error)
 	CheckFoldFits(ctx context.Context, call, fold string) (warning string, err error)
 	parameters(function string) []string
@@ -75,6 +77,17 @@ func (p *Program) CheckCall(ctx context.Context, name string) error {
 	return nil
 }
 
+// CheckTask is CheckCall for a submission, which calls a method if it has a namespace.
+func (p *Program) CheckTask(ctx context.Context, msg *api.Submit) error {
+	if p == nil || p.source == nil || msg.Namespace == "" {
+		return p.CheckCall(ctx, msg.Work.Call)
+	}
+	if err := p.source.CheckMethod(msg.Work.Call); err != nil {
+		return conn.Invalid(err)
+	}
+	return nil
+}
+
 // Parameters returns the names of a function's parameters if it has several. p can be nil.
 func (p *Program) Parameters(function string) (names []string) {
 	if p == nil || p.source == nil {
@@ -109,6 +122,11 @@ func (p *Program) FoldSource(ctx context.Context, call, function string) (string
 		return "", conn.Invalid(err)
 	}
 	return source, nil
+}
+
+// ForMethods returns the same program, for which OrReleased tries only the releases that have methods.
+func (p *Program) ForMethods() *Program {
+	return &Program{executables: p.executables, source: p.source, forMethods: true}
 }
 
 // OrReleased makes a request with the program, which can be nil. An executable contains code of the farm that has built it,

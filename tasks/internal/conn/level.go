@@ -82,6 +82,7 @@ func (c *Conn) CheckLevel(ctx context.Context, s *api.Submit) error {
 		{feature.Resources, taskopts.AsksForResources(s)},
 		{feature.LossLimit, s.GetFailAfterLosses() != 0},
 		{feature.FailedFiles, s.GetWork().GetKeepFailedFiles()},
+		{feature.Methods, s.GetKind() == string(kinds.Program) && s.GetNamespace() != ""},
 		{feature.Reuse, s.GetReuse()},
 	} {
 		if !use.used {

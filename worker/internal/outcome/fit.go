@@ -75,7 +75,7 @@ func (l Limits) Fit(r *api.Complete) (chunks []chunk.Chunk, err error) {
 	shortened := shorten(&o.Stdout, &o.StdoutCut, limit)
 	shortened = shorten(&o.Stderr, &o.StderrCut, limit) || shortened
 	switch large := storedSize(o) > MaxBytes; {
-	case large && len(o.Value)+len(o.Results) > 0 && l.storesLargeResults():
+	case large && len(o.Value)+len(o.Results)+len(o.Encoded) > 0 && l.storesLargeResults():
 		result := &api.Outcome{Value: o.Value, Results: o.Results, Encoded: o.Encoded, ResultType: o.ResultType, Missing: o.Missing}
 		if r.LargeResult, chunks, err = transfer.CutOutcome(result); err != nil {
 			return nil, err

@@ -9,12 +9,28 @@
 // goroutines, open files and memory; if these may have caused a failure, the attempt begins again in a new process (remains.go).
 // The function main always gets a process of its own.
 //
+// # Methods
+//
+// A task with a namespace calls a method, and each field of its receiver is a variable (method.go). A process serves one
+// receiver in one namespace, and keeps the decoded fields. The agent caches the namespace, exactly as for cells. A call has these steps:
+//
+//  1. The process describes its receiver (package schema). A process for cells compiles the missing declarations with
+//     namespace.Bind. They wait for the report.
+//  2. The process loads each field whose item differs from the item that it has (fields.go).
+//  3. It calls the method, finds the changes with a value.Tracker, and sends them as units or patches.
+//  4. The worker reports the changes and the declarations like those of a cell.
+//
+// A warm call skips steps 1 and 2. The invariant is that receiver.held has the items whose units the process has. The worker
+// compares items and not versions, so it does not matter who has changed the namespace, or whether the farm has refused a report.
+// After a method has returned an error, the process decodes its units again. Any other failure ends the process.
+//
 // # Trust
 //
 // A program can write anything to its pipes. The executor bounds and checks all of it, and a violation fails only
 // that task: if a process from the pool breaks the protocol, the attempt begins again in a new one. The executor never
 // decodes a result, and it sets the kind, the attachments and the grants of subtasks itself. Their source goes
-// to the process of a cell, because a compiler can crash or hang.
+// to the process of a cell, because a compiler can crash or hang. The worker writes the head of each variable itself, and accepts only
+// changes of fields. Their data is as untrusted as the data from a cell: each reader checks it.
 //
 // # The other side
 //

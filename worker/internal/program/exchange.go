@@ -83,6 +83,9 @@ func (c *exchange) converse() (spent bool, err error) {
 			return true, err
 		}
 	}
+	if c.method != nil {
+		c.beginCall()
+	}
 	c.requests++
 	c.request.Number = c.requests
 	b, err := frame.End(c.request.Append(frame.Start(c.buf[:0], protocol.FrameRequest)))
@@ -112,12 +115,16 @@ func (c *exchange) converse() (spent bool, err error) {
 		if c.attempt.Reserved > 0 {
 			budget = nil // attempts that hold memory and wait for more could block each other
 		}
-		t, body, reserved, err := c.link.Read(maxFrame, budget)
+		t, body, reserved, err := c.link.Read(c.frameLimit(), budget)
 		if t == protocol.FrameResponse {
 			c.attempt.Reserved += reserved
 			return c.takeResponse(body)
 		}
-		c.Budget.Release(reserved)
+		if t == protocol.FrameStore {
+			c.attempt.Reserved += reserved
+		} else {
+			c.Budget.Release(reserved)
+		}
 		if t == protocol.FrameClean {
 			cleanings--
 			if cleanings < 0 {
@@ -131,6 +138,14 @@ func (c *exchange) converse() (spent bool, err error) {
 			return true, err
 		}
 	}
+}
+
+// frameLimit returns the greatest size of a frame from the process, in bytes.
+func (c *exchange) frameLimit() uint32 {
+	if c.method != nil {
+		return maxFrame + uint32(c.cfg.Limits.ValueBytes)
+	}
+	return maxFrame
 }
 
 // awaitReady waits for the first frame of a new process.
@@ -205,7 +220,7 @@ func (c *exchange) handle(t byte, body []byte) error {
 		c.link.NextInput()
 		return c.link.Reply(protocol.FrameReply, nil, nil)
 	}
-	return frame.ErrInvalid
+	return c.handleMethod(t, body)
 }
 
 // takeResponse checks a response, and adds its results to the attempt.
@@ -220,13 +235,19 @@ func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
 	case c.request.Call == "", resp.Number != c.requests, len(resp.Results) < waiting && (!resp.Spent || len(resp.Results) == 0), len(resp.Type) > maxTypeBytes, !utf8.ValidString(resp.Type):
 		return true, frame.ErrInvalid
 	}
+	if c.method != nil {
+		if err := c.endCall(resp); err != nil {
+			return true, err
+		}
+	}
+	mayEncode := c.request.ForFold || c.method != nil
 	c.meter.Allocated(min(max(resp.Allocated, 0), resources.MaxMemory))
 	for _, r := range resp.Results {
 		switch {
 		case r.Error != "":
 			c.results.AddError(text.Valid(r.Error))
 			continue
-		case len(r.JSON) > protocol.MaxResult, len(r.Encoded) > protocol.MaxResult, r.Encoded != nil && !c.request.ForFold,
+		case len(r.JSON) > protocol.MaxResult, len(r.Encoded) > protocol.MaxResult, r.Encoded != nil && !mayEncode,
 			r.Missing == "" && (!plainjson.Valid(r.JSON) || !utf8.Valid(r.JSON)):
 			return true, frame.ErrInvalid
 		}

@@ -33,6 +33,8 @@ type execution struct {
 	memory   int64
 	request  protocol.Request // with the inputs that have no result yet
 
+	method *methodCall // nil unless the task has a namespace
+
 	results     outcome.Results
 	resultBytes int
 	subtasks    subtasks
@@ -63,6 +65,9 @@ func (x *execution) Start(a *attempts.Attempt) {
 		x.request.ScheduledFor = at.UnixNano()
 	}
 	x.identity.facts, x.identity.spec = factsOf(&x.request), a.JobSpec
+	if a.Namespace != nil {
+		x.beginMethod(a.Namespace)
+	}
 	if x.request.Call != "" {
 		x.attach(x.takeIdle(x.identity))
 	}
@@ -124,14 +129,17 @@ func (x *execution) run() {
 		x.dropProcess()
 		report = x.attempt.ReportError(x.ctx, err, x.failureOf(err))
 	}
-	if p := x.process; p != nil && !p.rest() {
+	if p := x.process; p != nil && (x.misleads(report) || !p.rest()) {
 		x.dropProcess()
 	}
 	x.Agent.Lock()
 	defer x.Agent.Unlock()
-	p := x.detach()
+	p, applied := x.detach(), x.attempt.State == attempts.Running
 	x.attempt.End(report)
 	if p != nil {
+		if p.receiver != nil {
+			p.receiver.settle(x.method, x.attempt.Namespace, applied)
+		}
 		p.link.Reset()
 		x.putIdle(p)
 	}
@@ -162,6 +170,9 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 		return nil, err
 	}
 	if x.request.After, err = x.dependencies(); err != nil {
+		return nil, err
+	}
+	if err := x.fetchArguments(); err != nil {
 		return nil, err
 	}
 	for {
@@ -239,7 +250,7 @@ func (x *execution) prepare() (err error) {
 	}
 	switch p := x.process; {
 	case p == nil:
-	case !p.usable(), !p.child.HasGrants():
+	case !p.usable(), !p.child.HasGrants(), p.receiver != nil && p.receiver.room != x.method.room:
 		x.dropProcess()
 	case p.tidy && !forOneCall:
 		x.request.Folder = protocol.FolderUnchanged
@@ -250,6 +261,9 @@ func (x *execution) prepare() (err error) {
 		return x.attempt.PrepareAgain(x.ctx, x.cfg.Dir, p.ownFolder(), x.contents())
 	}
 	p := &process{identity: x.identity}
+	if x.method != nil {
+		p.receiver = &receiver{room: x.method.room, held: heldItems{}, chunker: x.cfg.Namespaces.NewChunker()}
+	}
 	defer func() {
 		if err != nil {
 			p.close()
@@ -312,6 +326,9 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	}
 	if before.goroutines {
 		p.output.Annotate(foreignOutput)
+	}
+	if notice := x.goneNotice(); notice != "" {
+		p.output.Append(notice)
 	}
 	a.Stdout, a.Stderr = p.output.End(false)
 	// The reason for log.Fatal in a function is in standard error, which a job does not show. Its end is unknown after a cut.

@@ -8,6 +8,7 @@ import (
 	"farm/internal/agent"
 	"farm/internal/agent/attempts"
 	"farm/internal/sandbox"
+	"farm/internal/sys/openfiles"
 	"farm/internal/work/kinds"
 	"farm/namespace"
 	"farm/worker/internal/runner"
@@ -25,6 +26,7 @@ type Config struct {
 	// CheckSource checks the source of a subtask in another process, until ctx ends. It returns a runner.TaskError
 	// if the source is to blame.
 	CheckSource func(ctx context.Context, subtask *namespace.Submission) error
+	Namespaces  Namespaces
 }
 
 // Limits has the limits of worker.Limits that apply to programs.
@@ -32,6 +34,8 @@ type Limits struct {
 	MemoryBytes  int64         // for a task that does not ask for memory
 	StackBytes   int           // of one goroutine, unless the memory of the task permits more
 	RecycleBytes int64         // a process that has grown by more is not used again
+	ValueBytes   int           // of one variable
+	DeltaBytes   int64         // that one call can change in its namespace
 	Timeout      time.Duration // for a task without its own
 	StartTimeout time.Duration // for the init functions, and again for checks of source, unless the task's timeout is longer
 }
@@ -39,13 +43,14 @@ type Limits struct {
 // Executor is the agent's executor for programs. It is an agent.Service.
 type Executor struct {
 	*runner.Base
-	cfg  Config
-	idle []*process // the one that has waited longest comes first; the agent's lock guards it
+	cfg       Config
+	receivers int        // further places in idle, for processes with a namespace
+	idle      []*process // the one that has waited longest comes first; the agent's lock guards it
 }
 
 // New returns an executor. The caller must add it to the agent.
 func New(shared runner.Shared, cfg Config) *Executor {
-	e := &Executor{Base: runner.New(kinds.Program, shared), cfg: cfg}
+	e := &Executor{Base: runner.New(kinds.Program, shared), cfg: cfg, receivers: openfiles.Current().Receivers()}
 	cfg.Dir.OnFull(e.closeIdle)
 	return e
 }
@@ -83,7 +88,7 @@ func (e *Executor) Run(ctx context.Context) {
 // Tick implements agent.Service. It also ends processes that have waited too long or do not rest.
 func (e *Executor) Tick(now time.Time) {
 	e.Agent.Lock()
-	e.dropIdle(func(p *process) bool { return now.Sub(p.idleSince) > IdleTime || p.meter.CPU()-p.cpu > idleCPU })
+	e.dropIdle(func(p *process) bool { return p.hasExpired(now) })
 	e.Agent.Unlock()
 	e.Base.Tick(now)
 }

@@ -18,6 +18,11 @@ const (
 	IdlePerSlot = openfiles.IdlePrograms
 	// idleCPU is the processor time after which a waiting process ends. A goroutine keeps computing in it.
 	idleCPU = 200 * time.Millisecond
+	// receiverPatience multiplies IdleTime and idleCPU for a process with a namespace. It takes longer to replace, and its
+	// garbage collector has more work.
+	receiverPatience = 30
+	// perReceiver is the number of waiting processes for the same fields. They differ in their code, files or options.
+	perReceiver = 2
 	// idleBytes is the resident memory that a waiting process can hold while an attempt has booked memory.
 	idleBytes = 48 << 20
 )
@@ -25,12 +30,13 @@ const (
 // identity has the settings that all tasks of one process share. A process can keep anything that it has seen, and its
 // sandbox and limits never change.
 type identity struct {
-	token              string
-	executable, shared string // hashes of their chunks
-	grants             string
-	cpus               int
-	memory             int64 // for which the tasks ask, or 0
-	facts              facts
+	token               string
+	executable, shared  string // hashes of their chunks
+	grants              string
+	namespace, receiver string // of its methods; empty for functions
+	cpus                int
+	memory              int64 // for which the tasks ask, or 0
+	facts               facts
 	// spec tells apart the jobs that have had one ID, because the leader sends it again after a job has ended.
 	spec *api.JobSpec
 }
@@ -69,9 +75,40 @@ func (e *Executor) takeIdle(id identity) *process {
 func (e *Executor) putIdle(p *process) {
 	p.idleSince = time.Now()
 	e.idle = append(e.idle, p)
-	oldest, full := e.idle[0], len(e.idle) > IdlePerSlot*e.cfg.Slots
-	e.dropIdle(func(p *process) bool { return e.Closing() || full && p == oldest })
+	surplus := e.surplus(p)
+	e.dropIdle(func(p *process) bool { return e.Closing() || p == surplus })
 	e.freeBookedMemory()
+}
+
+// surplus returns the process that must leave the pool for the newest one, or nil.
+func (e *Executor) surplus(newest *process) *process {
+	places := IdlePerSlot * e.cfg.Slots
+	left := places
+	if newest.receiver != nil {
+		left = perReceiver
+	}
+	for _, p := range slices.Backward(e.idle) {
+		if p.identity.namespace != newest.identity.namespace || p.identity.receiver != newest.identity.receiver {
+			continue
+		}
+		if left == 0 {
+			return p
+		}
+		left--
+	}
+	if len(e.idle) > places+e.receivers {
+		return e.idle[0]
+	}
+	return nil
+}
+
+// hasExpired reports whether a process has waited too long, does not rest, or has a namespace that the worker has removed.
+func (p *process) hasExpired(now time.Time) bool {
+	waited, used := now.Sub(p.idleSince), p.meter.CPU()-p.cpu
+	if p.receiver == nil {
+		return waited > IdleTime || used > idleCPU
+	}
+	return waited > receiverPatience*IdleTime || used > receiverPatience*idleCPU || p.receiver.namespace.Items == nil
 }
 
 // freeBookedMemory ends large waiting processes, unless they fit into the memory that no attempt has booked.

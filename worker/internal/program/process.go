@@ -30,6 +30,7 @@ type process struct {
 	identity   identity
 	executable *workdir.Cached
 	folder     *workdir.Folder
+	receiver   *receiver // nil unless it calls methods
 
 	witness *sandbox.Witness // older than child
 	child   *sandbox.Process

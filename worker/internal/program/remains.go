@@ -24,7 +24,7 @@ func (x *execution) mayLast(p *process) bool {
 	if p.lingering && x.attempt.Work.KeepFiles {
 		return false
 	}
-	return !p.grown || x.request.Job != ""
+	return !p.grown || x.request.Job != "" || x.method != nil
 }
 
 // mayBlame reports whether remains can be the cause of the failure or the error with which an exchange has ended.

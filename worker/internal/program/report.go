@@ -23,7 +23,12 @@ func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
 	if f == nil {
 		f = a.AddSubtasks(r, x.subtasks.list)
 	}
-	report := a.Seal(r, f)
+	var report attempts.Report
+	if f == nil && x.method != nil {
+		report = x.sealMethod(r)
+	} else {
+		report = a.Seal(r, f)
+	}
 	if a.KeepsFiles(report) {
 		if err := a.Collect(x.ctx, x.cfg.Dir, x.process.ownFolder(), &report); err != nil {
 			return attempts.Report{}, err
@@ -37,6 +42,9 @@ func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
 
 // fillResults adds the results of the calls to an outcome. It returns a failure unless all of them have succeeded.
 func (x *execution) fillResults(o *api.Outcome) *outcome.Failure {
+	if x.method != nil {
+		return x.fillValue(o)
+	}
 	results, inJob := &x.results, x.request.Job != ""
 	if inJob {
 		results.FailMissing()

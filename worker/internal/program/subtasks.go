@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 
@@ -28,6 +29,9 @@ import (
 // maxSubmitFrame is the greatest size of the description of a subtask, in bytes. JSON needs up to six bytes for one.
 const maxSubmitFrame = 6*taskopts.MaxSubmissionBytes + 4<<10
 
+// maxMessageBytes is the greatest size of the arguments of all messages of one call together.
+const maxMessageBytes = 256 << 20
+
 // description is the content of a frame that submits a task.
 type description struct {
 	subtask.Task
@@ -36,10 +40,11 @@ type description struct {
 
 // subtasks are the tasks that an attempt has submitted.
 type subtasks struct {
-	list     []*api.Submit
-	inputs   []int // for each of them, the index of the input whose call has submitted it
-	bytes    int
-	checking time.Duration // that the checks of their source have taken
+	list          []*api.Submit
+	inputs        []int // for each of them, the index of the input whose call has submitted it
+	bytes         int
+	argumentBytes int           // of the messages
+	checking      time.Duration // that the checks of their source have taken
 }
 
 // fromOthersThan reports whether an input that has not failed has submitted a task.
@@ -79,6 +84,49 @@ func (x *execution) submit(body []byte) (string, error) {
 	case d.Reason != "":
 		return refuse(errors.New(d.Reason))
 	}
+	return x.accept(&d.Task, int(input))
+}
+
+// send is submit for a message.
+func (x *execution) send(body []byte) (string, error) {
+	outer, s := wire.NewReader(body), &x.subtasks
+	input, r := outer.Uint(), wire.NewReader(outer.Bytes())
+	t := subtask.Task{Namespace: r.String(), Call: r.String(), Encoded: [][]byte{}}
+	count := r.Count()
+	for range min(count, namespace.DefaultMaxInputs) {
+		t.Encoded = append(t.Encoded, r.Bytes())
+	}
+	size := sizeOf(t.Encoded)
+	s.argumentBytes += size
+	var err error
+	switch {
+	case count > namespace.DefaultMaxInputs:
+		err = &namespace.LimitError{What: "arguments of a message", Limit: namespace.DefaultMaxInputs, Got: int64(count)}
+	case outer.Done() != nil || r.Done() != nil || input != 0:
+		return "", frame.ErrInvalid
+	case t.Namespace == "" || t.Call == "" || !utf8.ValidString(t.Namespace+" "+t.Call):
+		err = errors.New("a message needs the names of a namespace, and of a method or function")
+	case size > protocol.MaxArguments:
+		err = &namespace.LimitError{What: "bytes of a message", Limit: protocol.MaxArguments, Got: int64(size)}
+	case s.argumentBytes > maxMessageBytes:
+		err = &namespace.LimitError{What: "bytes of the messages of a task", Limit: maxMessageBytes, Got: int64(s.argumentBytes)}
+	default:
+		t.Inputs = make([]string, count)
+		return x.accept(&t, 0)
+	}
+	return "", refusalOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
+}
+
+func sizeOf(arguments [][]byte) (size int) {
+	for _, b := range arguments {
+		size += len(b)
+	}
+	return size
+}
+
+// accept checks a subtask of an input, adds it, and returns its ID.
+func (x *execution) accept(t *subtask.Task, input int) (string, error) {
+	s := &x.subtasks
 	var request *api.Submit
 	var total int
 	submitter := subtask.Submitter{ID: x.attempt.Task, Job: x.request.Job, Program: true, Limits: namespace.Limits{}.WithDefaults(),
@@ -88,18 +136,21 @@ func (x *execution) submit(body []byte) (string, error) {
 		if err != nil {
 			return 0, err
 		}
-		if submitter.CallsProgram(&d.Task) {
+		if submitter.CallsProgram(t) {
 			x.addProgram(request)
 		}
-		total = s.bytes + proto.Size(request)
+		if t.Encoded != nil { // an earlier worker needs the JSON of the arguments
+			request.Needs = kinds.WithLevel(request.Needs, feature.Methods.Level())
+		}
+		total = s.bytes + proto.Size(request) - sizeOf(t.Encoded) // the arguments of a message can travel apart
 		return total, nil
 	}
-	accepted, refused := submitter.Check(&d.Task)
+	accepted, refused := submitter.Check(t)
 	if refused != nil {
 		return "", refusalOf(refused)
 	}
 	request.Id = accepted.ID
-	s.list, s.inputs, s.bytes = append(s.list, request), append(s.inputs, int(input)), total
+	s.list, s.inputs, s.bytes = append(s.list, request), append(s.inputs, input), total
 	return request.Id, nil
 }
 
@@ -116,6 +167,12 @@ func (x *execution) addProgram(m *api.Submit) {
 		m.Needs = kinds.WithLevel(m.Needs, feature.LargeFiles.Level())
 		shared = nil // the farm adds those of the parent; their manifest would fill the report
 	}
+	if m.Namespace != "" {
+		m.Needs = kinds.WithLevel(m.Needs, feature.Methods.Level())
+	}
+	if m.Work.IsMessage { // the farm adds the attachments of the parent
+		return
+	}
 	if m.Job == "" {
 		m.Attached = &api.Attachments{Program: x.attached.Program, Shared: shared}
 		return
@@ -128,13 +185,18 @@ func (x *execution) addProgram(m *api.Submit) {
 	m.Work.Call = cmp.Or(m.Work.Call, x.attempt.JobSpec.GetCall())
 }
 
-// checkSource checks the source of a subtask. The program waits meanwhile, so the time does not count towards its
-// timeout. All checks of an attempt share a limit of their own.
+// checkSource checks the source of a subtask.
 func (x *execution) checkSource(s *namespace.Submission) error {
+	return x.check(func(ctx context.Context) error { return x.cfg.CheckSource(ctx, s) })
+}
+
+// check runs a step of the compiler. The program waits meanwhile, so the time does not count towards its
+// timeout. All checks of an attempt share a limit of their own.
+func (x *execution) check(step func(context.Context) error) error {
 	limit, began := max(x.timeout, x.cfg.Limits.StartTimeout), time.Now()
 	ctx, cancel := context.WithTimeout(x.ctx, limit-x.subtasks.checking)
 	defer cancel()
-	err := x.cfg.CheckSource(ctx, s)
+	err := step(ctx)
 	took := time.Since(began)
 	x.subtasks.checking += took
 	x.process.link.Extend(took)

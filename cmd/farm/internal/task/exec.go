@@ -74,17 +74,22 @@ func (a *actions) runExec(ctx context.Context, o *execOptions) error {
 		id := tasks.NewID()
 		info, err := conn.Run(ctx, tasks.Task{ID: id, Namespace: ns, Source: src.Text, Engine: src.Engine, Memory: o.needs.Memory})
 		if info == nil {
-			cancelled := work.CancelInterrupted(ctx, conn, id)
-			return func() error {
-				if cancelled {
-					a.io.Message("cancelled task %s", id)
-				}
-				return err
-			}, nil
+			return a.showUnfinished(ctx, conn, id, err), nil
 		}
 		assist.RemoveTypo(ctx, a.io, conn.Client, id, info.Err())
 		return func() error { return a.showExec(src, ns, info, o.json) }, nil
 	})
+}
+
+// showUnfinished cancels a task after Ctrl-C. It returns the function that reports this and the error of the wait.
+func (a *actions) showUnfinished(ctx context.Context, conn *connect.Connection, id string, err error) func() error {
+	cancelled := work.CancelInterrupted(ctx, conn, id)
+	return func() error {
+		if cancelled {
+			a.io.Message("cancelled task %s", id)
+		}
+		return err
+	}
 }
 
 func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src work.Source, ns string, o *execOptions) error {

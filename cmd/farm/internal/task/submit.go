@@ -37,13 +37,15 @@ func (a *actions) submitCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "submit",
 		Usage:     "run Go code or a handler once, and print its result",
-		UsageText: "farm submit [flags] FILE.go | -c CODE | - | --handler NAME\nfarm submit [flags] FOLDER [-- ARG...]",
+		UsageText: "farm submit [flags] FILE.go | -c CODE | - | --handler NAME\nfarm submit [flags] FOLDER [-- ARG...]\nfarm submit [flags] --ns NS --call TYPE.METHOD FOLDER",
 		Description: "Wait for the task. Print its output, and then the value of the last expression as JSON. Without --ns the code " +
 			"starts without variables, and farm keeps none of them. With --handler the task calls a compiled function of your own worker " +
 			"(docs/handlers.md), and waits until a worker offers it. Ctrl-C cancels the task.\n\n" +
 			"A FOLDER is a program (docs/programs.md): farm compiles its package main, and a worker runs it with the arguments after --. " +
 			"It starts in a private folder with the files of --file, and --out-dir brings back the files that it creates there. " +
-			"If it exits with a code other than 0, the task fails, and farm names that code and exits with 1.",
+			"If it exits with a code other than 0, the task fails, and farm names that code and exits with 1.\n\n" +
+			"With --call the task calls a method of the program, and each field of its receiver is a variable of the namespace (docs/methods.md). " +
+			connect.SelectionHelp,
 		Flags: cmdline.ClientFlags(o.flags()...),
 		Action: cmdline.Action(0, -1, func(c *cli.Context, args []string) error {
 			args, o.Task.Argv = work.SplitArgs(args)
@@ -128,6 +130,9 @@ func (o *submitOptions) validate() error {
 	if o.detach && o.outDir != "" {
 		return cmdline.UsageErrorf("submit: --detach writes no files; use --keep-files now, and \"farm task wait --out-dir\" later")
 	}
+	if o.callsMany() && t.Unique.Key != "" {
+		return cmdline.UsageErrorf("submit: only one task can hold a unique key, so --unique needs a single namespace")
+	}
 	if err := work.CheckOutDir(o.outDir); err != nil {
 		return err
 	}
@@ -153,8 +158,11 @@ func (a *actions) runSubmit(ctx context.Context, o *submitOptions) error {
 		return err
 	}
 	t := &o.Task
+	if o.callsMany() {
+		return a.callInEach(ctx, conn, src, o)
+	}
 	startsLater := t.Delay > 0 || !t.At.IsZero() || len(t.After) > 0 // then the namespace can change before the start
-	if (t.Namespace != "" || src.ImportsNamespaces()) && !startsLater {
+	if (t.Namespace != "" || src.ImportsNamespaces()) && !startsLater && t.Program == nil {
 		if err := src.CheckIn(ctx, conn, t.Namespace); err != nil {
 			return work.TaskEnd(a.io, src, nil, err, "")
 		}

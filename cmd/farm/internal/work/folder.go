@@ -55,12 +55,17 @@ type Folder struct {
 // LoadFolder reads the package in a folder, and checks that a task can call a function of it. The
 // empty call stands for main.
 func LoadFolder(ctx context.Context, streams *console.Streams, dir, call string, o tasks.BuildOptions) (*Folder, error) {
+	return readFolder(ctx, streams, dir, o, func(p *gobuild.Package) error { return p.CheckCall(ctx, call) })
+}
+
+// readFolder reads the package in a folder. An error of check is a mistake in the command line.
+func readFolder(ctx context.Context, streams *console.Streams, dir string, o tasks.BuildOptions, check func(*gobuild.Package) error) (*Folder, error) {
 	defer showStep(streams, "reading "+dir).End()
 	p, err := gobuild.Load(ctx, dir, gobuild.Options{Tags: o.Tags})
 	if err != nil {
 		return nil, BuildFailed(streams, err)
 	}
-	if err := p.CheckCall(ctx, call); err != nil {
+	if err := check(p); err != nil {
 		return nil, cmdline.UsageErrorf("%v", err)
 	}
 	return &Folder{Package: p, options: o}, nil

@@ -13,6 +13,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/frontend/console"
+	"farm/internal/program/gobuild"
 	"farm/internal/tables/datafile"
 	"farm/internal/tables/records"
 	"farm/internal/taskopts"
@@ -68,7 +69,8 @@ func (o *TaskOptions) Flags() []cli.Flag {
 		ArgFlag(&t.Args),
 		FileFlag(&o.files),
 		&cli.StringFlag{Name: "handler", Usage: "call the handler `NAME` instead of running code", Destination: &t.Handler},
-		&cli.StringFlag{Name: "json-input", Usage: "pass `JSON` to the handler; - reads it from standard input", Destination: &o.input},
+		&cli.StringFlag{Name: "call", Usage: "call the method `TYPE.METHOD` of a program. The namespace of --ns keeps the fields of its receiver", Destination: &t.Call},
+		&cli.StringFlag{Name: "json-input", Usage: "pass `JSON` to the handler or method; - reads it from standard input", Destination: &o.input},
 		&cli.StringFlag{Name: "unique", Usage: "if another task holds the unique `KEY`, follow that task instead of creating a new one", Destination: &t.Unique.Key},
 		uniqueWhileFlag(&t.Unique),
 		UseFlag(&t.Grants),
@@ -138,8 +140,8 @@ func (o *TaskOptions) Validate(verb string) error {
 		return err
 	}
 	switch {
-	case t.Handler == "" && o.input != "":
-		return cmdline.UsageErrorf("%s: --json-input needs --handler; code receives data through --arg and --file", verb)
+	case t.Handler == "" && t.Call == "" && o.input != "":
+		return cmdline.UsageErrorf("%s: --json-input needs --handler or --call; code receives data through --arg and --file", verb)
 	case t.Handler == "" && (!hasCode && len(t.Command) == 0 || o.HasCode && o.File != ""):
 		return cmdline.UsageErrorf("%s: give one of FILE.go, FOLDER, -c CODE and - (standard input), or --handler NAME", verb)
 	case t.Handler != "" && hasCode:
@@ -163,6 +165,13 @@ func (o *TaskOptions) checkKind(verb string) error {
 	switch {
 	case kind == kinds.Command && (o.HasCode || t.Handler != ""):
 		return cmdline.UsageErrorf("%s: give a command after --, or -c or --handler, not both", verb)
+	case t.Call != "" && (kind != kinds.Program || t.Namespace == "" || kinds.ReceiverOf(t.Call) == ""):
+		return cmdline.UsageErrorf("%s: --call needs a namespace, a method and a folder, as in --ns c0 --call Shard.Assign ./model; \"farm map\" calls functions", verb)
+	case t.Call != "" && (t.Engine != "" || t.Argv != nil):
+		return cmdline.UsageErrorf("%s: a method has no --engine, and gets its arguments from --json-input", verb)
+	case t.Call != "":
+	case kind == kinds.Program && t.Namespace != "":
+		return cmdline.UsageErrorf("%s: the function main has no --ns: name a method with --call TYPE.METHOD (docs/methods.md)", verb)
 	case inFolder && (t.Namespace != "" || t.Engine != ""):
 		return cmdline.UsageErrorf("%s: a %s runs in a process of its own: it has no --ns and no --engine", verb, kind)
 	case kind != kinds.Program && t.Argv != nil:
@@ -196,7 +205,7 @@ func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn 
 
 // WarnOfLostFiles is like the method of Folder for a loaded task of any kind.
 func (o *TaskOptions) WarnOfLostFiles(ctx context.Context, streams *console.Streams) {
-	if o.folder != nil {
+	if o.folder != nil && o.Task.Call == "" {
 		o.folder.WarnOfLostFiles(ctx, streams, "", o.Task.KeepFiles || o.Task.KeepFailedFiles, o.Task.Grants)
 	}
 }
@@ -212,7 +221,7 @@ func LoadTask(ctx context.Context, streams *console.Streams, o *TaskOptions) (sr
 		return Source{Name: kinds.Of("", t.Handler).Title(t.Handler)}, err
 	case kinds.Program, kinds.Command:
 		if t.Shared, err = SharedFiles(o.files); err == nil && kind == kinds.Program {
-			o.folder, err = LoadFolder(ctx, streams, o.File, "", o.build)
+			err = o.loadProgram(ctx, streams)
 		}
 		TellOmitted(streams, t.Shared)
 		if err == nil {
@@ -235,6 +244,23 @@ func LoadTask(ctx context.Context, streams *console.Streams, o *TaskOptions) (sr
 		err = TaskEnd(streams, src, nil, src.check(nil), "")
 	}
 	return src, err
+}
+
+// loadProgram reads the package of the task, and the input of its method.
+func (o *TaskOptions) loadProgram(ctx context.Context, streams *console.Streams) (err error) {
+	if o.Task.Call == "" {
+		o.folder, err = LoadFolder(ctx, streams, o.File, "", o.build)
+		return err
+	}
+	o.folder, err = readFolder(ctx, streams, o.File, o.build, func(p *gobuild.Package) error { return p.CheckMethod(o.Task.Call) })
+	if err != nil {
+		return err
+	}
+	input, err := handlerInput(ctx, streams, o.input)
+	if input != nil {
+		o.Task.Inputs = []json.RawMessage{input}
+	}
+	return err
 }
 
 // handlerInput returns the value of --json-input, or the JSON value on standard input.

@@ -1,0 +1,14 @@
+#!/bin/sh
+# Lets heat spread in a plate that consists of four namespaces, and writes the temperatures to stencil.json.
+#
+#   FARM   the farm command; default: farm. Use an absolute path or a command in PATH.
+set -eu
+FARM=${FARM:-farm}
+here=$(cd "$(dirname "$0")" && pwd)
+
+"$FARM" submit --tags farm --ns 'stencil{0..3}' --call Strip.Reset "$here/strip"
+"$FARM" submit --tags farm --ns 'stencil{0..3}' --call Strip.Start --json-input 100 "$here/strip"
+
+# The strips now work without this script. A cell waits for their end.
+"$FARM" exec 'stencil{0..3}' 'import ("farm"; "fmt"); farm.Wait(Steps == Goal); fmt.Sprintf("%4.1f", Rows[0][1:9])'
+"$FARM" gather 'stencil{0..3}' Rows >stencil.json

@@ -1,0 +1,69 @@
+package gobuild
+
+import (
+	"fmt"
+	"go/ast"
+	"go/token"
+	"slices"
+	"strings"
+)
+
+// HasMethods reports whether the programs of a release can call methods. The empty name stands for this version.
+func HasMethods(release string) bool {
+	return !slices.Contains([]string{"0556f48", "c3fa948", "0959399"}, release)
+}
+
+// findMethods returns the sorted methods that tasks can call, such as Shard.Assign. It also returns the types that can be
+// in the interfaces of a receiver: structs, and types with methods. No such type is a constraint.
+func (s *Source) findMethods() (methods, types []string) {
+	x := newIndex(s)
+	for _, d := range x.all {
+		if !d.is(token.TYPE) {
+			continue
+		}
+		spec := d.node.(*ast.GenDecl).Specs[0].(*ast.TypeSpec)
+		name := spec.Name.Name
+		if spec.TypeParams != nil || spec.Assign.IsValid() || name == "_" {
+			continue
+		}
+		_, isStruct := spec.Type.(*ast.StructType)
+		if isStruct || len(x.methods[name]) > 0 {
+			types = append(types, name)
+		}
+		for _, m := range x.methods[name] {
+			if isStruct && token.IsExported(m.names[0]) {
+				methods = append(methods, m.title())
+			}
+		}
+	}
+	slices.Sort(methods)
+	return methods, types
+}
+
+// appendMethods appends the statements that register the methods. farm is the local name of the runtime.
+func (s *Source) appendMethods(code []byte, farm string) []byte {
+	methods, types := s.findMethods()
+	if len(methods) == 0 {
+		return code
+	}
+	for _, name := range methods {
+		receiver, method, _ := strings.Cut(name, ".")
+		code = fmt.Appendf(code, "\t%s.InternalRegisterMethod(%q, (*%s).%s)\n", farm, name, receiver, method)
+	}
+	for _, name := range types {
+		code = fmt.Appendf(code, "\t%s.InternalRegisterType([]*%s{})\n", farm, name)
+	}
+	return code
+}
+
+// CheckMethod returns an error unless a task with a namespace can call the method with this name.
+func (p *Package) CheckMethod(name string) error {
+	p.methodsOnce.Do(func() { p.methods, _ = p.findMethods() })
+	switch {
+	case slices.Contains(p.methods, name):
+		return nil
+	case len(p.methods) == 0:
+		return fmt.Errorf("%s has no method %s that a task can call: declare an exported method of a struct without type parameters", p.Dir, name)
+	}
+	return fmt.Errorf("%s has no method %s that a task can call; %s", p.Dir, name, suggest(p.methods, name))
+}

@@ -1,0 +1,90 @@
+package protocol
+
+import (
+	"farm/internal/wire"
+	"farm/internal/wire/changes"
+	"farm/internal/wire/frame"
+)
+
+// MaxArguments is the greatest size of the encoded arguments of one call of a method, in bytes.
+const MaxArguments = 64 << 20
+
+// NoValue is Response.Type for a method that returns no value.
+const NoValue = "()"
+
+// Method is the part of a Request that calls a method in a namespace.
+type Method struct {
+	Namespace string
+	// Current reports whether the fields and declarations of the namespace are as the process knows them. Otherwise the
+	// process sends FrameBind, and then FrameLoad until it has all fields.
+	Current    bool
+	ValueBytes int // limit of one unit
+	// Exact reports whether Arguments take the place of Request.Inputs. The result is then encoded too.
+	Exact     bool
+	Arguments [][]byte
+}
+
+// append encodes a method, which can be nil.
+func (m *Method) append(b []byte) []byte {
+	b = wire.AppendBool(b, m != nil)
+	if m == nil {
+		return b
+	}
+	b = wire.AppendBool(wire.AppendString(b, m.Namespace), m.Current)
+	b = wire.AppendBool(wire.AppendUint(b, uint64(m.ValueBytes)), m.Exact)
+	return frame.AppendBlobs(b, m.Arguments)
+}
+
+func readMethod(in *wire.Reader) *Method {
+	if len(in.Rest()) == 0 || !in.Bool() {
+		return nil
+	}
+	return &Method{Namespace: in.String(), Current: in.Bool(), ValueBytes: int(in.Uint()), Exact: in.Bool(), Arguments: frame.ReadBlobs(in)}
+}
+
+// Field announces the stored value of a field. Size bytes of its unit follow the reply, outside any frame.
+type Field struct {
+	Name string
+	Unit []string // the fields in its unit; empty if the field has no variable, or is in the unit of another field
+	Size int
+}
+
+// Append appends the data of the reply.
+func (f Field) Append(b []byte) []byte {
+	return wire.AppendUint(frame.AppendStrings(wire.AppendString(b, f.Name), f.Unit), uint64(f.Size))
+}
+
+// ReadField is the opposite of Append.
+func ReadField(data []byte) (Field, error) {
+	in := wire.NewReader(data)
+	f := Field{Name: in.String(), Unit: frame.ReadStrings(in), Size: int(in.Uint())}
+	return f, in.Err()
+}
+
+// Change is the new value of fields that share memory. It has either Data, or a Patch of their stored unit.
+type Change struct {
+	Unit  []string // sorted
+	Patch changes.Patch
+	Data  []byte
+}
+
+// Append appends the body of the frame.
+func (c Change) Append(b []byte) []byte {
+	b = wire.AppendUint(frame.AppendStrings(b, c.Unit), uint64(len(c.Patch)))
+	for _, e := range c.Patch {
+		b = wire.AppendUint(wire.AppendUint(b, uint64(e.From)), uint64(e.To))
+		b = wire.AppendBytes(b, e.Bytes)
+	}
+	return wire.AppendBytes(b, c.Data)
+}
+
+// ReadChange is the opposite of Append.
+func ReadChange(body []byte) (Change, error) {
+	in := wire.NewReader(body)
+	c := Change{Unit: frame.ReadStrings(in)}
+	for range in.Count() {
+		c.Patch = append(c.Patch, changes.Edit{From: int(in.Uint()), To: int(in.Uint()), Bytes: in.Bytes()})
+	}
+	c.Data = in.Bytes()
+	return c, in.Done()
+}

@@ -1,0 +1,44 @@
+// Package schema describes the receiver of a program's methods, so that a namespace can declare its fields as variables.
+// The package documentation of worker/internal/program explains the whole mechanism.
+//
+// Programs contain this package and send Receiver as JSON to later workers. So its fields keep their names and meanings.
+package schema
+
+import "strings"
+
+// Receiver has the declarations that a namespace needs for the fields of a struct.
+type Receiver struct {
+	Name   string // of the struct, which is one of Types
+	Fields []Decl
+	Types  []Decl // with their underlying types
+}
+
+// Decl is a name with a type. The type is Go source that can contain results of Imported.
+type Decl struct{ Name, Type string }
+
+// separator occurs in no Go source.
+const separator = "\x00"
+
+// Imported returns the placeholder for a type of another package. The namespace chooses the local name of that package.
+func Imported(pkg, name string) string { return separator + pkg + " " + name + separator }
+
+// Source returns the type, with each placeholder replaced by the result of qualify.
+func (d Decl) Source(qualify func(pkg, name string) string) string {
+	parts := strings.Split(d.Type, separator)
+	for i := 1; i < len(parts); i += 2 {
+		pkg, name, _ := strings.Cut(parts[i], " ")
+		parts[i] = qualify(pkg, name)
+	}
+	return strings.Join(parts, "")
+}
+
+// Binding is the answer of a namespace to a Receiver.
+type Binding struct {
+	Types map[string]string // of the variables, by the names of the fields
+	New   []string          // fields that the struct did not have in its last call
+	Gone  []string          // variables that were fields in that call, and are no fields now
+
+	// Put and Delete change the imports and declarations.
+	Put    map[string][]byte
+	Delete []string
+}

@@ -1,0 +1,246 @@
+package value
+
+import (
+	"errors"
+	"go/token"
+	"go/types"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"farm/internal/program/schema"
+)
+
+// compiledType takes the place of a static type in a compiled program.
+type compiledType struct{ plan *plan }
+
+func (t compiledType) Underlying() types.Type { return t }
+func (t compiledType) String() string         { return t.plan.id }
+
+// programTypes plans the types of a compiled program as a namespace declares them, so that the program and cells write the
+// same bytes. Each named type that cells cannot import becomes a type of the namespace. It is the Engine of a Receiver.
+type programTypes struct {
+	importable []string // packages of cells
+	reserved   []string // names of the variables
+	plans      map[reflect.Type]*plan
+	unfinished map[*plan]*plan
+	declared   map[string]*plan // by their names in the namespace
+	used       map[*plan]bool
+	decls      []schema.Decl // of the used types
+}
+
+// isLeftOut reports whether a field has no part in the stored state.
+func isLeftOut(f reflect.StructField) bool { return f.Name == "_" || f.Tag.Get("farm") == "-" }
+
+// planOf returns the finished plan of a type.
+func (t *programTypes) planOf(rt reflect.Type) *plan {
+	if p := t.plans[rt]; p != nil {
+		return p
+	}
+	t.unfinished = map[*plan]*plan{}
+	p := t.build(rt)
+	finishAll(t.unfinished)
+	return p
+}
+
+func (t *programTypes) build(rt reflect.Type) *plan {
+	if p := t.plans[rt]; p != nil {
+		return p
+	}
+	pkg, name := storedName(rt)
+	if rt == anyType || rt == errorType || t.cellsImport(pkg, name) {
+		return planOfReflect(rt)
+	}
+	p := &plan{rt: rt, kind: reflectKinds[rt.Kind()]}
+	p.typ, t.unfinished[p] = compiledType{p}, p
+	if pkg != "" {
+		p.pkg, p.name = declaredPath, t.nameOf(rt)
+		p.id = declaredPath + "." + p.name
+		t.plans[rt] = p // its components can mention it
+	}
+	p.reason = t.obstacle(p)
+	if p.reason != "" {
+		p.kind, p.id = kRefused, rt.String()
+		return p
+	}
+	if p.name != "" {
+		t.declared[p.name] = p
+	}
+	t.buildComponents(p)
+	if p.name == "" {
+		p.id = unnamedID(p)
+	}
+	t.plans[rt] = p
+	return p
+}
+
+// cellsImport reports whether cells can name a type of another package.
+func (t *programTypes) cellsImport(pkg, name string) bool {
+	return slices.Contains(t.importable, pkg) && token.IsIdentifier(name) && token.IsExported(name)
+}
+
+// nameOf returns the name of a type in the namespace: Point, geo_Point for another package, and PointType beside a
+// variable Point.
+func (t *programTypes) nameOf(rt reflect.Type) string {
+	pkg, name := storedName(rt)
+	name = identifierOf(name)
+	if pkg != declaredPath {
+		qualifier, _, _ := strings.Cut(rt.String(), ".")
+		name = qualifier + "_" + name
+	}
+	for slices.Contains(t.reserved, name) || types.Universe.Lookup(name) != nil {
+		name += "Type"
+	}
+	return name
+}
+
+// obstacle returns the reason why a namespace cannot declare a type, whatever its components are, or "".
+func (t *programTypes) obstacle(p *plan) string {
+	pkg, _ := storedName(p.rt)
+	switch {
+	case isStdPackage(pkg) && p.kind == kStruct && hasPrivate(p.rt):
+		return "a " + p.rt.String() + ", whose state is private"
+	case t.declared[p.name] != nil:
+		return "a " + p.rt.String() + ", which would have the same name in the namespace as a type of " + t.declared[p.name].rt.PkgPath()
+	case p.name == "" && p.kind == kInterface:
+		return "an interface type without a name"
+	case p.name == "" && p.kind == kStruct && slices.ContainsFunc(storedFields(p.rt), isLeftOut):
+		return "a struct type that leaves out a field, and has no name"
+	}
+	return ""
+}
+
+func (t *programTypes) buildComponents(p *plan) {
+	switch p.kind {
+	case kArray:
+		p.len, p.elem = p.rt.Len(), t.build(p.rt.Elem())
+	case kSlice, kPointer:
+		p.elem = t.build(p.rt.Elem())
+	case kMap:
+		p.key, p.elem = t.build(p.rt.Key()), t.build(p.rt.Elem())
+	case kStruct:
+		for _, f := range slices.DeleteFunc(storedFields(p.rt), isLeftOut) {
+			own := t.build(f.Type)
+			named := own
+			if own.name == "" && own.kind == kPointer {
+				named = own.elem
+			}
+			embedded := f.Anonymous && named.name == f.Name // unless its type has got another name
+			p.fields = append(p.fields, field{name: f.Name, tag: string(f.Tag), embedded: embedded, offset: f.Offset, plan: own})
+		}
+	}
+}
+
+// findUnstorable returns the path to a part of a type that no namespace can keep, and a description of that part. The
+// description is empty if there is no such part.
+func findUnstorable(p *plan, seen map[*plan]bool) (path, reason string) {
+	if p == nil || seen[p] || p.rt == reflect.TypeFor[*time.Location]() {
+		return "", ""
+	}
+	seen[p] = true
+	switch {
+	case p.kind == kChan:
+		return "", "a channel"
+	case p.kind == kFunc:
+		return "", "a function"
+	case p.rt.Kind() == reflect.UnsafePointer:
+		return "", "an unsafe.Pointer"
+	case p.kind == kRefused, isLibrary(p.pkg):
+		return "", p.reason
+	}
+	for _, f := range p.fields {
+		if path, reason := findUnstorable(f.plan, seen); reason != "" {
+			return "." + f.name + path, reason
+		}
+	}
+	if path, reason := findUnstorable(p.key, seen); reason != "" {
+		return path, reason
+	}
+	return findUnstorable(p.elem, seen)
+}
+
+// use returns the source of a storable type, and adds the declarations that it needs.
+func (t *programTypes) use(p *plan) string {
+	isNew := !t.used[p]
+	t.used[p] = true
+	switch {
+	case p.name == "":
+		return t.underlying(p)
+	case p.pkg != "" && p.pkg != declaredPath:
+		return schema.Imported(p.pkg, p.name)
+	case p.pkg == declaredPath && isNew:
+		source := t.underlying(p)
+		t.decls = append(t.decls, schema.Decl{Name: p.name, Type: source})
+	}
+	return p.name
+}
+
+// underlying is like use for the underlying type. An interface loses its methods, because cells do not have their code.
+func (t *programTypes) underlying(p *plan) string {
+	switch p.kind {
+	case kPointer:
+		return "*" + t.use(p.elem)
+	case kSlice:
+		return "[]" + t.use(p.elem)
+	case kArray:
+		return "[" + strconv.Itoa(p.len) + "]" + t.use(p.elem)
+	case kMap:
+		return "map[" + t.use(p.key) + "]" + t.use(p.elem)
+	case kStruct:
+		var text structID
+		for _, f := range p.fields {
+			text.field(f.name, f.tag, f.embedded, t.use(f.plan))
+		}
+		return text.String()
+	case kInterface:
+		return "any"
+	case kUint8:
+		return "byte"
+	}
+	return kindNames[p.kind]
+}
+
+// leavesOutBelow reports whether a used struct other than the given one has a field that is left out.
+func (t *programTypes) leavesOutBelow(top *plan) bool {
+	for p := range t.used {
+		if p != top && p.pkg == declaredPath && p.kind == kStruct && len(p.fields) < p.rt.NumField() {
+			return true
+		}
+	}
+	return false
+}
+
+// Unbox implements Engine. It accepts the declared types, and pointers and slices that lead to them.
+func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Value, error) {
+	base := v.Type()
+	for base.Name() == "" && (base.Kind() == reflect.Pointer || base.Kind() == reflect.Slice) {
+		base = base.Elem()
+	}
+	if known := t.plans[base]; known == nil || known.pkg != declaredPath {
+		return nil, v, nil
+	}
+	p := t.planOf(v.Type())
+	if !t.used[p] {
+		if path, reason := findUnstorable(p, map[*plan]bool{}); reason != "" {
+			return nil, v, errors.New("an interface with a " + p.rt.String() + ", and " + base.Name() + path + " is " + reason)
+		}
+		t.use(p)
+	}
+	return p.typ, v, nil
+}
+
+// Box implements Engine.
+func (t *programTypes) Box(_ types.Type, _ reflect.Type, _ types.Type, v reflect.Value) (reflect.Value, error) {
+	return v, nil
+}
+
+// Named implements Engine.
+func (t *programTypes) Named(pkg, name string) (types.Type, reflect.Type, error) {
+	p := t.declared[name]
+	if p == nil || pkg != declaredPath {
+		return nil, nil, errors.New("the program has no such type")
+	}
+	return p.typ, p.rt, nil
+}

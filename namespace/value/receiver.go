@@ -1,0 +1,91 @@
+package value
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"farm/internal/program/schema"
+)
+
+// Receiver is a struct of a compiled program whose fields are variables of a namespace. It serves farm's runtime for
+// programs. It is not safe for concurrent use.
+type Receiver struct {
+	Pointer reflect.Value // to the struct
+	Roots   []Root        // the stored fields
+	Codec   Codec         // encodes them as cells do
+
+	plan  *plan
+	types *programTypes
+}
+
+// NewReceiver returns a zero struct. Its interfaces can hold the other types. importable lists the packages of cells. The
+// error is an *UnserializableError for a field whose type no namespace can keep.
+func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, lim CodecLimits) (*Receiver, error) {
+	t := &programTypes{importable: importable, plans: map[reflect.Type]*plan{}, declared: map[string]*plan{}, used: map[*plan]bool{}}
+	kept := slices.DeleteFunc(storedFields(rt), isLeftOut)
+	for _, f := range kept {
+		t.reserved = append(t.reserved, f.Name)
+	}
+	r := &Receiver{Pointer: reflect.New(rt), Codec: Codec{Limits: lim, Engine: t}, plan: t.planOf(rt), types: t}
+	if path, reason := findUnstorable(r.plan, map[*plan]bool{}); reason != "" {
+		return nil, &UnserializableError{Variable: strings.TrimPrefix(path, "."), Reason: reason}
+	}
+	for _, other := range others {
+		t.planOf(other)
+	}
+	t.use(r.plan)
+	for i, f := range r.plan.fields {
+		r.Roots = append(r.Roots, Root{Name: f.name, Type: compiledType{f.plan}, Value: settable(r.Pointer.Elem().FieldByIndex(kept[i].Index))})
+	}
+	r.Roots, _ = sortRoots(r.Roots) // the names of fields differ
+	return r, nil
+}
+
+// Schema returns the declarations of the fields. Its types grow when the codec finds a further type in an interface.
+func (r *Receiver) Schema() schema.Receiver {
+	s := schema.Receiver{Name: r.plan.name, Types: r.types.decls}
+	for _, f := range r.plan.fields {
+		s.Fields = append(s.Fields, schema.Decl{Name: f.name, Type: r.types.use(f.plan)})
+	}
+	return s
+}
+
+// ClearCaches zeroes the fields that are not stored. It reports false if the stored fields can contain further such fields.
+func (r *Receiver) ClearCaches() (complete bool) {
+	for f, v := range r.Pointer.Elem().Fields() {
+		if isLeftOut(f) {
+			settable(v).SetZero()
+		}
+	}
+	return !r.types.leavesOutBelow(r.plan)
+}
+
+// Decode sets the fields of a unit. Their types can have gained fields or changed their names. With adopt, a single field
+// also takes a value of another type that it can hold without a loss.
+func (r *Receiver) Decode(u Unit, adopt bool) (err error) {
+	defer recoverError(&err)
+	var roots []Root
+	for _, name := range u.Names {
+		i := slices.IndexFunc(r.Roots, func(root Root) bool { return root.Name == name })
+		if i < 0 {
+			return fmt.Errorf("%s is no field", name)
+		}
+		roots = append(roots, r.Roots[i])
+	}
+	err = r.Codec.Decode(u.Data, roots)
+	if err != nil && len(roots) == 1 {
+		stored, to := openRoot(u.Data, 0, MarshalOptions{}), planOf(roots[0].Type, nil)
+		if adopt || Exact.keepsBodies(stored, to.singleTable()) {
+			err = r.Codec.Decode(Exact.convert(stored, to, false), roots)
+		} else if stored.plan().id != to.id {
+			return fmt.Errorf("the variable has the type %s, and the field has the type %s", declaredName(stored.plan().id), declaredName(to.id))
+		}
+	}
+	if e, ok := errors.AsType[*CorruptError](err); ok {
+		return errors.New(declaredName(e.Reason))
+	}
+	return err
+}

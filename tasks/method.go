@@ -1,0 +1,128 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"farm/api"
+	"farm/internal/program/protocol"
+	"farm/internal/work/feature"
+	"farm/internal/work/kinds"
+	"farm/namespace/value"
+	"farm/tasks/internal/cargo"
+)
+
+// maxPlainArguments is the greatest size of the arguments that travel in the request itself, in bytes.
+const maxPlainArguments = 128 << 10
+
+// arguments are the encoded arguments of a method.
+type arguments struct {
+	plain [][]byte
+	large *cargo.Parcel // instead of plain
+}
+
+// Method returns a task that calls a method of the program, such as "Shard.Assign". Each field of the receiver is a
+// variable of the task's namespace, and a call that fails changes nothing. Set Task.Namespace and further options, or
+// pass the task to View.Run or CallEach:
+//
+//	sums, err := tasks.CallEach[model.Sums](ctx, view, program.Method("Shard.Assign", centres))
+//
+// Method copies the arguments, which can have 64 MiB together. They and the result travel exactly, with unexported fields
+// and without JSON. The submission reports an argument that cannot travel. Methods need feature level 6.
+func (p *Program) Method(name string, args ...any) Task {
+	t := Task{Program: p, Call: name}
+	t.arguments, t.invalid = encodeArguments(args)
+	return t
+}
+
+func encodeArguments(args []any) (*arguments, error) {
+	var list [][]byte
+	size := 0
+	for i, arg := range args {
+		encoded, err := value.Exact.Encode(reflect.ValueOf(arg))
+		if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+			return nil, fmt.Errorf("%w: argument %d: value%s is %s", ErrInvalid, i+1, e.Path, e.Reason)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%w: argument %d: %w", ErrLimit, i+1, err)
+		}
+		list, size = append(list, encoded), size+len(encoded)
+	}
+	switch {
+	case size > protocol.MaxArguments:
+		return nil, fmt.Errorf("%w: the arguments have %d bytes, the limit is %d", ErrLimit, size, protocol.MaxArguments)
+	case size > maxPlainArguments:
+		large, err := cargo.Arguments(list)
+		return &arguments{large: large}, err
+	}
+	return &arguments{plain: list}, nil
+}
+
+// addMethod completes the submission of a program if it calls a method.
+func (t *Task) addMethod(s *api.Submit) error {
+	switch {
+	case t.arguments == nil && t.Namespace == "":
+		return nil
+	case t.arguments == nil:
+	case t.Namespace == "":
+		return fmt.Errorf("the method %s needs a Namespace for its fields", t.Call)
+	case len(t.Inputs) > 0:
+		return errors.New("a task from Program.Method has its arguments, so it cannot have Inputs")
+	default:
+		s.Work.IsMessage, s.Work.Encoded = true, t.arguments.plain
+		s.Work.Inputs = make([][]byte, len(s.Work.Encoded))
+	}
+	s.Needs = kinds.WithLevel(s.Needs, feature.Methods.Level())
+	return kinds.CheckMethod(t.Call, t.Job, len(t.Inputs))
+}
+
+// readArguments is the reverse of addMethod.
+func (t *Task) readArguments(s *api.Submit) {
+	if s.GetWork().GetIsMessage() {
+		t.arguments = &arguments{plain: s.Work.Encoded, large: cargo.StoredArguments(s.Attached.GetInput())}
+	}
+}
+
+func (i *Info) decodeExactly(to any) error {
+	if v := reflect.ValueOf(to); v.Kind() != reflect.Pointer || v.IsNil() {
+		return fmt.Errorf("%w: Decode needs a pointer to a variable, not %T", ErrInvalid, to)
+	}
+	if err := decode(i.encoded, nil, to, value.Exact); err != nil {
+		return fmt.Errorf("the result of task %s: %w", i.ID, err)
+	}
+	return nil
+}
+
+// Run runs a task in each namespace and waits for all, like Exec. The task has no Namespace and no unique key. If it has
+// an ID, the tasks have the IDs ID-0, ID-1 and so on. Its program and its files travel only once.
+func (v *View) Run(ctx context.Context, t Task) ([]*Info, error) {
+	if t.Namespace != "" || t.Unique.Key != "" {
+		return nil, fmt.Errorf("%w: a task for all namespaces of a view has no Namespace and no unique key", ErrInvalid)
+	}
+	out := make([]*Info, len(v.names))
+	err := v.each(func(i int, n *Namespace) (err error) {
+		own := t
+		own.Namespace = n.name
+		if t.ID != "" {
+			own.ID = fmt.Sprintf("%s-%d", t.ID, i)
+		}
+		out[i], err = v.c.Run(ctx, own)
+		return err
+	})
+	return out, err
+}
+
+// CallEach is like View.Run, but returns the results, in the order of the view. After an error there are none.
+func CallEach[Out any](ctx context.Context, v *View, t Task) ([]Out, error) {
+	infos, err := v.Run(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]Out, len(infos))
+	if err := v.each(func(i int, _ *Namespace) error { return infos[i].Decode(&out[i]) }); err != nil {
+		return nil, err
+	}
+	return out, nil
+}

@@ -1,0 +1,233 @@
+package program
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/agent/attempts"
+	"farm/internal/chunk"
+	"farm/internal/program/protocol"
+	"farm/internal/program/schema"
+	"farm/internal/wire/frame"
+	"farm/internal/work/kinds"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
+)
+
+// Namespaces has the steps that methods share with cells.
+type Namespaces interface {
+	// Bind calls namespace.Bind in another process. The description and the result are JSON. It returns a
+	// runner.TaskError if the description is to blame.
+	Bind(ctx context.Context, items map[string][]byte, description []byte) ([]byte, error)
+	// AttachArguments moves the arguments of large messages into chunks.
+	AttachArguments(in *api.Assign, subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure)
+	// NewChunker returns the Chunker for one process.
+	NewChunker() Chunker
+}
+
+const (
+	// maxBinds is the number of FrameBind in one exchange: before the call, and after it for the types in interfaces.
+	maxBinds = 2
+	// maxDescription is the greatest size of a FrameBind, in bytes.
+	maxDescription = 1 << 20
+	// roomPerByte is the further memory of a process for each byte of its namespace: for the stored form, the decoded value
+	// and the next stored form.
+	roomPerByte = 3
+	// roomStep is the precision of that memory, in bytes. The limits of a process never change, so a namespace that changes by
+	// a step gets a new process.
+	roomStep = 256 << 20
+)
+
+// methodCall is the part of an execution that only the call of a method has.
+type methodCall struct {
+	fields
+	declarations uint64        // hash of the namespace's declarations at the start
+	room         int64         // further memory that the process needs, in bytes
+	arguments    *api.Manifest // nil unless they are attached
+	binds        int           // of the present exchange
+	succeeded    bool          // the process assumes that its changes count
+}
+
+// receiver is what the worker knows about the namespace in a process.
+type receiver struct {
+	namespace *attempts.CachedNamespace // of its last attempt; the agent's lock guards the content
+	room      int64
+	binding   schema.Binding
+	held      heldItems
+	// bound reports whether the namespace with this hash of declarations has all that the binding declares.
+	bound        bool
+	declarations uint64
+	chunker      Chunker
+}
+
+// beginMethod makes the execution a call of a method. The caller must hold the lock.
+func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
+	x.method = &methodCall{declarations: ns.DeclarationsHash, room: roomPerByte * ns.ItemBytes / roomStep * roomStep}
+	x.method.items, x.method.smallBytes = maps.Clone(ns.Items), ns.SmallBytes
+	x.memory += x.method.room
+	x.identity.namespace, x.identity.receiver = ns.Name, kinds.ReceiverOf(x.request.Call)
+	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes}
+	if work := x.attempt.Work; work.IsMessage {
+		x.request.Method.Exact, x.request.Method.Arguments, x.request.Inputs = true, work.Encoded, nil
+		x.method.arguments, x.attached.Input = x.attached.Input, nil
+	}
+}
+
+// fetchArguments downloads the arguments of a method if they are large.
+func (x *execution) fetchArguments() error {
+	const framing = 1 << 20
+	if x.method == nil || x.method.arguments == nil {
+		return nil
+	}
+	invalid := runner.TaskError{Failure: &outcome.Failure{Kind: outcome.Invalid, Message: "the attached arguments are too large or damaged", Permanent: true}}
+	if x.method.arguments.Size > protocol.MaxArguments+framing {
+		return invalid
+	}
+	content := x.Agent.Download(x.ctx, x.method.arguments)
+	defer content.Close()
+	b, err := io.ReadAll(content)
+	if err != nil {
+		return fmt.Errorf("the arguments: %w", err)
+	}
+	var work api.Work
+	if proto.Unmarshal(b, &work) != nil {
+		return invalid
+	}
+	x.request.Method.Arguments = work.Encoded
+	return nil
+}
+
+// beginCall finds out whether the process has the present state of the namespace.
+func (c *exchange) beginCall() {
+	m, r := c.method, c.receiver
+	m.binds, m.succeeded, m.changed, m.changedBytes = 0, false, nil, 0
+	m.findLacking(r)
+	c.request.Method.Current = r.bound && r.declarations == m.declarations && len(m.lacking) == 0
+}
+
+// handleMethod is handle for the frames that only a method can send.
+func (c *exchange) handleMethod(t byte, body []byte) error {
+	switch {
+	case c.method == nil:
+	case t == protocol.FrameBind:
+		return c.bind(body)
+	case t == protocol.FrameLoad:
+		return c.sendField()
+	case t == protocol.FrameStore:
+		return c.takeChange(body)
+	case t == protocol.FrameSend:
+		id, err := c.send(body)
+		if err != nil {
+			return err
+		}
+		return c.link.Reply(protocol.FrameReply, []byte(id), nil)
+	}
+	return frame.ErrInvalid
+}
+
+// bind prepares the declarations for the fields of the receiver. They take effect with the report.
+func (c *exchange) bind(description []byte) error {
+	m, r := c.method, c.receiver
+	m.binds++
+	if m.binds > maxBinds || len(description) > maxDescription {
+		return frame.ErrInvalid
+	}
+	before := r.binding.Types
+	r.binding, r.bound = schema.Binding{}, false
+	err := c.check(func(ctx context.Context) error {
+		answer, err := c.cfg.Namespaces.Bind(ctx, m.beginnings(), description)
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal(answer, &r.binding)
+	})
+	if f := runner.Blame(err); f != nil {
+		f.Message = "the namespace cannot have the fields of " + c.process.identity.receiver + ": " + f.Message
+		return &refusal{failure: f}
+	}
+	if err != nil {
+		return err
+	}
+	if len(m.changed) > 0 && !maps.Equal(before, r.binding.Types) {
+		return frame.ErrInvalid
+	}
+	if f := m.checkSharing(r); f != nil {
+		return &refusal{failure: f}
+	}
+	m.findLacking(r)
+	return c.link.Reply(protocol.FrameReply, frame.AppendStrings(nil, r.binding.New), nil)
+}
+
+// endCall checks the changes of a method against its response.
+func (c *exchange) endCall(resp *protocol.Response) error {
+	if len(resp.Results) != 1 {
+		return frame.ErrInvalid
+	}
+	m := c.method
+	m.succeeded = resp.Results[0].Error == ""
+	hasBound := c.request.Method.Current || m.binds > 0
+	if !hasBound || (m.succeeded && !m.isConsistent(c.receiver)) {
+		return frame.ErrInvalid
+	}
+	return nil
+}
+
+// goneNotice names the fields that the receiver has lost since the last successful call, or returns "".
+func (x *execution) goneNotice() string {
+	if x.method == nil || !x.method.succeeded || len(x.process.receiver.binding.Gone) == 0 {
+		return ""
+	}
+	const text = `farm: %s no longer has the field %s, but the namespace keeps the variable; "farm remove" removes it`
+	return fmt.Sprintf(text, x.identity.receiver, strings.Join(x.process.receiver.binding.Gone, ", "))
+}
+
+// fillValue is fillResults for a method, whose only result is the value of the task.
+func (x *execution) fillValue(o *api.Outcome) *outcome.Failure {
+	results := &x.results
+	switch {
+	case len(results.Failed) > 0:
+		return results.Failure(results.Failed[0].Message)
+	case len(results.Missing) > 0:
+		o.ValueMissing = results.Missing[0].Message
+	case results.Type != protocol.NoValue:
+		o.Value = results.JSON[0]
+	}
+	o.Encoded = results.Encoded
+	return nil
+}
+
+// sealMethod is Seal for a method that has succeeded. It adds the changes and the large messages.
+func (x *execution) sealMethod(c *api.Complete) attempts.Report {
+	arguments, f := x.cfg.Namespaces.AttachArguments(x.attempt.Assign, c.Submits)
+	if f != nil {
+		return x.attempt.Seal(x.attempt.NewReport(), f)
+	}
+	report := x.attempt.Seal(c, nil)
+	if c.Ending == api.Ending_SUCCESS {
+		report.Chunks = append(report.Chunks, arguments...)
+		x.method.addChanges(&report, x.process.receiver)
+	}
+	return report
+}
+
+// misleads reports whether the process has changes that a report does not commit.
+func (x *execution) misleads(report attempts.Report) bool {
+	return x.method != nil && x.method.succeeded && report.GetEnding() != api.Ending_SUCCESS
+}
+
+// settle records the namespace of a process after the end of its attempt. applied reports whether the namespace has taken
+// the report. The caller must hold the lock.
+func (r *receiver) settle(m *methodCall, ns *attempts.CachedNamespace, applied bool) {
+	r.namespace = ns
+	if m.succeeded {
+		r.binding = schema.Binding{Types: r.binding.Types}
+		r.bound, r.declarations = applied, ns.DeclarationsHash
+	}
+}

@@ -1,0 +1,65 @@
+package worker
+
+import (
+	"context"
+	"encoding/json"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/program/schema"
+	"farm/internal/wire/changes"
+	"farm/namespace"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/program"
+)
+
+// forMethods lends steps of cells to the methods of programs. It implements program.Namespaces.
+type forMethods struct{ cells *cellExecutor }
+
+// Bind implements program.Namespaces. Like a check of source, it leaves the namespace of its child alone.
+func (m forMethods) Bind(ctx context.Context, items map[string][]byte, description []byte) ([]byte, error) {
+	return m.cells.check(ctx, &request{check: true, value: description, imports: namespace.Imports{boundNamespace: items}})
+}
+
+// boundNamespace is the name under which the request of Bind imports its items. No namespace has this name.
+const boundNamespace = ""
+
+// bindReceiver is the child's side of Bind.
+func bindReceiver(items namespace.Items, description []byte) *response {
+	var r schema.Receiver
+	if err := json.Unmarshal(description, &r); err != nil {
+		return &response{failure: outcome.FailureOf(outcome.Invalid, err, true)}
+	}
+	binding, err := namespace.Bind(items, r)
+	if err != nil {
+		return &response{failure: outcome.FailureOf(outcome.Compile, err, true)}
+	}
+	answer, err := json.Marshal(binding)
+	if err != nil {
+		return brokenChild(err)
+	}
+	return &response{value: answer}
+}
+
+// AttachArguments implements program.Namespaces.
+func (m forMethods) AttachArguments(in *api.Assign, subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
+	return m.cells.attachArguments(in, subtasks)
+}
+
+// NewChunker implements program.Namespaces.
+func (forMethods) NewChunker() program.Chunker { return chunkMemo{} }
+
+// Patch implements program.Chunker.
+func (m chunkMemo) Patch(key string, base []byte, edits changes.Patch) []byte {
+	if !(itemPatch{len(base), edits}).fits(base) {
+		return nil
+	}
+	item := edits.Apply(base)
+	m.inherit(key, item, base, edits)
+	return item
+}
+
+// Chunk implements program.Chunker.
+func (m chunkMemo) Chunk(items []*api.Item, smallBytes int64) []chunk.Chunk {
+	return chunkLargeItems(items, smallBytes, m)
+}
