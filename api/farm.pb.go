@@ -1921,13 +1921,16 @@ type Work struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A cell. If call is set, source is a program that declares functions. It can then be empty if
 	// the job's program or the namespace declares the function.
-	Source string            `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
-	Call   string            `protobuf:"bytes,2,opt,name=call,proto3" json:"call,omitempty"`     // function to call once for each input
-	Inputs [][]byte          `protobuf:"bytes,3,rep,name=inputs,proto3" json:"inputs,omitempty"` // JSON values
-	Args   map[string]string `protobuf:"bytes,4,rep,name=args,proto3" json:"args,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	First  uint64            `protobuf:"varint,5,opt,name=first,proto3" json:"first,omitempty"`                                                                          // if call is set: position of the first input in its job
-	Set    *SetKey           `protobuf:"bytes,6,opt,name=set,proto3" json:"set,omitempty"`                                                                               // instead of source: a variable that the engine sets
-	Files  map[string][]byte `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // files that the code can read, by name
+	Source string   `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	Call   string   `protobuf:"bytes,2,opt,name=call,proto3" json:"call,omitempty"`     // function to call once for each input
+	Inputs [][]byte `protobuf:"bytes,3,rep,name=inputs,proto3" json:"inputs,omitempty"` // JSON values
+	// If the client has fitted inputs to the function's parameters: each input as the user gave it. The farm shows
+	// these in place of inputs. From feature level 6.
+	Originals [][]byte          `protobuf:"bytes,1641,rep,name=originals,proto3" json:"originals,omitempty"`
+	Args      map[string]string `protobuf:"bytes,4,rep,name=args,proto3" json:"args,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	First     uint64            `protobuf:"varint,5,opt,name=first,proto3" json:"first,omitempty"`                                                                          // if call is set: position of the first input in its job
+	Set       *SetKey           `protobuf:"bytes,6,opt,name=set,proto3" json:"set,omitempty"`                                                                               // instead of source: a variable that the engine sets
+	Files     map[string][]byte `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // files that the code can read, by name
 	// Engine that runs the code: "ssa" (the vm) or "yaegi". Empty: the engine of the namespace, or
 	// "ssa" if it has none.
 	Engine    string   `protobuf:"bytes,60,opt,name=engine,proto3" json:"engine,omitempty"`
@@ -2009,6 +2012,13 @@ func (x *Work) GetCall() string {
 func (x *Work) GetInputs() [][]byte {
 	if x != nil {
 		return x.Inputs
+	}
+	return nil
+}
+
+func (x *Work) GetOriginals() [][]byte {
+	if x != nil {
+		return x.Originals
 	}
 	return nil
 }
@@ -6077,6 +6087,7 @@ type Task struct {
 	Encoded      []byte        `protobuf:"bytes,1660,opt,name=encoded,proto3" json:"encoded,omitempty"` // for a method with Work.is_message: the value in farm's own encoding
 	Order        uint64        `protobuf:"varint,19,opt,name=order,proto3" json:"order,omitempty"`
 	Inputs       [][]byte      `protobuf:"bytes,50,rep,name=inputs,proto3" json:"inputs,omitempty"`                                  // only if GetTask.inputs is set
+	Fitted       [][]byte      `protobuf:"bytes,1642,rep,name=fitted,proto3" json:"fitted,omitempty"`                                // with inputs: the form in which the function gets them, if that differs
 	First        uint64        `protobuf:"varint,51,opt,name=first,proto3" json:"first,omitempty"`                                   // only if GetTask.inputs is set: position of the first input in its job
 	Failed       []*InputError `protobuf:"bytes,52,rep,name=failed,proto3" json:"failed,omitempty"`                                  // inputs without a result
 	ValueMissing string        `protobuf:"bytes,153,opt,name=value_missing,json=valueMissing,proto3" json:"value_missing,omitempty"` // reason why value is empty although the code returned a value
@@ -6310,6 +6321,13 @@ func (x *Task) GetOrder() uint64 {
 func (x *Task) GetInputs() [][]byte {
 	if x != nil {
 		return x.Inputs
+	}
+	return nil
+}
+
+func (x *Task) GetFitted() [][]byte {
+	if x != nil {
+		return x.Fitted
 	}
 	return nil
 }
@@ -16494,11 +16512,12 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Error\x12!\n" +
 	"\x04code\x18\x01 \x01(\x0e2\r.farm.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12'\n" +
-	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xb3\a\n" +
+	"\x06reason\x18\x03 \x01(\x0e2\x0f.farm.v1.ReasonR\x06reason\"\xd2\a\n" +
 	"\x04Work\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x12\n" +
 	"\x04call\x18\x02 \x01(\tR\x04call\x12\x16\n" +
-	"\x06inputs\x18\x03 \x03(\fR\x06inputs\x12+\n" +
+	"\x06inputs\x18\x03 \x03(\fR\x06inputs\x12\x1d\n" +
+	"\toriginals\x18\xe9\f \x03(\fR\toriginals\x12+\n" +
 	"\x04args\x18\x04 \x03(\v2\x17.farm.v1.Work.ArgsEntryR\x04args\x12\x14\n" +
 	"\x05first\x18\x05 \x01(\x04R\x05first\x12!\n" +
 	"\x03set\x18\x06 \x01(\v2\x0f.farm.v1.SetKeyR\x03set\x12.\n" +
@@ -16859,7 +16878,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xb7\x10\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xd0\x10\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -16884,7 +16903,8 @@ const file_farm_proto_rawDesc = "" +
 	"\aresults\x18\x12 \x03(\fR\aresults\x12\x19\n" +
 	"\aencoded\x18\xfc\f \x01(\fR\aencoded\x12\x14\n" +
 	"\x05order\x18\x13 \x01(\x04R\x05order\x12\x16\n" +
-	"\x06inputs\x182 \x03(\fR\x06inputs\x12\x14\n" +
+	"\x06inputs\x182 \x03(\fR\x06inputs\x12\x17\n" +
+	"\x06fitted\x18\xea\f \x03(\fR\x06fitted\x12\x14\n" +
 	"\x05first\x183 \x01(\x04R\x05first\x12+\n" +
 	"\x06failed\x184 \x03(\v2\x13.farm.v1.InputErrorR\x06failed\x12$\n" +
 	"\rvalue_missing\x18\x99\x01 \x01(\tR\fvalueMissing\x12 \n" +

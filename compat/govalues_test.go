@@ -20,6 +20,7 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/released"
+	"farm/internal/nsimport"
 	"farm/tasks"
 )
 
@@ -103,13 +104,14 @@ func (s *shade) UnmarshalText(b []byte) error {
 }
 
 func TestGoValues(t *testing.T) {
-	c, err := tasks.Dial(t.Context(), startNode(t, t.TempDir(), nil, "--data", "data", "--slots", "2").addrs)
+	c, err := tasks.Dial(t.Context(), startNode(t, t.TempDir(), nil, "--data", "data", "--slots", "2", "--allow", "programs").addrs)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
 	for name, test := range map[string]func(goUser){"released types": testReleasedTypes, "beyond JSON": testBeyondJSON, "losses": testLosses,
 		"late declaration": testLateDeclaration, "grown receiver": testGrownReceiver,
+		"two forms": testTwoForms, "growth under code": testGrowthUnderCode, "program inputs": testProgramInputs, "memory": testReadMemory,
 		"declared": testDeclared, "growth": testGrowth, "scatter": testFailedScatter, "messages": testMessageValues, "large": testParameterServer} {
 		t.Run(name, func(t *testing.T) { test(goUser{c, t, t.Context()}) })
 	}
@@ -145,6 +147,7 @@ func testReleasedTypes(u goUser) {
 		u.roundTrip(space, c.v)
 		u.cell(space, c.cell, c.want)
 	}
+	testReleasedMethods(u)
 	mixed := map[string]any{"n": 1, "s": ""}
 	u.ok(u.Namespace("held").Set(u.ctx, "set", mixed))
 	u.ok(u.View("held").Push(u.ctx, "pushed", mixed))
@@ -242,7 +245,7 @@ func testLateDeclaration(u goUser) {
 	u.refused(err, "read it without the declaration")
 }
 
-// testGrownReceiver sends a struct with a JSON method in one field to a version of that struct with a further field.
+// testGrownReceiver sends a struct with a JSON method in one field to versions of that struct with other fields.
 func testGrownReceiver(u goUser) {
 	const side = `type side int
 func (s side) MarshalText() ([]byte, error) { return []byte("buy"), nil }
@@ -251,6 +254,19 @@ func (s *side) UnmarshalText([]byte) error { *s = 1; return nil }
 	u.cell("book", side+"type order struct{ Side side; Note string; price int }\nvar got int\nfunc Take(o order) { got = o.price + int(o.Side) }", "")
 	u.cell("", "import `farm`\n"+side+"type order struct{ Side side; price int }\n_ = farm.Send(`book`, `Take`, order{1, 30})", "")
 	u.cell("book", "got", "31")
+
+	u.cell("", "import `farm`\n"+side+"type bid struct{ Side side; price, cache int }\n_ = farm.Send(`book`, `Take`, bid{1, 40, 2})", "")
+	u.cell("book", "got", "41")
+
+	u.cell("till", `type money struct{ Unit string; text string }
+func (m *money) UnmarshalText(b []byte) error { m.text = string(b); return nil }
+var got string
+func Take(m money) { got = m.text }`, "")
+	u.cell("", `import ("farm"; "fmt")
+type money struct{ Unit string; cents int }
+func (m money) MarshalText() ([]byte, error) { return fmt.Append(nil, m.Unit, m.cents), nil }
+_ = farm.Send("till", "Take", money{"$", 5})`, "")
+	u.cell("till", "got", `"$5"`)
 }
 
 func testDeclared(u goUser) {
@@ -278,6 +294,12 @@ func testDeclared(u goUser) {
 	u.ok(u.Namespace("names").Set(u.ctx, "time", 1))
 	u.ok(tasks.DeclareVar[map[time.Month]point]("point").Set(u.ctx, u.Namespace("names"), map[time.Month]point{2: {3, 4}}))
 	u.cell("names", "int(point[2].x) + time", "4")
+
+	declaredTrip(u, "best", []point{{1, 2}})
+	u.cell("best", "best := &x[0]", "")
+	u.refused(tasks.Scatter(u.ctx, u.View("best"), "x", []point{}), "(best); first run a cell that sets them to nil")
+	u.cell("best", "best = nil", "")
+	declaredTrip(u, "best", []point{{3, 4}})
 }
 
 func testGrowth(u goUser) {
@@ -292,6 +314,16 @@ func testGrowth(u goUser) {
 		u.roundTrip("loose", v)
 	}
 	declaredTrip(u, "loose", next)
+	u.roundTrip("noted", struct {
+		Spent int
+		note  string
+	}{10, "a"})
+	for _, space := range []string{"loose", "noted"} { // with a map[string]any, the comparison would be false
+		imports := fmt.Sprintf("import n %q\n", nsimport.Prefix+space)
+		_, err := u.Run(u.ctx, tasks.Task{Source: imports + `n.x["Spent"] == 10`})
+		u.refused(err, "cannot index")
+		u.cell("", imports+`n.x.(map[string]any)["Spent"]`, "10")
+	}
 	u.roundTrip("used", first)
 	u.cell("used", `x["Spent"] == 10`, "true")
 	u.refused(u.Namespace("used").Set(u.ctx, "x", unlimited), "cells may rely on the type map[string]int")
@@ -306,9 +338,9 @@ func testGrowth(u goUser) {
 	u.cell("typed", "x.plan.y", "0")
 
 	declaredTrip(u, "code", first)
-	u.cell("code", "func spent() int { return x.Spent }", "")
+	u.cell("code", "func spent() int { return account{x.Spent, nil}.Spent }", "")
 	u.refused(tasks.DeclareVar[account]("x").Set(u.ctx, u.Namespace("code"), next), "declare the type again in a cell")
-	u.cell("code", "type point struct{ x, y float64 }\ntype account struct{ Spent int; Limit *int; plan point }", "")
+	u.cell("code", "type point struct{ x, y float64 }\ntype account struct{ Spent int; Limit *int; plan point }\nfunc spent() int { return x.Spent }", "")
 	declaredTrip(u, "code", next)
 	u.cell("code", "int(x.plan.y) + spent()", "12")
 }
@@ -385,7 +417,7 @@ func testParameterServer(u goUser) {
 	u.cell("w1", "got", "[1,2,0,1,2,0]")
 }
 
-// A farm with nodes of the fifth release refuses what those would change. After their upgrade, a worker of that release
+// A farm with nodes of the fifth release refuses values that these nodes would change. After their upgrade, a worker of that release
 // computes with declared variables, and gets no large message.
 func TestGoValuesDuringAnUpgrade(t *testing.T) {
 	m := startMixed(t, released.Level5)
@@ -395,6 +427,10 @@ func TestGoValuesDuringAnUpgrade(t *testing.T) {
 	testFailedScatter(u)
 	u.refused(u.View("a").Push(u.ctx, "x", point{1, 2}), "at .x: JSON cannot carry an unexported field; this needs feature level 6")
 	u.refused(points.Set(u.ctx, u.Namespace("a"), nil), "needs feature level 6")
+	run := u.Map(tasks.Map{Source: priceSource, Call: "Price"}, tasks.Values([]json.RawMessage{[]byte(priceInput)}))
+	_, err := run.Submit(u.ctx)
+	u.ok(err)
+	u.equal(strings.Contains(fmt.Sprint(run.Doubts()), "neither converted nor checked"), true)
 	u.cell("a", takeWeights, "")
 	m.on(newNode, func() {
 		_, err := u.Run(u.ctx, tasks.Task{Source: sendWeights})

@@ -62,7 +62,6 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 	if !ok {
 		return a, err
 	}
-	// Code such as x["n"] == 1 would still compile with the wider type, but give another result.
 	if _, hasRunCode, engineErr := engineOf(items); hasRunCode || engineErr != nil {
 		return a, fmt.Errorf("%w; cells may rely on the type %s: to change it, delete the variable and set it again", err, v.Type)
 	}

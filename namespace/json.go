@@ -1,6 +1,7 @@
 package namespace
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -157,7 +158,9 @@ func (x Given) Set(items Items, name string) (Delta, error) {
 	case err != nil:
 		return Delta{}, err
 	case v.Owner != "" || len(v.Shares) > 0:
-		return Delta{}, fmt.Errorf("%w: %s shares memory with other variables", ErrNeedsEngine, name)
+		const remedy = "first run a cell that sets them to nil or to a copy"
+		others := cmp.Or(v.Owner, strings.Join(v.Shares, ", "))
+		return Delta{}, fmt.Errorf("%w: %s shares memory with other variables (%s); %s", ErrNeedsEngine, name, others, remedy)
 	default:
 		a, err = x.next(items, name, v)
 	}
@@ -193,13 +196,16 @@ func deleteUnusedLiterals(items Items, d Delta) (Delta, error) {
 }
 
 // declaredMethods returns a function that reports whether a type of the namespace has a method.
-// It returns nil for yaegi, because encoding/json does not find the methods of types that yaegi
-// interprets.
+// On yaegi it reports only the mark value.InGoForm, because encoding/json does not find the methods of
+// interpreted types.
 func declaredMethods(items Items) func(name, method string) bool {
-	if engine, err := EngineOf(items); err != nil || engine != EngineVM {
-		return nil
+	engine, _ := EngineOf(items) // an unknown engine has no methods either
+	return func(name, method string) bool {
+		if method == value.InGoForm {
+			return items[item.DeclPrefix+name+method] != nil
+		}
+		return engine == EngineVM && items[item.DeclPrefix+name+"."+method] != nil
 	}
-	return func(name, method string) bool { return items[item.DeclPrefix+name+"."+method] != nil }
 }
 
 // wrapSetError returns the error of this package for an error of package value.

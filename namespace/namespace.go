@@ -167,6 +167,8 @@ type Run struct {
 	// Strict refuses inputs with unknown fields or with arrays of another length than the
 	// parameter's type.
 	Strict bool `json:"strict,omitempty"`
+	// Fit converts the inputs for the parameters of the function: the key unit_price fills the field UnitPrice.
+	Fit bool `json:"fit,omitempty"`
 	// Fold also encodes results whose JSON is not exact, because they become inputs of another
 	// run.
 	Fold bool `json:"fold,omitempty"`

@@ -16,6 +16,7 @@ import (
 	"farm/engine/cell"
 	"farm/engine/typeinfo/packages"
 	"farm/namespace/internal/item"
+	"farm/namespace/value"
 )
 
 // errRedeclare is the remedy if a type of a client disagrees with the namespace's type of the same name.
@@ -106,8 +107,8 @@ func (s *typeScope) Name(name string) string {
 	return name
 }
 
-// Declare implements value.TypeScope. An existing struct can have further fields. It gains those that it lacks, unless the
-// namespace has functions: only the compiler could tell whether they stay valid.
+// Declare implements value.TypeScope. An existing struct can have further fields. It gains the missing fields
+// unless that could break a function.
 func (s *typeScope) Declare(name, underlying string) error {
 	source := "type " + name + " " + underlying
 	d := s.find(name)
@@ -119,7 +120,7 @@ func (s *typeScope) Declare(name, underlying string) error {
 		return err
 	}
 	if d == nil {
-		return s.add(name, source)
+		return s.add(name, cell.KindType, source)
 	}
 	existing, err := parseTypeSpec(d.Source, name)
 	if err != nil {
@@ -129,8 +130,10 @@ func (s *typeScope) Declare(name, underlying string) error {
 	if err != nil || len(missing) == 0 {
 		return err
 	}
-	if slices.ContainsFunc(s.decls, func(d cell.Decl) bool { return d.Kind == cell.KindFunc || d.Kind == cell.KindMethod }) {
-		return fmt.Errorf("the namespace's type %s lacks the field %s, and the namespace has functions: %w", name, fieldNames(missing[0])[0], errRedeclare)
+	for _, f := range missing {
+		if obstacle := s.obstacleToField(existing, f); obstacle != "" {
+			return fmt.Errorf("the namespace's type %s lacks the field %s, and %s: %w", name, fieldNames(f)[0], obstacle, errRedeclare)
+		}
 	}
 	end := offsetOf(existing.Type.End()) - len("}")
 	grown := strings.TrimSpace(d.Source[:end])
@@ -142,11 +145,20 @@ func (s *typeScope) Declare(name, underlying string) error {
 	return nil
 }
 
-func (s *typeScope) add(name, source string) error {
+// MarkGoForm implements value.TypeScope. The mark is a constant, so it stays when a cell declares the type again.
+func (s *typeScope) MarkGoForm(name string) error {
+	name += value.InGoForm
+	if s.isTaken(name) {
+		return nil
+	}
+	return s.add(name, cell.KindConst, "const "+name+" = true")
+}
+
+func (s *typeScope) add(name string, kind cell.DeclKind, source string) error {
 	if err := checkVariableName(nil, name); err != nil {
 		return err
 	}
-	d := cell.Decl{Key: name, Kind: cell.KindType, Source: source}
+	d := cell.Decl{Key: name, Kind: kind, Source: source}
 	for _, other := range s.decls {
 		d.Ordinal = max(d.Ordinal, other.Ordinal+1)
 	}

@@ -12,6 +12,7 @@ import (
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
+	"farm/tasks/internal/job/check"
 )
 
 // MaxBundle is a size in bytes that every farm accepts for the shared files of a program or command together, for the
@@ -57,6 +58,9 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (cargo.At
 		return cargo.Attachments{}, err
 	}
 	if err := t.Program.cargo().CheckTask(ctx, msg); err != nil {
+		return cargo.Attachments{}, err
+	}
+	if err := check.FitCall(ctx, c.conn, t.Program.cargo(), msg.Work); err != nil {
 		return cargo.Attachments{}, err
 	}
 	content := t.content()
@@ -145,6 +149,9 @@ func (c *Client) doNeighbours(ctx context.Context, first *Task, calls []*api.Cal
 	}
 	for _, call := range calls[1:] {
 		if err := first.Program.cargo().CheckTask(ctx, call.GetSubmit()); err != nil {
+			return err
+		}
+		if err := check.FitCall(ctx, c.conn, first.Program.cargo(), call.GetSubmit().Work); err != nil {
 			return err
 		}
 		a.AddTo(call.GetSubmit())

@@ -58,6 +58,13 @@ func (c *Client) encode(ctx context.Context, v reflect.Value, mode value.Mode) (
 // decode sets the Go variable behind a pointer, for any call that reads variables. stored describes the unit, and can be nil.
 func decode(unit []byte, stored *api.Variable, to any, mode value.Mode) error {
 	root := int(stored.GetRoot())
+	if p, ok := to.(*slicePart); ok {
+		p.encoded, p.fill = mode.Elements(unit, root, p.decoded.Type(), marshalOptions(stored))
+		if p.fill != nil {
+			return nil
+		}
+		to = p.decoded.Addr().Interface()
+	}
 	if mode == value.Exact {
 		return valueError(mode.Decode(value.Codec{}, unit, root, value.Root{Value: reflect.ValueOf(to).Elem()}))
 	}

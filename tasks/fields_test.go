@@ -26,6 +26,7 @@ var notFromFields = map[string]string{
 	"Work.read_at":            "snapshots",
 	"Work.divided_after":      "the farm",
 	"Work.fold_part":          "the farm",
+	"Work.originals":          "stage check",
 	"Work.divisible":          "stage check",
 	"Work.declared":           "stage send",
 	"Work.named":              "stage send",

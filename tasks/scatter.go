@@ -40,7 +40,15 @@ func Scatter[T any](ctx context.Context, v *View, key string, values []T) error 
 		}
 		return Scatter(ctx, v, key, numbers)
 	}
-	return v.scatterSlice(ctx, key, reflect.ValueOf(values), value.Plain, example)
+	list := reflect.ValueOf(values)
+	if value.ReadsJSON([]T{}) { // each element is passed by value, so methods with pointer receivers do not write its JSON
+		copies := make([]any, len(values))
+		for i, x := range values {
+			copies[i] = x
+		}
+		list = reflect.ValueOf(copies)
+	}
+	return v.scatterSlice(ctx, key, list, value.Plain, example)
 }
 
 // ScatterJSON is Scatter for values that are JSON already.
@@ -204,9 +212,58 @@ func (v *View) GatherJSON(ctx context.Context, key string) ([]json.RawMessage, e
 // Gather returns the elements of a slice that is distributed over the namespaces of a view, in the
 // order of the view. It is the opposite of Scatter.
 func Gather[T any](ctx context.Context, v *View, key string) ([]T, error) {
-	runs, err := Pull[[]T](ctx, v, key)
-	if err != nil {
+	all, err := gather[[]T](ctx, v, key, value.Loose)
+	if len(all) == 0 {
 		return nil, err
 	}
-	return slices.Concat(runs...), nil
+	return all, nil
+}
+
+// gather joins the parts of a slice of type S. The result is nil only if all parts are nil.
+func gather[S any](ctx context.Context, v *View, key string, mode value.Mode) (list S, err error) {
+	all := reflect.ValueOf(&list).Elem()
+	parts := make([]slicePart, len(v.names))
+	err = v.eachValue(ctx, key, func(i int, n *Namespace) error {
+		parts[i] = slicePart{decoded: reflect.New(all.Type()).Elem()}
+		return n.get(ctx, key, &parts[i], mode)
+	})
+	if err == nil {
+		err = joinParts(all, parts)
+	}
+	return list, err
+}
+
+// slicePart receives a part of a slice. Plain elements stay encoded until the whole slice has its memory, which saves a copy.
+type slicePart struct {
+	decoded reflect.Value // addressable slice
+	encoded int           // instead of decoded: the number of elements that fill writes
+	fill    func(reflect.Value) error
+}
+
+// UnmarshalJSON reads a part that arrives as JSON.
+func (p *slicePart) UnmarshalJSON(j []byte) error {
+	return json.Unmarshal(j, p.decoded.Addr().Interface())
+}
+
+// joinParts sets a slice to the elements of all parts. It leaves the slice alone if all parts are nil.
+func joinParts(all reflect.Value, parts []slicePart) error {
+	size, isNil := 0, true
+	for _, p := range parts {
+		size += p.encoded + p.decoded.Len()
+		isNil = isNil && p.fill == nil && p.decoded.IsNil()
+	}
+	if isNil {
+		return nil
+	}
+	joined, at := reflect.MakeSlice(all.Type(), size, size), 0
+	for _, p := range parts {
+		if p.fill != nil {
+			if err := p.fill(joined.Slice(at, at+p.encoded)); err != nil {
+				return valueError(err)
+			}
+		}
+		at += p.encoded + reflect.Copy(joined.Slice(at, size), p.decoded)
+	}
+	all.Set(joined)
+	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
+	"farm/internal/taskopts/batches"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
 )
@@ -188,7 +189,7 @@ func readTask(s *api.Submit) Task {
 	if t.arguments != nil {
 		return t
 	}
-	for _, in := range w.GetInputs() {
+	for _, in := range batches.Given(w) {
 		t.Inputs = append(t.Inputs, in)
 	}
 	return t

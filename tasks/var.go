@@ -78,22 +78,7 @@ func (v Var[T]) Gather(ctx context.Context, from *View) (list T, err error) {
 	if err := v.checkSlice(); err != nil {
 		return list, err
 	}
-	parts, err := v.Pull(ctx, from)
-	if err != nil {
-		return list, err
-	}
-	all, size := reflect.ValueOf(&list).Elem(), 0
-	for _, part := range parts {
-		size += reflect.ValueOf(part).Len()
-	}
-	for _, part := range parts {
-		elements := reflect.ValueOf(part)
-		if all.IsNil() && !elements.IsNil() {
-			all.Set(reflect.MakeSlice(all.Type(), 0, size))
-		}
-		all.Set(reflect.AppendSlice(all, elements))
-	}
-	return list, nil
+	return gather[T](ctx, from, v.name, value.Exact)
 }
 
 func (v Var[T]) checkSlice() error {

@@ -225,6 +225,7 @@ func newRequest(a *runner.Attempt) *request {
 	default:
 		req.source, req.call, req.inputs, req.first, req.engine = wk.Source, wk.Call, wk.Inputs, wk.First, wk.Engine
 		req.forFold, req.strict = a.JobSpec.GetFoldCall() != "", a.JobSpec.GetStrict()
+		req.fit = !wk.Divisible
 		if a.JobSpec != nil && req.source == "" {
 			req.source = a.JobSpec.Source
 			if req.call == "" {

@@ -113,6 +113,7 @@ type request struct {
 	message   bool   // the inputs are the arguments of one call
 	trial     bool   // see package batches; the child does not get it
 	forFold   bool   // the results will be inputs of a fold
+	fit       bool   // no map has fitted the inputs to the function
 	strict    bool   // refuse JSON with fields that a type does not have
 	fold      bool   // this is a fold: load the source only if the namespace does not contain it
 	engine    string // engine for the source and the call; a fold uses it only in an empty namespace
@@ -153,6 +154,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendBool(wire.AppendString(b, req.engine), req.check)
 	b = wire.AppendBytes(b, req.jobCode)
 	b = wire.AppendBool(wire.AppendBool(b, req.forFold), req.strict)
+	b = wire.AppendBool(b, req.fit)
 	b = wire.AppendString(frame.AppendBlobs(b, req.encoded), req.inputType)
 	b = wire.AppendInt(wire.AppendInt(b, int64(req.allotment.cpus)), req.allotment.memory)
 	b = wire.AppendBool(wire.AppendInt(b, req.allotment.room), req.mayPatch)
@@ -179,7 +181,7 @@ func readRequest(body []byte) (*request, error) {
 	req.source, req.call, req.inputs, req.first = r.String(), r.String(), frame.ReadBlobs(r), r.Uint()
 	req.fold, req.message, req.set, req.value = r.Bool(), r.Bool(), r.String(), r.Bytes()
 	req.engine, req.check, req.jobCode = r.String(), r.Bool(), r.Bytes()
-	req.forFold, req.strict = r.Bool(), r.Bool()
+	req.forFold, req.strict, req.fit = r.Bool(), r.Bool(), r.Bool()
 	req.encoded, req.inputType = frame.ReadBlobs(r), r.String()
 	req.allotment = allotment{int(r.Int()), r.Int(), r.Int()}
 	req.mayPatch = r.Bool()

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"iter"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -46,7 +47,7 @@ func (x trial) sameRecords() {
 	must(unverified.Fold(x.t.Context()))(x.t)
 	x.wantVariable(j)
 	doubts := unverified.Doubts()
-	if len(doubts) != 2 || !strings.Contains(doubts[0], "input 0 "+warning) || !strings.Contains(doubts[1], "converts input 0") {
+	if len(doubts) != 1 || !strings.Contains(doubts[0], "input 0 "+warning) {
 		x.t.Errorf("without Verify, the doubts are %q", doubts)
 	}
 
@@ -77,23 +78,54 @@ func (x trial) unfitInput() {
 	x.send("POST jobs", cell(j.source(), job), http.StatusCreated, finding.UnfitInput)
 }
 
-// A program finds its own inputs beside the results, also when it continues the job.
+// Results show the original inputs, also after farm has divided a batch and retried an input, and when the job continues.
 func (x trial) ownInputs() {
-	const source = "type Line struct{ OrderID, N int }\nfunc F(l Line) int { return l.OrderID + l.N }"
-	inputs := []json.RawMessage{[]byte(`{"order_id":10,"N":0}`), []byte(`{"OrderID":10,"N":1}`), []byte(`{"order_id":10,"N":"2"}`)}
-	spec := tasks.Map{ID: x.named(generatedJob{}).id, Source: source, Call: "F", Chunk: 2}
-	for range 2 {
-		n := 0
-		for result, err := range x.farm.Map(spec, tasks.Values(inputs)).ResultsWith(x.t.Context(), tasks.ResultOptions{}) {
-			check(x.t, err)
-			if string(result.Input) != string(inputs[n]) || string(result.Value) != fmt.Sprint(10+n) {
-				x.t.Errorf("%s comes back as %s, with the result %s", inputs[n], result.Input, result.Value)
+	const source = `import ("farm"; "strings")
+type Line struct{ OrderID, N int }
+func F(l Line) int {
+	if l.N == 2 && !strings.Contains(farm.TaskID(), "/") { panic("flaky") }
+	return l.OrderID + l.N
+}`
+	ctx := x.t.Context()
+	inputs := []json.RawMessage{[]byte(`{"order_id":10,"N":0}`), []byte(`{"OrderID":10,"N":1}`), []byte(`{"order_id":10,"N":"2"}`), []byte(`{"order_id":10,"N":3.0}`)}
+	for retries := range 2 {
+		spec := tasks.Map{ID: x.named(generatedJob{}).id, Source: source, Call: "F", Chunk: 4, Retries: retries}
+		must(x.farm.Map(spec, tasks.Values(inputs)).Submit(ctx))(x.t)
+		x.send("GET jobs/"+spec.ID+"?wait=2m", "", http.StatusOK, `"state":"failed"`)
+		x.send("GET jobs/"+spec.ID+"/results", "", http.StatusOK, string(inputs[2]), string(inputs[3]))
+		must(x.farm.RetryJob(ctx, spec.ID))(x.t)
+		x.send("GET jobs/"+spec.ID+"?wait=2m", "", http.StatusOK, `"state":"succeeded"`)
+		stored := x.farm.JobResultsWith(ctx, spec.ID, tasks.ResultOptions{})
+		continued := x.farm.Map(spec, tasks.Values(inputs)).ResultsWith(ctx, tasks.ResultOptions{})
+		for _, results := range []iter.Seq2[tasks.InputResult, error]{stored, continued} {
+			n := 0
+			for result, err := range results {
+				check(x.t, err)
+				if string(result.Input) != string(inputs[n]) || string(result.Value) != fmt.Sprint(10+n) {
+					x.t.Errorf("%s comes back as %s, with the result %s", inputs[n], result.Input, result.Value)
+				}
+				n++
 			}
-			n++
+			if n != len(inputs) {
+				x.t.Errorf("%d results", n)
+			}
 		}
-		if n != len(inputs) {
-			x.t.Errorf("%d results", n)
-		}
+	}
+}
+
+// Jobs and single tasks read a key with the words of a field. If its value does not fit, the input runs with a warning.
+func (x trial) similarKeys() {
+	const source = `import "time"
+type Line struct{ UnitPrice int; CreatedAt time.Time; RawData []byte; ShipTo struct{ Zip int } }
+func F(l Line) int { return l.UnitPrice + 1000 }`
+	const inputs = `"call":"F","inputs":[{"unit_price":5,"created_at":"yesterday","raw_data":"*","ship_to":{"zip":"N1"}}]`
+	const warning = "does not fit the field CreatedAt, which stays zero"
+	id := x.named(generatedJob{}).id
+	x.send("POST jobs?wait=2m", cell(source, inputs, fmt.Sprintf(`"id":%q`, id)), http.StatusCreated, `"state":"succeeded"`, warning)
+	x.send("GET jobs/"+id+"/results", "", http.StatusOK, ":1005")
+	space := fmt.Sprintf(`"namespace":%q`, id)
+	for _, declaring := range []string{source, ""} {
+		x.send("POST tasks?wait=2m", cell(declaring, inputs, space), http.StatusCreated, "[1005]", warning)
 	}
 }
 

@@ -126,6 +126,7 @@ func TestInterfacesAgree(t *testing.T) {
 	run("records", seeds.Chosen(), trial.sameRecords)
 	run("unfit input", seeds.Chosen(), trial.unfitInput)
 	run("own inputs", seeds.Chosen(), trial.ownInputs)
+	run("similar keys", seeds.Chosen(), trial.similarKeys)
 	run("unconverted job", seeds.Chosen(), trial.unconvertedJob)
 	run("unread results", seeds.Chosen(), trial.unreadResults)
 	run("source", seeds.Chosen(), trial.badSource)

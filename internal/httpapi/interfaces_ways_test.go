@@ -78,6 +78,11 @@ func (x trial) viaLibrary(j generatedJob) (e ending) {
 	if err != nil {
 		return ending{said: err.Error()}
 	}
+	for _, doubt := range run.Doubts() {
+		if !strings.Contains(e.said, doubt) {
+			e.said += doubt
+		}
+	}
 	last, err := run.Fold(ctx)
 	if err != nil {
 		return ending{said: err.Error()}

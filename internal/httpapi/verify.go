@@ -39,8 +39,8 @@ func (c *call) verify(run *tasks.MapRun, spec *tasks.Map) error {
 	return err
 }
 
-// toleratesUnfit reports whether a job starts although an input will fail: its request says what failures do, or it
-// has started before.
+// toleratesUnfit reports whether an input that cannot fit gets a warning instead of status 400. That is the case if the
+// request has max_failures or stop_after, or if the job exists already.
 func (c *call) toleratesUnfit(ctx context.Context, id string, spec *tasks.Map) bool {
 	if spec.StopAfter != 0 {
 		return true
@@ -63,7 +63,7 @@ func (c *call) warnOfFold(job *tasks.Job) {
 	}
 }
 
-// warn adds a warning to the answer, unless that has it already.
+// warn adds a warning to the answer, unless the answer has the same message already.
 func (c *call) warn(code, message string) {
 	if !slices.ContainsFunc(c.warnings, func(w Warning) bool { return w.Message == message }) {
 		c.warnings = append(c.warnings, Warning{code, message})

@@ -8,13 +8,27 @@ import (
 	"fmt"
 	"go/types"
 	"reflect"
+	"slices"
 	"strconv"
 
 	"farm/engine/cell"
+	"farm/internal/tables/records"
 	"farm/internal/work/argv"
 	ns "farm/namespace"
 	"farm/namespace/value"
 )
+
+// fitInputs converts the inputs for the parameters of the function u, and prints the warnings about them.
+func (t *tx) fitInputs(u *unit) {
+	if !slices.ContainsFunc(t.run.Inputs, records.MayNeedFit) {
+		return
+	}
+	var notes []string
+	t.run.Inputs, notes = records.FitAll(t.run.Inputs, parametersOf(u))
+	for _, note := range notes {
+		fmt.Fprintln(t.live.opt.Stderr, "warning:", note)
+	}
+}
 
 // setArgs decodes input i into the parameters of the function u.
 func (t *tx) setArgs(ctx context.Context, u *unit, i int) error {

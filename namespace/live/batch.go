@@ -52,6 +52,9 @@ func (t *tx) callEach(ctx context.Context, u *unit) ([]ns.CallResult, error) {
 	if t.run.Last {
 		t.warnOfUnreadResults(u)
 	}
+	if t.run.Fit {
+		t.fitInputs(u)
+	}
 	b := &batch{tx: t, unit: u, calls: n, results: make([]ns.CallResult, 0, n), values: len(valueResults(u))}
 	b.findVars()
 	for len(b.results) < n {

@@ -89,7 +89,7 @@ func argumentBytes(x *ns.Submission) (size int) {
 	return size
 }
 
-// sizeWith returns the bytes of the submitted tasks together with the next one, without the arguments of messages. Those
+// sizeWith returns the bytes of the submitted tasks together with the next one, without the arguments of messages. Arguments
 // can travel apart from the tasks, so they have the limit of the changes of a namespace.
 func (s *submissions) sizeWith(next *ns.Submission) (int, error) {
 	if s.bytes+next.Size() > ns.MaxSubmissionBytes {
@@ -163,7 +163,7 @@ func (t *tx) setArgument(ctx context.Context, v cell.Var, to reflect.Value, i in
 		return nil
 	}
 	parameter := value.Root{Name: "argument", Type: v.Type, Value: to}
-	if !t.needsJSON(v, parameter, i) {
+	if !t.needsJSON(parameter, i) {
 		return value.Argument.Decode(t.codec(t.env, t.live.lim.Value), encoded, 0, parameter)
 	}
 	j, err := t.messageJSON(i)
@@ -174,7 +174,7 @@ func (t *tx) setArgument(ctx context.Context, v cell.Var, to reflect.Value, i in
 }
 
 // needsJSON reports whether the JSON methods of the sender or of the receiver convert argument i to another type.
-func (t *tx) needsJSON(v cell.Var, parameter value.Root, i int) bool {
+func (t *tx) needsJSON(parameter value.Root, i int) bool {
 	encoded, sent := t.encodedInput(i), t.run.Inputs[i]
 	if len(encoded) == 0 { // from a worker of an earlier release
 		return true
@@ -187,8 +187,8 @@ func (t *tx) needsJSON(v cell.Var, parameter value.Root, i int) bool {
 	if !byMethods {
 		return false
 	}
-	isSameType := hasTypeOf(encoded, v) || value.HasStructure(encoded, parameter)
-	return !isSameType || value.CheckJSON(encoded, 0) == nil
+	hasSameFields := value.HasStructure(encoded, parameter) || value.SharesUnexported(encoded, parameter)
+	return !hasSameFields || value.CheckJSON(encoded, 0) == nil
 }
 
 // setExactly sets a parameter from an encoded value, and reports whether the types agree.

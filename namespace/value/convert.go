@@ -28,7 +28,11 @@ func (m Mode) convertLike(sample []byte, index int, unit []byte, opt ReadOptions
 	if err != nil {
 		return nil, err
 	}
-	return m.convert(openRoot(unit, 0, MarshalOptions{}), to, opt.Strict), nil
+	p := openRoot(unit, 0, MarshalOptions{})
+	if err := opt.checkWrittenForm(p, to); err != nil {
+		return nil, err
+	}
+	return m.convert(p, to, opt.Strict), nil
 }
 
 // Decode converts a root of a unit to the type of a variable, and sets that variable. Its static type can be nil.
@@ -36,11 +40,20 @@ func (m Mode) convertLike(sample []byte, index int, unit []byte, opt ReadOptions
 func (m Mode) Decode(c Codec, unit []byte, index int, to Root) (err error) {
 	defer recoverError(&err)
 	p := openRoot(unit, index, MarshalOptions{})
-	hasNoNames := consistsOf(p.plan(), func(*plan) bool { return false }, false)
-	if m == Exact && hasNoNames && ReadsJSON(reflect.Zero(to.Value.Type()).Interface()) {
-		const reason = "the variable is a %s, which may hold what the JSON methods in %v have written: " +
-			"read it without the declaration, delete it, and set it with the declaration"
-		return &MismatchError{Reason: fmt.Sprintf(reason, shortID(p.plan()), to.Value.Type())}
+	if m == Exact {
+		if err := checkReadForm(p, to.Value.Type()); err != nil {
+			return err
+		}
+	}
+	if m == Exact && to.Value.Kind() == reflect.Slice { // saves a copy of the unit
+		if n, fill := m.Elements(unit, index, to.Value.Type(), MarshalOptions{}); fill != nil {
+			list := reflect.MakeSlice(to.Value.Type(), n, n)
+			if err := fill(list); err != nil {
+				return err
+			}
+			to.Value.Set(list)
+			return nil
+		}
 	}
 	return m.decode(c, p, to)
 }
@@ -85,8 +98,8 @@ func appendObject(b []byte, types *typeTable, pl *plan, f form, count int) []byt
 	return b
 }
 
-// keepsBodies reports whether a part is a whole unit that needs only another header, because its types differ from those of
-// a table in nothing but their names and tags.
+// keepsBodies reports whether a part is a whole unit that needs only another header. Its types and the types of
+// the table may differ only in their names and tags.
 func (m Mode) keepsBodies(p part, table *typeTable) bool {
 	if !p.isRoot() || staticTypes(p.data) != len(table.plans) {
 		return false
@@ -525,7 +538,7 @@ func (c *converter) checkExcluded(p part, to *plan) {
 	}
 }
 
-// olderStruct writes a struct as a version of its type that lacks some fields. Those must be zero.
+// olderStruct writes a struct as a version of its type that lacks some fields. The lost fields must be zero.
 func (c *converter) olderStruct(p part, to *plan, match *fieldMatch) {
 	var given []givenMember
 	for i, x := range p.structFields() {

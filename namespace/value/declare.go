@@ -17,6 +17,8 @@ type TypeScope interface {
 	Name(name string) string
 	// Declare declares such a name, or checks that its declaration agrees.
 	Declare(name, underlying string) error
+	// MarkGoForm gives a declared type the mark InGoForm.
+	MarkGoForm(name string) error
 }
 
 // Declare declares the types of a unit's first root in a scope. It returns the value with these types, and the source
@@ -29,6 +31,11 @@ func (m Mode) Declare(unit []byte, scope TypeScope) (data []byte, typ string, er
 	for _, t := range d.declared {
 		if err := scope.Declare(t.plan.name, t.source); err != nil {
 			return nil, "", err
+		}
+		if isBypassed(d.owners[t.plan.name].pkg) {
+			if err := scope.MarkGoForm(t.plan.name); err != nil {
+				return nil, "", err
+			}
 		}
 	}
 	return m.convert(p, root.plan, false), root.source, nil

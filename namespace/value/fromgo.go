@@ -107,8 +107,8 @@ func (m Mode) sentPlan(pl *plan) *plan {
 		cache = &pl.sentExactly
 	}
 	if cache.Load() == nil {
-		s := sentPlanner{exact: m == Exact, made: map[*plan]*plan{}}
-		sent := s.plan(pl)
+		s := sentPlanner{exact: m == Exact, made: map[sentKey]*plan{}}
+		sent := s.plan(pl, false)
 		finishAll(s.made)
 		cache.Store(sent)
 	}
@@ -118,38 +118,105 @@ func (m Mode) sentPlan(pl *plan) *plan {
 // sentPlanner derives the plans of sentPlan.
 type sentPlanner struct {
 	exact bool
-	made  map[*plan]*plan
+	made  map[sentKey]*plan
 }
 
-func (s *sentPlanner) plan(from *plan) *plan {
-	switch {
-	case s.made[from] != nil:
-		return s.made[from]
-	case !s.exact && travelsAsJSON(from):
-		return marshaledPlan(from, marshalWhole)
-	case isLibrary(from.pkg), from.elem == nil && from.kind != kStruct:
+type sentKey struct {
+	from    *plan
+	byValue bool // the type has JSON methods that need a pointer, and there is none
+}
+
+// plan returns the plan for a type. As in encoding/json, only the values behind pointers and in slices are addressable.
+func (s *sentPlanner) plan(from *plan, addressable bool) *plan {
+	key := sentKey{from, !s.exact && !addressable && containsPointerMarshaler(from)}
+	switch marshal := s.marshaler(from, addressable); {
+	case s.made[key] != nil:
+		return s.made[key]
+	case marshal != nil:
+		return marshaledPlan(from, marshal)
+	case isLibrary(from.pkg):
+		return from
+	}
+	hasMethods := s.exact && from.name != "" && (implementsMarshaler(from.rt) || implementsUnmarshaler(from.rt))
+	if from.elem == nil && from.kind != kStruct && !hasMethods {
 		return from
 	}
 	to := &plan{kind: from.kind, id: from.id, pkg: from.pkg, name: from.name, rt: from.rt, len: from.len}
-	s.made[from] = to
+	s.made[key] = to
+	if key.byValue {
+		to.id += " by value"
+	}
+	if hasMethods {
+		to.pkg = bypassedPrefix + to.pkg
+	}
 	if from.key != nil {
 		to.key = s.key(from.key)
 	}
 	if from.elem != nil {
-		to.elem = s.plan(from.elem)
+		to.elem = s.plan(from.elem, from.kind == kPointer || from.kind == kSlice || (from.kind == kArray && addressable))
 	}
 	for _, f := range from.fields {
 		if !s.leavesOut(f) {
-			to.fields = append(to.fields, s.field(f))
+			to.fields = append(to.fields, s.field(f, addressable))
 		}
 	}
 	return to
 }
 
+// marshaler returns the function that writes the JSON of a type, or nil if the type travels without JSON.
+func (s *sentPlanner) marshaler(pl *plan, addressable bool) func(reflect.Value) ([]byte, error) {
+	switch {
+	case s.exact || !travelsAsJSON(pl):
+		return nil
+	case addressable || !isPointerMarshaler(pl):
+		return marshalWhole
+	case implementsUnmarshaler(pl.rt):
+		return marshalByValue
+	}
+	return nil
+}
+
+// isPointerMarshaler reports whether only a pointer to a type has its JSON method. A struct without exported fields does
+// not count, because its JSON would be empty without the method.
+func isPointerMarshaler(pl *plan) bool {
+	if !travelsAsJSON(pl) || pl.rt.Implements(methodTypes["MarshalJSON"]) || pl.rt.Implements(methodTypes["MarshalText"]) {
+		return false
+	}
+	return pl.rt.Kind() != reflect.Struct || len(jsonFields(pl, planShape)) > 0
+}
+
+// containsPointerMarshaler is isPointerMarshaler for a type, its fields and the elements of its arrays.
+func containsPointerMarshaler(pl *plan) bool {
+	if isPointerMarshaler(pl) || (pl.kind == kArray && containsPointerMarshaler(pl.elem)) {
+		return true
+	}
+	return slices.ContainsFunc(pl.fields, func(f field) bool { return containsPointerMarshaler(f.plan) })
+}
+
+// marshalByValue returns the JSON of a value without the method of its pointer. It refuses JSON from which the type's
+// UnmarshalJSON would read another value without an error.
+func marshalByValue(v reflect.Value) ([]byte, error) {
+	j, err := plainjson.MarshalExact(v.Interface())
+	if err != nil {
+		return nil, err
+	}
+	read := func(j []byte) (any, bool) {
+		back := reflect.New(v.Type()).Interface()
+		return back, json.Unmarshal(j, back) == nil
+	}
+	own, _ := marshalWhole(v) // after an error, hasWant is false
+	got, hasGot := read(j)
+	want, hasWant := read(own)
+	if hasGot && hasWant && !reflect.DeepEqual(got, want) && !reflect.DeepEqual(got, v.Addr().Interface()) {
+		return nil, fmt.Errorf("only *%v writes the JSON that its UnmarshalJSON expects: pass a pointer", v.Type())
+	}
+	return j, nil
+}
+
 // key returns the plan of a map's keys, for which encoding/json calls only MarshalText.
 func (s *sentPlanner) key(from *plan) *plan {
 	if s.exact || !travelsAsJSON(from) {
-		return s.plan(from)
+		return s.plan(from, false)
 	}
 	if from.kind == kString || !from.rt.Implements(methodTypes["MarshalText"]) {
 		return from
@@ -157,9 +224,10 @@ func (s *sentPlanner) key(from *plan) *plan {
 	return marshaledPlan(from, func(v reflect.Value) ([]byte, error) { return v.Interface().(encoding.TextMarshaler).MarshalText() })
 }
 
-func (s *sentPlanner) field(f field) field {
-	if s.exact || !travelsAsJSON(f.plan) {
-		f.plan = s.plan(f.plan)
+func (s *sentPlanner) field(f field, addressable bool) field {
+	marshal := s.marshaler(f.plan, addressable || !token.IsExported(f.name))
+	if marshal == nil {
+		f.plan = s.plan(f.plan, addressable)
 		return f
 	}
 	if !token.IsExported(f.name) && !implementsUnmarshaler(f.plan.rt) { // its JSON could not be read back
@@ -171,7 +239,7 @@ func (s *sentPlanner) field(f field) field {
 		if tagOmits(options, v) {
 			return nil, nil
 		}
-		return marshalWhole(v)
+		return marshal(v)
 	})
 	return f
 }
@@ -185,8 +253,8 @@ func tagOmits(options []string, v reflect.Value) bool {
 	return (empty && slices.Contains(options, "omitempty")) || (v.IsZero() && slices.Contains(options, "omitzero"))
 }
 
-// leavesOut reports whether a field stays behind. Locks always do. A resource does if it has the tag `json:"-"`.
-// Without exact, that tag excludes any field, and an unexported resource needs no tag.
+// leavesOut reports whether a field stays behind. The mode Exact leaves out locks, and resources with the tag `json:"-"`.
+// The other modes leave out locks, all fields with that tag, and unexported resources.
 func (s *sentPlanner) leavesOut(f field) bool {
 	in := f.plan
 	if in.kind == kPointer {
@@ -198,7 +266,7 @@ func (s *sentPlanner) leavesOut(f field) bool {
 		return true
 	case s.exact:
 		return tagged && isResource(f.plan)
-	case f.embedded && in.kind == kStruct: // its fields count as those of the outer struct
+	case f.embedded && in.kind == kStruct: // the outer struct has its fields
 		return tagged
 	}
 	return tagged || (!token.IsExported(f.name) && isResource(f.plan))
@@ -243,7 +311,7 @@ func isConnection(pl *plan) bool {
 	return pl.kind == kInterface || isActive(pl)
 }
 
-// travelsAsJSON reports whether a method that only this process can call writes the JSON of a type.
+// travelsAsJSON reports whether a type has a JSON method that nodes cannot call.
 func travelsAsJSON(pl *plan) bool {
 	if pl.kind == kOpaque && stdTypes[pl.id] != nil {
 		return false

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"go/token"
+	"math/big"
 	"reflect"
 	"slices"
 	"strings"
@@ -29,24 +30,35 @@ func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 	if to == anyPlan {
 		return nil, "", &MismatchError{Reason: "the value has no type in JSON"}
 	}
+	if p.resolved().kind() == kStruct {
+		p.mode = unstated
+		exported := p.resolved().variableType()
+		hasNumbers := exported == mapPlans[intPlan] || exported == mapPlans[floatPlan]
+		if hasNumbers && to != exported { // unexported fields need a wider type; see Widen
+			to = anyPlan
+		}
+	}
 	return m.convert(p, to, false), strings.Replace(to.id, "uint8", "byte", 1), nil
 }
 
 // Widen converts a struct for a variable with a type such as map[string]int, which Infer has chosen for an earlier value of
-// the struct. The result is a map[string]any. Widen reports false for other values and types.
+// the struct. It reports false for other values and types.
+//
+// The new type is any, and holds a map[string]any. With the type map[string]any, a cell such as x["n"] == 1 would still
+// compile, but would always be false.
 func (m Mode) Widen(typ string, unit []byte) (data []byte, wider string, ok bool) {
 	for _, narrow := range mapPlans {
-		ok = ok || narrow.id == typ
+		ok = ok || (narrow.id == typ && narrow.elem.kind != kInterface)
 	}
 	err := caught(func() {
-		if p := openRoot(unit, 0, MarshalOptions{}); ok && p.resolved().kind() == kStruct {
-			data = m.convert(p, mapPlans[anyPlan], false)
+		if p := openRoot(unit, 0, MarshalOptions{}); ok && p.resolved().kind() == kStruct && !p.hasGoForm() {
+			data = m.convert(p, anyPlan, false)
 		}
 	})
-	return data, mapPlans[anyPlan].id, err == nil && data != nil
+	return data, anyPlan.id, err == nil && data != nil
 }
 
-// isText reports whether only its JSON shows the form of a part.
+// isText reports whether a part is converted through its JSON, as a time is.
 func (p part) isText() bool {
 	return p.desc().holdsJSON() || (p.kind() == kOpaque && p.survivesJSON())
 }
@@ -191,6 +203,7 @@ func implementsInterface(p part, to *plan) bool {
 }
 
 // survivesJSON reports whether the value can be read back from its JSON. For a time, the instant and the offset count.
+// For a big.Float, the digits count, and the precision only in the mode Exact.
 func (p part) survivesJSON() bool {
 	if p.kind() != kOpaque || p.desc().isMarshaled() {
 		return p.lostInJSON(map[identity]bool{}, 0) == nil
@@ -202,6 +215,9 @@ func (p part) survivesJSON() bool {
 	back := reflect.New(pl.rt)
 	if pl.opaque.fromJSON(back.UnsafePointer(), p.json()) != nil {
 		return false
+	}
+	if pl.rt == reflect.TypeFor[big.Rat]() || (pl.rt == reflect.TypeFor[big.Float]() && p.mode != Exact) {
+		return true
 	}
 	encoded := []byte(p.read().string())
 	if t, isTime := back.Interface().(*time.Time); isTime {
@@ -297,4 +313,40 @@ func (u *openUnit) fitsStructure(typ int, to *plan, seen map[typePair]bool) bool
 		}
 	}
 	return true
+}
+
+// SharesUnexported reports whether the root of a unit and a variable have an unexported field at the same place, which a
+// conversion through JSON can lose. A struct that has UnmarshalJSON and further fields does not count: the method fills it.
+func SharesUnexported(unit []byte, v Root) (shares bool) {
+	err := caught(func() {
+		p := openRoot(unit, 0, MarshalOptions{})
+		shares = p.sharesUnexported(p.typ, extendedPlanOf(v.Type, v.Value.Type()), map[typePair]bool{})
+	})
+	return shares && err == nil
+}
+
+func (u *openUnit) sharesUnexported(typ int, to *plan, seen map[typePair]bool) bool {
+	if to == nil || seen[typePair{typ, to}] {
+		return false
+	}
+	seen[typePair{typ, to}] = true
+	p := u.part(typ, 0)
+	switch {
+	case p.kind() == kPointer:
+		return u.sharesUnexported(p.desc().elem, to, seen)
+	case to.kind == kPointer:
+		return u.sharesUnexported(typ, to.elem, seen)
+	case p.isList(), p.kind() == kMap:
+		return u.sharesUnexported(p.desc().elem, to.elem, seen)
+	}
+	shares, filled := false, 0
+	for i, target := range p.match(to).targets {
+		if target >= 0 {
+			f := to.fields[target]
+			isHidden := !token.IsExported(f.name) && !f.embedded && f.plan.pkg != "sync"
+			shares = shares || isHidden || u.sharesUnexported(p.desc().fields[i].typ, f.plan, seen)
+			filled++
+		}
+	}
+	return shares && (filled == len(to.fields) || !implementsUnmarshaler(to.rt))
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/big"
 	"reflect"
 	"slices"
 	"strconv"
@@ -28,6 +29,31 @@ func ToGo(data []byte, index int, v any, opt MarshalOptions) error {
 		return Exact.Decode(Codec{}, data, index, root)
 	}
 	return err
+}
+
+// Elements lets a caller decode a slice into memory of its choice. It returns the length of a root, and a function that fills
+// a slice of that length and the given type. The function is nil if the root is empty, or needs ToGo or Decode because its
+// elements have references, methods or another structure.
+func (m Mode) Elements(unit []byte, index int, slice reflect.Type, opt MarshalOptions) (n int, fill func(reflect.Value) error) {
+	_ = caught(func() { // ToGo and Decode report a corrupt unit
+		p, elem := openRoot(unit, index, opt), new(goSetter).typeOf(slice.Elem())
+		if p.kind() != kSlice || p.isNil() {
+			return
+		}
+		first, length := p.span()
+		isPlain := elem.whole && !p.hasSpecial() && !first.hasSpecial()
+		if m == Exact {
+			isPlain = checkReadForm(p, slice) == nil
+		}
+		if length > 0 && isPlain && first.copiesTo(elem.plan) {
+			n = length
+			fill = func(to reflect.Value) error {
+				start := to.Slice(0, length).Index(0)
+				return caught(func() { decodeRun(first, length, elem.plan, start) })
+			}
+		}
+	})
+	return n, fill
 }
 
 // goSetter fills Go values from the parts of a unit.
@@ -122,11 +148,6 @@ func (p part) inheritsStdMethod() bool {
 	return ok && !own && len(path) > 0
 }
 
-// storesGoForm reports whether a part has the fields of a type with JSON methods, and not the form of its JSON.
-func storesGoForm(p part, to *plan) bool {
-	return p.desc().name == to.name && p.kind() == to.kind && implementsMarshaler(to.rt) && (to.kind != kStruct || p.match(to).direct)
-}
-
 // decodeRun decodes n consecutive values, for which copiesTo is true, into the memory that begins with first.
 func decodeRun(p part, n int, pl *plan, first reflect.Value) {
 	d := decoder{reader: reader{data: p.data, off: p.at}, lim: sentLimits}
@@ -135,7 +156,22 @@ func decodeRun(p part, n int, pl *plan, first reflect.Value) {
 
 // setByText lets encoding/json set a value. It calls methods, reads the texts of times and bytes, and describes a mismatch.
 func setByText(p part, to reflect.Value) error {
-	return json.Unmarshal(p.json(), to.Addr().Interface())
+	j, target := p.json(), to.Addr().Interface()
+	if f, ok := target.(*big.Float); ok && f.Prec() == 0 {
+		f.SetPrec(precisionFor(j))
+	}
+	return json.Unmarshal(j, target)
+}
+
+// precisionFor returns a precision with which a big.Float keeps all digits of a JSON text, or 0 if its default does.
+func precisionFor(j []byte) uint {
+	const defaultDigits, bitsPerDigit = 21, 4 // 64 bits never print more digits
+	mantissa, _, _ := strings.Cut(string(j), "e")
+	digits := len(strings.Trim(strings.Replace(mantissa, ".", "", 1), `"-0`))
+	if digits <= defaultDigits {
+		return 0
+	}
+	return uint(digits * bitsPerDigit)
 }
 
 // setContent is set for a part and a type that are neither pointers nor interfaces.

@@ -13,6 +13,7 @@ import (
 
 	"farm/api"
 	"farm/internal/taskopts"
+	"farm/internal/taskopts/batches"
 	"farm/internal/work/kinds"
 	"farm/internal/work/shell"
 	"farm/scheduler"
@@ -133,7 +134,7 @@ func keepBody(old *scheduler.Schedule, c *scheduler.PutSchedule) {
 		return
 	}
 	if !c.Replace && len(otherWork(old.Task.Body, c.Task.Body)) == 0 { // the notation of JSON does not count
-		b.Input, b.Inputs = a.Input, a.Inputs
+		b.Input, b.Inputs, b.Originals = a.Input, a.Inputs, a.Originals
 	}
 	if proto.Equal(&a, &b) {
 		c.Task.Body = old.Task.Body
@@ -182,7 +183,7 @@ func contentError(kind, id string, what []string) string {
 }
 
 // sameInputs reports whether a request b has the inputs of an existing task a. A divided task has
-// kept only the first inputs of its request.
+// kept only the first inputs of its request. An input can agree in its fitted or in its original form.
 func sameInputs(a, b *api.Work) bool {
 	if a.First != b.First || len(a.Inputs) > len(b.Inputs) || len(a.Inputs) < len(b.Inputs) && a.DividedAfter == 0 {
 		return false
@@ -192,7 +193,7 @@ func sameInputs(a, b *api.Work) bool {
 		return false
 	}
 	for i := range a.Inputs {
-		if !sameJSON(a.Inputs[i], b.Inputs[i]) {
+		if !sameJSON(a.Inputs[i], b.Inputs[i]) && !sameJSON(batches.Given(a)[i], batches.Given(b)[i]) {
 			return false
 		}
 	}

@@ -52,8 +52,8 @@ func AddParts(s *scheduler.State, c *scheduler.Complete) {
 	if !trial && (proto.Unmarshal(c.Outcome, &o) != nil || len(o.Failed) > 0 && t.Failures >= t.Retries && !mayStopWithin(j, &o, len(work.Inputs))) {
 		return
 	}
-	first, inputs := work.First, work.Inputs
-	work.Inputs = nil
+	inputs := work.Inputs
+	keep := batches.Cut(work)
 	most := min(max(maxRepeatedBytes/proto.Size(work), 2), scheduler.MaxParts)
 	if trial {
 		most = min(most, (len(inputs)+batches.Usual-1)/batches.Usual)
@@ -64,7 +64,7 @@ func AddParts(s *scheduler.State, c *scheduler.Complete) {
 	bounds := partBounds(len(inputs), o.Failed, most)
 	work.DividedAfter = c.Attempt
 	for i, from := range bounds[:len(bounds)-1] {
-		work.First, work.Inputs = first+uint64(from), inputs[from:bounds[i+1]]
+		keep(from, bounds[i+1])
 		body, err := proto.MarshalOptions{Deterministic: true}.Marshal(work)
 		if err != nil {
 			c.Parts = nil

@@ -65,7 +65,7 @@ func nameFoldedInput(s *scheduler.State, t *scheduler.TaskRecord, f *api.Failure
 	}
 	f.Position, f.Input, f.Joined = batch.First, batch.Input, from.Parent != ""
 	if _, indexes := foldedInputs(t, from); len(indexes) > 0 {
-		f.Position, f.Input = batch.First+indexes[0], batch.Inputs[indexes[0]]
+		f.Position, f.Input = batch.First+indexes[0], batches.Given(batch)[indexes[0]]
 	}
 }
 

@@ -109,7 +109,7 @@ func hashOfStates(states []uint64) chunk.Hash {
 // because the rest can tell replicates apart.
 func comparedWork(w *api.Work) *api.Work {
 	w = proto.CloneOf(w)
-	w.First, w.KeepFiles, w.Declared = 0, false, nil
+	w.First, w.KeepFiles, w.Declared, w.Originals = 0, false, nil, nil
 	w.Named, w.Host, w.Repeat = nil, "", 0 // see scheduler.ReuseTerms
 	w.Folders = nil                        // the first job can have created them
 	return w

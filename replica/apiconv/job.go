@@ -11,6 +11,7 @@ import (
 
 	"farm/api"
 	"farm/internal/resources"
+	"farm/internal/taskopts/batches"
 	"farm/internal/text"
 	"farm/internal/wire/bulk"
 	"farm/internal/work/feature"
@@ -132,7 +133,7 @@ func failures(t *scheduler.TaskRecord) []*api.Failure {
 	}
 	var out []*api.Failure
 	for _, i := range missing(v, len(work.Inputs)) {
-		f := &api.Failure{Task: t.ID, Position: work.First + uint64(i), Input: work.Inputs[i], Error: v.Error}
+		f := &api.Failure{Task: t.ID, Position: work.First + uint64(i), Input: batches.Given(work)[i], Error: v.Error}
 		if e := why[i]; e != nil {
 			f.Error = e
 		}
@@ -184,10 +185,11 @@ func retryTasks(t *scheduler.TaskRecord, round uint64) ([]scheduler.Replacement,
 		return []scheduler.Replacement{{ID: fmt.Sprintf("%s/r%d", base, round), Body: t.Body}}, nil
 	}
 	var out []scheduler.Replacement
-	first, inputs := work.First, work.Inputs
+	inputs := work.Inputs
+	keep := batches.Cut(work)
 	work.DividedAfter = 0
 	for _, i := range missing(Task(t), len(inputs)) {
-		work.First, work.Inputs = first+uint64(i), inputs[i:i+1]
+		keep(i, i+1)
 		body, err := proto.Marshal(work)
 		if err != nil {
 			return nil, err

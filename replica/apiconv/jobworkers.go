@@ -2,6 +2,7 @@ package apiconv
 
 import (
 	"farm/api"
+	"farm/internal/taskopts/batches"
 	"farm/scheduler"
 )
 
@@ -23,7 +24,7 @@ func OnlyInput(t *scheduler.TaskRecord) []byte {
 		return nil
 	}
 	if len(work.Inputs) == 1 {
-		return work.Inputs[0]
+		return batches.Given(work)[0]
 	}
 	return work.Input
 }

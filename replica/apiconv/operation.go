@@ -140,7 +140,7 @@ func getTask(q *api.GetTask) View {
 		}
 		if q.Inputs && t.Kind == scheduler.Run {
 			if work, err := Work(t); err == nil {
-				v.Inputs, v.First = mapInputs(work), work.First
+				showInputs(v, work)
 				showNamedFiles(v, s, t, work)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/taskopts/batches"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
@@ -81,6 +82,7 @@ func workView(t *scheduler.TaskRecord, job *scheduler.Job) (*api.TaskWork, error
 		}
 	}
 	w.Files = nil
+	w.Inputs, w.Originals = batches.Given(w), nil
 	return v, nil
 }
 
@@ -99,7 +101,8 @@ func listMapTasks(q *api.ListMapTasks) View {
 		}
 		for ; t != nil && first-q.First < uint64(q.Inputs) && len(list.Tasks) < MaxListed && size < MaxListBytes; t, work = mapTask(s, q.Job, first) {
 			v := Task(t)
-			v.Inputs, v.First, v.Stdout, v.Stderr = work.Inputs, first, nil, nil
+			showInputs(v, work)
+			v.First, v.Stdout, v.Stderr = first, nil, nil
 			v.StdoutEnd, v.StderrEnd = nil, nil
 			showNamedFiles(v, s, t, work)
 			list.Tasks = append(list.Tasks, v)
@@ -109,6 +112,14 @@ func listMapTasks(q *api.ListMapTasks) View {
 			list.Next = strconv.FormatUint(first, 10)
 		}
 		return &api.Reply{Result: &api.Reply_Tasks{Tasks: list}}
+	}
+}
+
+// showInputs adds the inputs of a task to its description.
+func showInputs(v *api.Task, w *api.Work) {
+	v.Inputs, v.First = mapInputs(w), w.First
+	if len(w.Originals) > 0 {
+		v.Inputs, v.Fitted = batches.Given(w), w.Inputs
 	}
 }
 

@@ -11,10 +11,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
 
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/text"
+	"farm/internal/wire/bulk"
 )
 
 // Limits of a message. Both sides enforce them.
@@ -162,9 +165,27 @@ func DownloadWith(ctx context.Context, get func(context.Context, *api.GetParts, 
 // DownloadValue downloads a value of at most limit bytes. It returns the errors of
 // Download, or ErrMismatch if a chunk no longer exists.
 func DownloadValue(ctx context.Context, c api.PartsClient, m chunk.Manifest, limit uint64) ([]byte, error) {
+	codec := grpc.ForceCodecV2(&reusingCodec{CodecV2: text.NewCodec(text.Repair)})
+	get := func(ctx context.Context, q *api.GetParts, _ ...grpc.CallOption) (*api.PartsFound, error) {
+		return c.Get(ctx, q, codec)
+	}
+	// The chunks arrive in order, so Assemble has copied each one before the next answer overwrites it.
 	return Assemble(m, limit, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-		return Download(ctx, c, hashes, have)
+		return DownloadWith(ctx, get, hashes, have)
 	})
+}
+
+// reusingCodec decodes all answers of one download in the same buffer.
+type reusingCodec struct {
+	encoding.CodecV2
+	buffer []byte
+}
+
+// Unmarshal implements encoding.CodecV2.
+func (c *reusingCodec) Unmarshal(data mem.BufferSlice, v any) error {
+	c.buffer = slices.Grow(c.buffer[:0], data.Len())[:data.Len()]
+	data.CopyTo(c.buffer)
+	return bulk.UnmarshalChunks(c.buffer, v.(*api.PartsFound))
 }
 
 // Assemble is like DownloadValue, but get downloads the chunks.

@@ -30,7 +30,7 @@ var groups = []place{
 	{pkg: "internal/text/...", uses: []string{"internal/text/unicode15"}},
 	{pkg: "internal/credential/...", uses: []string{"internal/net/...", "internal/sys/..."}},
 	{pkg: "internal/resources/...", uses: []string{"internal/resources", "internal/work/names"}},
-	{pkg: "internal/chunk/transfer", uses: []string{"api", "internal/chunk", "internal/taskopts/batches", "internal/text", "internal/work/..."}},
+	{pkg: "internal/chunk/transfer", uses: []string{"api", "internal/chunk", "internal/taskopts/batches", "internal/text", "internal/wire/bulk", "internal/work/..."}},
 	{pkg: "internal/chunk/bundle", uses: []string{"internal/sys/datafolder", "internal/text/advice"}},
 	{pkg: "internal/chunk/chunkdir", uses: []string{"internal/chunk", "internal/sys/..."}},
 	{pkg: "internal/chunk/...", uses: []string{"internal/wire"}},

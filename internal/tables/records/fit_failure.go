@@ -1,13 +1,15 @@
 package records
 
 import (
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
 
 // The functions in this file find the inputs that will fail because their function cannot read them. They
-// report only what is certain.
+// report only certain failures.
 
 // takesMembers reports whether the type may read an object or a list with a number of members.
 func (t *Type) takesMembers(isObject bool, count int) bool {
@@ -38,8 +40,28 @@ func (t *Type) overflows(number []byte) bool {
 	return err != nil && string(number) != "-0"
 }
 
+// readsEncoded reports whether a type of the kind Bytes, or a Quoted one, reads a value.
+func (t *Type) readsEncoded(value []byte) bool {
+	if t.Kind == Bytes {
+		return json.Unmarshal(value, new([]byte)) == nil
+	}
+	if value[0] == '"' {
+		value = []byte(keyText(value))
+	}
+	return json.Valid(value) && t.reads(value)
+}
+
+// maySkipKey reports whether the current part of the record is below a key that can stay unread.
+func (f *fitter) maySkipKey() bool {
+	return f.skipsUnfitKeys && slices.ContainsFunc(f.path, func(s step) bool { return s.similar != nil })
+}
+
 // noteUnreadable reports the current part of the record, which has neither the form of its type nor a conversion.
 func (f *fitter) noteUnreadable(value []byte, t *Type) {
+	if f.maySkipKey() {
+		f.isUnfitKey = true
+		return
+	}
 	isImported := strings.Contains(t.Name, ".")
 	mayHaveOwnForm := isImported && (t.Kind == Struct || t.Kind == String)
 	if !mayHaveOwnForm {

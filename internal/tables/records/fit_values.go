@@ -36,6 +36,9 @@ func (f *fitter) fit(value []byte, t *Type) []byte {
 		}
 		return nil
 	case t.Kind == Bytes, t.Quoted:
+		if f.maySkipKey() && !t.readsEncoded(value) {
+			f.isUnfitKey = true
+		}
 		return nil
 	case value[0] == '{', value[0] == '[':
 		return f.fitMembers(value, t)
@@ -76,15 +79,20 @@ func (f *fitter) fitMembers(value []byte, t *Type) []byte {
 		case fields[i] != nil:
 			inner = fields[i].Type
 			if name := keyText(key); !fields[i].accepts(name) {
-				keys[i], changed = appendText(nil, fields[i].Name), true
 				next.similar = fields[i]
 			}
 		case f.strict && t.field(keyText(key)) == nil:
 			f.noteFailure("has the key %s%s, for which %s has no field", key, t)
+		default:
+			f.hasUnreadKey = true
 		}
 		f.path = append(f.path, next)
-		if converted := f.fit(values[i], inner); converted != nil {
+		converted, isRead := f.fitMember(values[i], inner, next.similar)
+		if converted != nil {
 			values[i], changed = converted, true
+		}
+		if isRead && next.similar != nil {
+			keys[i], changed = appendText(nil, next.similar.Name), true
 		}
 		f.path = f.path[:len(f.path)-1]
 	}
@@ -102,6 +110,22 @@ func (f *fitter) fitMembers(value []byte, t *Type) []byte {
 		out = append(out, values[i]...)
 	}
 	return append(out, value[len(value)-1])
+}
+
+// fitMember is like fit for the value of a key. similar is the key's field if the two have only the same words.
+func (f *fitter) fitMember(value []byte, t *Type, similar *Field) (converted []byte, isRead bool) {
+	if similar == nil {
+		return f.fit(value, t), true
+	}
+	defer func(outer bool) { f.isUnfitKey = outer }(f.isUnfitKey)
+	f.isUnfitKey = false
+	converted = f.fit(value, t)
+	if !f.isUnfitKey {
+		return converted, true
+	}
+	f.hasUnreadKey = true
+	f.noteAt("has a value%s that does not fit the field %s, which stays zero", similar.Name)
+	return nil, false
 }
 
 // assignment has the field for each key of an object, or nil.
@@ -249,7 +273,7 @@ func (f *fitter) fitScalar(value []byte, t *Type) []byte {
 	} else if t.Kind == Time || isMissing {
 		f.noteAt("has a value%s that cannot be converted: %v", err)
 	}
-	if last := len(f.path) - 1; last >= 0 && f.path[last].similar != nil && !t.reads(value) {
+	if last := len(f.path) - 1; last >= 0 && !f.skipsUnfitKeys && f.path[last].similar != nil && !t.reads(value) {
 		f.noteAt("has a value%s that does not fit the field %s, which has the same words; remove that field if you do not need it", f.path[last].similar.Name)
 	}
 	return nil

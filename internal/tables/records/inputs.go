@@ -1,14 +1,19 @@
 package records
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"math"
 	"strings"
+
+	"farm/internal/text/plainjson"
 )
 
 // Inputs converts and checks the inputs of a job that come from a program or a request. It uses the code with which
-// a Reader converts a JSON file, so both give the same records and the same notes.
+// a Reader converts a JSON file, so both give the same records and the same notes. The exception is a key such as
+// created_at whose value does not fit the field CreatedAt: it fails a record of a file, but here it only gets a note.
 type Inputs struct{ fitter *fitter }
 
 // NewInputs returns the converter for the inputs that next returns. Each must be valid JSON, and an error follows
@@ -16,7 +21,7 @@ type Inputs struct{ fitter *fitter }
 func NewInputs(next func() (json.RawMessage, error), t *Type, strict bool) Inputs {
 	o := &ReaderOptions{Type: t, Strict: strict, AreInputs: true, MaxRecord: math.MaxInt} // the job limits the size
 	f := newFitter(&inputScanner{read: next}, &Reader{}, o)
-	f.hasPositions = true
+	f.hasPositions, f.skipsUnfitKeys = true, !strict
 	return Inputs{f}
 }
 
@@ -31,6 +36,37 @@ func (in Inputs) Notes() []string { return in.fitter.r.notes }
 
 // Failure returns the note about the first input that its function cannot read, or "".
 func (in Inputs) Failure() string { return in.fitter.failure }
+
+// MayNeedFit reports whether an input of a single task has a key or a text.
+func MayNeedFit(input json.RawMessage) bool { return bytes.IndexByte(input, '"') >= 0 }
+
+// FitAll converts the inputs of a single task. It returns notes only if a key has filled no field, because a caller
+// often omits fields on purpose. It changes nothing if an input is not JSON.
+func FitAll(inputs []json.RawMessage, t *Type) (fitted []json.RawMessage, notes []string) {
+	if t.Kind == Any {
+		return inputs, nil
+	}
+	rest := inputs
+	in := NewInputs(func() (json.RawMessage, error) {
+		if len(rest) == 0 || !plainjson.Valid(rest[0]) {
+			return nil, io.EOF
+		}
+		input := rest[0]
+		rest = rest[1:]
+		return input, nil
+	}, t, false)
+	for range inputs {
+		input, _, err := in.Next()
+		if err != nil {
+			return inputs, nil
+		}
+		fitted = append(fitted, input)
+	}
+	if in.fitter.hasUnreadKey {
+		notes = in.Notes()
+	}
+	return fitted, notes
+}
 
 type inputScanner struct {
 	read  func() (json.RawMessage, error)

@@ -44,15 +44,18 @@ func TestInputsAreReadLikeAFile(t *testing.T) {
 	keys := []string{"id", "unit_price", "UnitPrice", "a, b", "pair", "at", "q", "opt", "by", "secret", "other"}
 	for seed := range seeds.Range(100, 2000) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
-		lines := make([]string, 4)
+		lines, strict := make([]string, 4), seed%2 == 0
 		for i := range lines {
 			lines[i] = "null"
 			for range 1 + rnd.IntN(2*maxTypeDepth) {
 				lines[i] = fmt.Sprintf(`{%q:%s,"next":%s}`, keys[rnd.IntN(len(keys))], someJSON[rnd.IntN(len(someJSON))], lines[i])
 			}
+			if !strict { // then only a file fails for a similar key with an unfit value
+				lines[i] = strings.ReplaceAll(lines[i], `"unit_price"`, `"unit_price":"4","other"`)
+			}
 		}
-		want := readAll(strings.NewReader(strings.Join(lines, "\n")), "a.jsonl", ReaderOptions{Type: typ, AreInputs: true})
-		got, in := fitInputs(t, typ, false, lines...)
+		want := readAll(strings.NewReader(strings.Join(lines, "\n")), "a.jsonl", ReaderOptions{Type: typ, AreInputs: true, Strict: strict})
+		got, in := fitInputs(t, typ, strict, lines...)
 		if !slices.Equal(got, want.records) || len(in.Notes()) != len(want.notes) {
 			t.Fatalf("seed %d: got %q with the notes %q, want %v", seed, got, in.Notes(), want)
 		}

@@ -34,3 +34,23 @@ func IsTrial(w *api.Work, attempt uint32) bool {
 func InPart(part *api.InputRange, index int) bool {
 	return part == nil || part.First <= uint64(index) && uint64(index) < part.First+part.Count
 }
+
+// Given returns the inputs of a batch as the user gave them.
+func Given(w *api.Work) [][]byte {
+	if len(w.GetOriginals()) == len(w.GetInputs()) {
+		return w.GetOriginals()
+	}
+	return w.GetInputs()
+}
+
+// Cut removes the inputs from a batch. The returned function gives the batch a range of these inputs.
+func Cut(w *api.Work) (keep func(from, to int)) {
+	first, inputs, originals := w.First, w.Inputs, w.Originals
+	w.Inputs, w.Originals = nil, nil
+	return func(from, to int) {
+		w.First, w.Inputs = first+uint64(from), inputs[from:to]
+		if len(originals) == len(inputs) {
+			w.Originals = originals[from:to]
+		}
+	}
+}

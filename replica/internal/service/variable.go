@@ -76,18 +76,23 @@ func isBasicType(t string) bool {
 
 // jsonMethods returns the methods with which the namespace's types encode themselves as JSON.
 // It returns none for yaegi, because encoding/json does not find the methods of its types.
+// On both engines it adds the marks value.InGoForm.
 func jsonMethods(s *scheduler.State, ns string) (names []string) {
 	compiled := false
+	var marks []string
 	s.StoredItems(ns, 0, func(it scheduler.Item, _ uint64) {
 		if name, ok := namespace.JSONMethod(it.Key); ok {
 			names = append(names, name)
 		}
+		if mark, ok := values.GoFormMark(it.Key); ok {
+			marks = append(marks, mark)
+		}
 		compiled = compiled || it.Key == namespace.EngineItem && strings.Contains(string(it.Value), namespace.EngineVM)
 	})
 	if !compiled {
-		return nil
+		return marks
 	}
-	return names
+	return append(names, marks...)
 }
 
 // sendJSON answers with the value as JSON.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -182,4 +183,13 @@ func DeltaOf(d namespace.Delta) scheduler.Delta {
 	}
 	c.Sort()
 	return c
+}
+
+// GoFormMark reports whether an item is the mark value.InGoForm of a type. It returns the mark as the name of a method.
+func GoFormMark(key string) (name string, ok bool) {
+	typ, ok := strings.CutSuffix(key, value.InGoForm)
+	if !ok || namespace.IsVariable(key) {
+		return "", false
+	}
+	return path.Base(typ) + "." + value.InGoForm, true
 }

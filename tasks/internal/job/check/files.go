@@ -87,7 +87,7 @@ func hashOfNames(entries []bundle.Entry) chunk.Hash {
 // ScanInput returns the bundle of an input and its entries, or nil if the input has no files.
 func (m *Plan) ScanInput(position uint64, input json.RawMessage) (*cargo.Parcel, []bundle.Entry, error) {
 	what := "the files of " + text.Input(position)
-	paths, err := m.InputFiles(m.original(position, input))
+	paths, err := m.InputFiles(input)
 	if err != nil {
 		return nil, nil, conn.Invalid(fmt.Errorf("%s: %w", what, err))
 	}

@@ -6,17 +6,24 @@ import (
 	"encoding/json"
 	"errors"
 	"iter"
+	"slices"
 
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
 	"farm/internal/tables/records"
+	"farm/internal/work/feature"
 	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
+	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"
 )
 
 // A map fits each input to the parameters of its function, as the command does when it reads a JSON file: the key
-// unit_price fills the field UnitPrice, and "7" becomes the number 7.
+// unit_price fills the field UnitPrice, and "7" becomes the number 7. All stages pass on the original inputs. Only a
+// submission has the fitted ones too.
 
 // prepareFit finds the type of the inputs. Handlers and commands have none.
 func (m *Plan) prepareFit(ctx context.Context) error {
@@ -29,110 +36,151 @@ func (m *Plan) prepareFit(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		m.inputType, _ = records.DecodeType(answer.GetInputType()) // without a type, WithInputs warns
+		m.inputType, _ = records.DecodeType(answer.GetInputType()) // without a type, ReadInputs warns
 	}
 	if m.inputType == nil {
 		return nil
 	}
-	_, err := m.farm.Job(ctx, m.ID)
-	m.exists = err == nil
-	if errors.Is(err, conn.ErrNotFound) || errors.Is(err, conn.ErrDenied) {
-		return nil
+	keepsOriginals, err := m.farm.Conn.Has(ctx, feature.ExactValues)
+	if !keepsOriginals {
+		m.inputType = nil
 	}
 	return err
 }
 
-// ReadInputs begins to read the inputs, in the form in which the job gets them.
+// ReadInputs begins to read and to fit the inputs. The feed has the original ones.
 func (m *Plan) ReadInputs(ctx context.Context) (_ *describe.Feed, stop func()) {
-	if m.inputType == nil || m.inputType.Kind == records.Any {
+	switch {
+	case m.inputType == nil && m.Spec.Call != "" && !finding.IsChecked(ctx):
+		return describe.NewFeed(ctx, m.yieldUnchecked)
+	case m.inputType == nil, m.inputType.Kind == records.Any:
 		return describe.NewFeed(ctx, m.Inputs)
 	}
-	return describe.NewFeed(ctx, func(yield func(json.RawMessage, error) bool) {
-		if err := m.yieldFitted(ctx, yield); err != nil {
-			yield(nil, err)
-		}
-	})
+	return describe.NewFeed(ctx, m.yieldChecked)
 }
 
-// yieldFitted yields the fitted inputs, and adds the notes about them to the findings.
-func (m *Plan) yieldFitted(ctx context.Context, yield func(json.RawMessage, error) bool) error {
+// yieldUnchecked yields the inputs. It warns at the first object, because keys can miss their fields without an error.
+func (m *Plan) yieldUnchecked(yield func(json.RawMessage, error) bool) {
+	warned := false
+	for input, err := range m.Inputs {
+		if !warned && bytes.ContainsRune(input, '{') {
+			warned = true
+			m.warn(finding.Unchecked, "farm has neither converted nor checked the inputs, because it does not know the parameters of %s "+
+				"or has an older node; a key must have the name or the json tag of its field", m.Spec.Call)
+		}
+		if !yield(input, err) {
+			return
+		}
+	}
+}
+
+// yieldChecked yields the inputs. It keeps their fitted forms, and adds the notes about them to the findings.
+func (m *Plan) yieldChecked(yield func(json.RawMessage, error) bool) {
 	next, stop := pullValid(m.Inputs)
 	defer stop()
 	inputs := records.NewInputs(next, m.inputType, m.Spec.Strict)
-	showsInputs := m.KeepInputs || m.InputFiles != nil
-	told, undecided, asStored := 0, m.exists, false
-	anyConverted := false
+	told := 0
 	for position := uint64(0); ; position++ {
-		input, original, err := inputs.Next()
+		fitted, original, err := inputs.Next()
 		for _, note := range inputs.Notes()[told:] {
 			code := finding.InputJSON
 			if note == inputs.Failure() {
 				code = finding.UnfitInput
 			}
-			m.Findings.Warn(finding.Warning(code, m.Spec.Call, "%s", note))
+			m.warn(code, "%s", note)
 			told++
 		}
-		if errors.Is(err, errEndOfInputs) {
-			return nil
+		if err == nil && !bytes.Equal(fitted, original) {
+			m.fitted.Store(position, fitted)
+			m.anyFitted.Store(true)
 		}
-		if err == nil && undecided && !record.SameInput(input, original) {
-			undecided = false
-			asStored, err = m.hasUnconverted(ctx, position, original)
-		}
-		if err != nil {
-			return err
-		}
-		if asStored {
-			input = original
-		}
-		converted := !bytes.Equal(input, original)
-		if converted && !anyConverted {
-			anyConverted = true
-			m.Findings.Warn(finding.Warning(finding.InputJSON, m.Spec.Call, "farm converts input %d to the field names and types of %s, "+
-				"and stored results show their inputs in that form; a json tag on the field keeps your key", position, m.Spec.Call))
-		}
-		if converted && showsInputs {
-			m.originals.Store(position, original)
-		}
-		if !yield(input, nil) {
-			return nil
+		if errors.Is(err, errEndOfInputs) || !yield(original, err) || err != nil {
+			return
 		}
 	}
 }
 
-// original returns an input as the user has given it.
-func (m *Plan) original(position uint64, fitted json.RawMessage) json.RawMessage {
-	stored, _ := m.originals.Load(position)
-	if input, ok := stored.(json.RawMessage); ok {
-		return input
-	}
-	return fitted
+func (m *Plan) warn(code, format string, args ...any) {
+	m.Findings.Warn(finding.Warning(code, m.Spec.Call, format, args...))
 }
 
-// TakeOriginals returns the inputs of a batch as the user has given them, and forgets them.
-func (m *Plan) TakeOriginals(first uint64, batch []json.RawMessage) []json.RawMessage {
-	if m.inputType == nil {
-		return batch
+// fittedBatch returns consecutive inputs in the form in which the function gets them.
+func (m *Plan) fittedBatch(first uint64, inputs []json.RawMessage) []json.RawMessage {
+	if !m.anyFitted.Load() || m.staysUnfitted.Load() {
+		return inputs
 	}
-	inputs := make([]json.RawMessage, len(batch))
-	for i, fitted := range batch {
-		position := first + uint64(i)
-		inputs[i] = m.original(position, fitted)
-		m.originals.Delete(position)
+	inputs = slices.Clone(inputs)
+	for i := range inputs {
+		if fitted, ok := m.fitted.Load(first + uint64(i)); ok {
+			inputs[i] = fitted.(json.RawMessage)
+		}
 	}
 	return inputs
 }
 
-// hasUnconverted reports whether the existing job has an input without its conversion, as an older client submits it. The
-// first input that needs a conversion decides for all, so that one job reads its inputs in one way.
-func (m *Plan) hasUnconverted(ctx context.Context, position uint64, original json.RawMessage) (bool, error) {
-	stored, err := m.farm.StoredInput(ctx, m.ID, position)
-	if err != nil || !record.SameInput(original, stored) {
-		return false, err
+// ForgetInputs frees the fitted forms of consecutive inputs. Listed inputs keep them, because they are read only once.
+func (m *Plan) ForgetInputs(first uint64, count int) {
+	if !m.anyFitted.Load() || m.Listed != nil {
+		return
 	}
-	m.Findings.Warn(finding.Warning(finding.InputJSON, m.Spec.Call, "job %s continues with unconverted inputs, as it has begun, "+
-		"so a part of input %d may not reach %s; a job with another ID converts them", m.ID, position, m.Spec.Call))
-	return true, nil
+	for i := range uint64(count) {
+		m.fitted.Delete(first + i)
+	}
+}
+
+// MatchTask reports whether an existing task has these inputs. If an older client has submitted them without their
+// conversion, the map stops converting too, so that one job reads all its inputs alike.
+func (m *Plan) MatchTask(t *api.Task, first uint64, inputs []json.RawMessage) bool {
+	stored := t.GetFitted()
+	if len(stored) == 0 {
+		stored = t.GetInputs()
+	}
+	if slices.EqualFunc(m.fittedBatch(first, inputs), stored, record.SameInput) {
+		return true
+	}
+	same := slices.EqualFunc(inputs, t.GetInputs(), record.SameInput)
+	if same && len(t.GetFitted()) == 0 {
+		m.staysUnfitted.Store(true)
+		m.warn(finding.InputJSON, "job %s continues with unconverted inputs, as it has begun, so some keys may not reach %s; "+
+			"a job with another ID converts them", m.ID, m.Spec.Call)
+	}
+	return same
+}
+
+// FitCall fits the inputs of a single task to the function of its program, which can be nil. Workers do that for cells.
+func FitCall(ctx context.Context, farm *conn.Conn, p *cargo.Program, w *api.Work) error {
+	var inputs []json.RawMessage
+	for _, input := range w.Inputs {
+		inputs = append(inputs, input)
+	}
+	if p == nil || w.IsMessage || !slices.ContainsFunc(inputs, records.MayNeedFit) {
+		return nil
+	}
+	t := p.InputType(ctx, w.Call)
+	if t == nil {
+		return nil
+	}
+	keepsOriginals, err := farm.Has(ctx, feature.ExactValues)
+	if keepsOriginals {
+		fitted, _ := records.FitAll(inputs, t)
+		setFitted(w, fitted)
+	}
+	return err
+}
+
+// setFitted gives a task its fitted inputs. It reports false if the task has no room for the original inputs too.
+func setFitted(w *api.Work, fitted []json.RawMessage) (keepsOriginals bool) {
+	if slices.EqualFunc(w.Inputs, fitted, func(a []byte, b json.RawMessage) bool { return bytes.Equal(a, b) }) {
+		return true
+	}
+	w.Originals, w.Inputs = w.Inputs, make([][]byte, len(fitted))
+	for i, input := range fitted {
+		w.Inputs[i] = input
+	}
+	if proto.Size(w) > MaxTaskBytes {
+		w.Originals = nil
+	}
+	return w.Originals != nil
 }
 
 // errEndOfInputs follows the last input. It is not io.EOF, because the user's iterator can fail with that.

@@ -1,13 +1,10 @@
 package check
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
-	"slices"
 
 	"farm/api"
-	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
 	"farm/internal/work/shell"
 	"farm/tasks/internal/conn"
@@ -31,8 +28,6 @@ func WithInputs(ctx context.Context, farm record.Farm, described *describe.Map) 
 	if err := m.prepareFit(ctx); err != nil {
 		return nil, err
 	}
-	isTold := slices.ContainsFunc(warnings, func(w *api.Finding) bool { return w.Code == finding.Unchecked })
-	lacksType := m.Spec.Call != "" && m.inputType == nil
 	if len(m.Command) > 0 {
 		if m.Template, err = shell.Template(m.Command, m.Shell, m.Bash); err != nil {
 			return nil, conn.Invalid(err)
@@ -51,11 +46,7 @@ func WithInputs(ctx context.Context, farm record.Farm, described *describe.Map) 
 		if err != nil {
 			return nil, err
 		}
-		if lacksType && !isTold && bytes.ContainsRune(input, '{') { // the keys of an object can miss their fields without an error
-			isTold = true
-			warnings = append(warnings, finding.Warning(finding.Unchecked, m.Spec.Call,
-				"farm has neither converted nor checked the inputs, because it does not know the parameters of %s", m.Spec.Call))
-		}
+		m.ForgetInputs(position, 1)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 
@@ -14,6 +15,7 @@ import (
 	"farm/internal/tables/records"
 	"farm/internal/work/argv"
 	"farm/internal/work/feature"
+	"farm/internal/work/finding"
 	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 	"farm/internal/work/shell"
@@ -26,14 +28,15 @@ import (
 // Plan is a map that has passed the check, with all that the check has found out.
 //
 // Invariants: the check only reads, on this machine and in the farm. So a map that it refuses has no job, has run nothing, and
-// has left the variables of its fold alone. Later stages only read a Plan.
+// has left the variables of its fold alone. Later stages change only the fields for fitted inputs.
 type Plan struct {
 	*describe.Map
 	farm record.Farm
 
-	inputType *records.Type // nil unless the map fits its inputs
-	exists    bool          // the job exists; only asked if there is an inputType
-	originals sync.Map      // by position: the json.RawMessage of a converted input that the user will see again
+	inputType     *records.Type // nil unless the map fits its inputs
+	fitted        sync.Map      // by position: the json.RawMessage of each converted input that is not yet submitted
+	anyFitted     atomic.Bool   // fitted has had an entry
+	staysUnfitted atomic.Bool   // see MatchTask
 
 	FarmHasRules bool              // the farm stops jobs and begins folds; it is only asked for maps that need that
 	Source       string            // cell of the job, or of its fold
@@ -182,6 +185,9 @@ func (m *Plan) Submission(first uint64, inputs []json.RawMessage, wait bool) (ms
 	}
 	if err != nil {
 		return nil, err
+	}
+	if m.anyFitted.Load() && !setFitted(msg.Work, m.fittedBatch(first, inputs)) {
+		m.warn(finding.InputJSON, "an input is too large for farm to keep its original too, so stored results show it with the field names of %s", m.Spec.Call)
 	}
 	msg.Work.Divisible = true
 	msg.Reuse = m.Reuse

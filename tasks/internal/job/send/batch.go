@@ -139,6 +139,7 @@ func (b *batcher) extendBatch(input json.RawMessage) {
 // nextBatch starts a new batch after a submission.
 func (b *batcher) nextBatch() {
 	b.progress.submitted.Add(int64(len(b.batch)))
+	b.plan.ForgetInputs(b.first, len(b.batch))
 	b.tasks++
 	b.first += uint64(len(b.batch))
 	b.batch, b.batchBytes = make([]json.RawMessage, 0, len(b.batch)), 0
@@ -175,7 +176,7 @@ func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 func (b *batcher) newMapTask() *mapTask {
 	task := &mapTask{id: record.TaskID(b.plan.ID, b.first), first: b.first, n: len(b.batch), size: b.batchBytes, done: make(chan mapTaskEnd, 1)}
 	if b.plan.KeepInputs {
-		task.inputs = b.plan.TakeOriginals(b.first, b.batch)
+		task.inputs = b.batch
 	}
 	return task
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"farm/api"
 	"farm/internal/taskopts/batches"
@@ -191,7 +190,7 @@ func (b *batcher) takeInputsOf(ctx context.Context, inputs *describe.Feed, t *ap
 	switch {
 	case len(b.batch) < len(t.GetInputs()):
 		return b.differentInputs("it has more than %d", b.first+uint64(len(b.batch)))
-	case len(b.batch) == 0 || !slices.EqualFunc(b.batch, t.GetInputs(), record.SameInput):
+	case len(b.batch) == 0 || !b.plan.MatchTask(t, b.first, b.batch):
 		return b.differentInputs("from input %d on", b.first)
 	}
 	return nil
