@@ -17,13 +17,15 @@ const (
 	apartBytes = 16 << 10              // least size of such a chunk
 )
 
-const chunkPrefix = "p/"
+// The beginnings of the keys of chunks, and of the bodies of tasks, which are stored in the same way.
+const chunkPrefix, bodyPrefix = "p/", "z/"
 
 var apartKey = []byte("v") // of the only value in the bucket
 
 // putRecord stores the sealed value of a record in a state of the given feature level.
 func putRecord(records *bbolt.Bucket, key, sealed []byte, level uint64) error {
-	if len(sealed) < apartBytes || level < apartLevel || !bytes.HasPrefix(key, []byte(chunkPrefix)) {
+	mayBeApart := bytes.HasPrefix(key, []byte(chunkPrefix)) || bytes.HasPrefix(key, []byte(bodyPrefix))
+	if len(sealed) < apartBytes || level < apartLevel || !mayBeApart {
 		return records.Put(key, sealed)
 	}
 	own, err := records.CreateBucket(key)

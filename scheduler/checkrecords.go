@@ -36,15 +36,23 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		it, _ := readItem(b)
 		return s.blobs.chunks.checkComplete(it.Manifest)
 	})
-	held := s.liveHolds()
+	held, bodies := s.liveHolds(), bodySizes{}
+	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.separate != nil }) {
+		bodies.add(t)
+	}
 	each("t/", func(_ string, b []byte) error {
 		t, err := decodeTask(b)
 		if err != nil {
 			return err
 		}
 		held.addTask(t)
+		bodies.add(t)
 		return s.blobs.chunks.checkComplete(t.LargeResult)
 	})
+	each(bodyPrefix, bodies.check)
+	if err == nil && len(bodies) > 0 {
+		return fmt.Errorf("%d tasks lack the record of their body", len(bodies))
+	}
 	each(reusablePrefix, reusableTasks{s.rec}.check)
 	each(checkpointPrefix, s.checkpoints.checkData)
 	each("h/", func(_ string, b []byte) error {

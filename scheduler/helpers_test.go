@@ -237,7 +237,7 @@ func (g *traffic) plainCommand() Command {
 }
 
 func (g *traffic) submit() Command {
-	c := &Submit{ID: fmt.Sprint("t", g.ids+1), Kind: Run, Retries: g.rnd.Uint32N(3), Priority: int32(g.rnd.IntN(3)), Body: []byte("body")}
+	c := &Submit{ID: fmt.Sprint("t", g.ids+1), Kind: Run, Retries: g.rnd.Uint32N(3), Priority: int32(g.rnd.IntN(3)), Body: g.body("body")}
 	if g.one(10) {
 		c.ID = g.task()
 	} else {
@@ -385,7 +385,7 @@ func (g *traffic) complete() Command {
 // child returns a task that another task submits: its n-th one, one that others submit too, or
 // sometimes an invalid one.
 func (g *traffic) child(t *TaskRecord, n int) *Submit {
-	c := &Submit{ID: fmt.Sprintf("%s/%d", t.ID, n), Kind: Run, Retries: g.rnd.Uint32N(2), Body: []byte("body")}
+	c := &Submit{ID: fmt.Sprintf("%s/%d", t.ID, n), Kind: Run, Retries: g.rnd.Uint32N(2), Body: g.body("body")}
 	if root, rest, _ := strings.Cut(c.ID, "/"); len(rest) > MaxDerived {
 		c.ID = fmt.Sprintf("%s/h%d", root, g.rnd.Uint64())
 	}
@@ -542,7 +542,7 @@ func (g *traffic) replace() Command {
 	}
 	for i := range g.rnd.IntN(3) {
 		if t.State != Succeeded && (t.FoldOf == "" || i == 0) {
-			c.Items = append(c.Items, Replacement{ID: fmt.Sprintf("%s/%d/r%d", t.ID, i, c.Round), Body: []byte("again")})
+			c.Items = append(c.Items, Replacement{ID: fmt.Sprintf("%s/%d/r%d", t.ID, i, c.Round), Body: g.body("again")})
 		}
 	}
 	return c

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"bytes"
 	"math"
 	"strings"
 
@@ -101,7 +100,7 @@ func (s *State) divide(t *TaskRecord, c *Complete, parts []Part) {
 	if t.Priority < math.MaxInt32 {
 		t.Priority++ // the inputs have had their turn, and must not wait behind the rest of the job
 	}
-	t.Body = bytes.Clone(parts[0].Body)
+	s.setBody(t, parts[0].Body)
 	if ordered {
 		t.Options.Span = parts[0].Span
 	}

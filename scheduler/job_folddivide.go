@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"bytes"
 	"strconv"
 	"strings"
 )
@@ -66,7 +65,7 @@ func (s *State) divideFold(t *TaskRecord, c *Complete, parts []Part) {
 	s.retention.observer.Reported(t, &Complete{Status: Incomplete, Duration: c.Duration})
 	s.blocked.dropCondition(t)
 	s.requeueWithSuccessors(t)
-	t.Body = bytes.Clone(parts[0].Body)
+	s.setBody(t, parts[0].Body)
 	j := s.jobs[t.Job]
 	behind := s.live.where(func(x *TaskRecord) bool {
 		return x.Job == j.ID && x.FoldOf != "" && x.Order >= t.Order && x.State == Queued && !x.isDelayed()

@@ -24,6 +24,9 @@ func (c *RemoveJob) AppendTo(b []byte) []byte {
 // removalWork is the number of records and chunks after which a log entry stops removing.
 const removalWork = 2000
 
+// bodyBytesPerWork is the part of a large body that counts like a record, because the hash of the state needs its bytes.
+const bodyBytesPerWork = 16 << 10
+
 // keysPerScan is large, because each scan of the records has a high fixed cost.
 const keysPerScan = removalWork / 2
 
@@ -284,7 +287,7 @@ func firstKeys(rec Records, prefix, from string) (keys []string) {
 	return keys
 }
 
-// removeWithJob removes a finished task and leaves no spare of its attachments. It returns the number of its chunks.
+// removeWithJob removes a finished task and leaves no spare of its attachments. It returns the work for its chunks and its body.
 func (r *retentionStore) removeWithJob(id string, at moment) (chunks int) {
 	t := r.removeFinished(id)
 	r.releaseFinished(t, at)
@@ -294,7 +297,7 @@ func (r *retentionStore) removeWithJob(id string, at moment) (chunks int) {
 			chunks += len(m.Chunks)
 		}
 	}
-	return chunks
+	return chunks + int(t.separate.bytes())/bodyBytesPerWork
 }
 
 // coversRemoval checks that a token applies to a job, or to the one that is being removed.

@@ -380,7 +380,7 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, c *Replace, i int, requ
 
 // copyTask returns a new task with the job and the options of t.
 func (s *State) copyTask(t *TaskRecord, id string, body []byte) *TaskRecord {
-	n := &TaskRecord{ID: id, By: t.By, Namespace: t.Namespace, Job: t.Job, FoldOf: t.FoldOf, Kind: t.Kind, Body: slices.Clone(body),
+	n := &TaskRecord{ID: id, By: t.By, Namespace: t.Namespace, Job: t.Job, FoldOf: t.FoldOf, Kind: t.Kind, Body: body,
 		Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Parent: t.Parent, Depth: t.Depth}
 	if t.Options != nil {
 		n.Options = t.Options.clone()

@@ -216,6 +216,8 @@ const (
 	EndedUploads = 6
 	// Methods is the level from which a program can run in a namespace. Its attached input has the arguments of its method.
 	Methods = 6
+	// separateBodies is the level from which a large body has a record of its own, see task_body.go.
+	separateBodies = 6
 	// LargeMessages is the level from which a cell can have an attached input: the arguments of a message.
 	LargeMessages = 6
 	// stayingNamespaces is the level from which the tasks of a large namespace wait for its holder. See namespace_holder.go.

@@ -20,7 +20,7 @@ func findTask(live map[string]*TaskRecord, records Records, id string) *TaskReco
 	if rec == nil {
 		return nil
 	}
-	return mustTask(rec)
+	return mustTask(rec).in(records)
 }
 
 // TaskWithPrefix returns a task of a namespace whose ID begins with a prefix, or nil. Of the finished tasks with
@@ -34,7 +34,7 @@ func (s *State) TaskWithPrefix(namespace, prefix string) (found *TaskRecord) {
 		}
 	}
 	s.rec.Scan("t/"+prefix, "", func(_ string, rec []byte) bool {
-		if t := mustTask(rec); t.Namespace == namespace {
+		if t := mustTask(rec).in(s.rec); t.Namespace == namespace {
 			found = t
 		}
 		return false

@@ -74,7 +74,7 @@ func (r *retentionStore) retainTask(t *TaskRecord, size uint64, at moment) {
 		r.checkpoints.remove(t.ID)
 	}
 	kind, keep := byte(listedTask), t.timing().Keep
-	if t.LargeResult != nil || t.holds() || t.OutputFiles() != nil || t.reusable() {
+	if t.hasValues() || t.separate != nil {
 		kind = listedLarge
 	}
 	if t.parked() {
@@ -97,6 +97,14 @@ func (r *retentionStore) retainTask(t *TaskRecord, size uint64, at moment) {
 		}
 	}
 }
+
+// hasValues reports whether a finished task has a large result, attachments, output files or a reusable result.
+func (t *TaskRecord) hasValues() bool {
+	return t.LargeResult != nil || t.holds() || t.OutputFiles() != nil || t.reusable()
+}
+
+// hasOnlyLargeBody reports whether a task is listed as large only because of its body. Limits displace it like an ordinary task.
+func (t *TaskRecord) hasOnlyLargeBody() bool { return t.separate != nil && !t.hasValues() }
 
 // retainJob keeps a job that has just ended. size is that of its record.
 func (r *retentionStore) retainJob(j *Job, size uint64, at moment) {
@@ -162,7 +170,7 @@ func (r *retentionStore) dismiss(l *listed, aged bool, at moment) bool {
 	}
 	var forJob int64
 	// A busy farm removes a task for each one that ends. It does not read the records of ordinary ones.
-	mayStay := aged || l.isLarge()
+	mayStay := aged || (l.isLarge() && !r.task(l.id).hasOnlyLargeBody())
 	if mayStay && r.kept.hasRoomForJobs(l.size) {
 		forJob = r.keptForJob(l.id, at)
 	}
@@ -292,8 +300,9 @@ func (r *retentionStore) removeFinished(id string) *TaskRecord {
 	return t
 }
 
-// releaseFinished removes the checkpoints, attachments and output files of a removed task.
+// releaseFinished removes the body, checkpoints, attachments and output files of a removed task.
 func (r *retentionStore) releaseFinished(t *TaskRecord, at moment) {
+	t.deleteBody(r.rec)
 	r.checkpoints.remove(t.ID)
 	r.blobs.releaseTask(t, at.now)
 	r.blobs.files.release(t.OutputFiles(), 0)

@@ -59,7 +59,7 @@ const (
 	listedNothing = 0 // the task or job is live again or was removed
 	listedTask    = 't'
 	listedParked  = 'p' // parked, see retention_parked.go; can have a large result
-	listedLarge   = 'T' // has a large result, attachments, output files or a fingerprint, and is not parked
+	listedLarge   = 'T' // has a large body or result, attachments, output files or a fingerprint, and is not parked
 	listedJob     = 'h'
 	// From the level RetentionByOutcome on, the tasks of jobs have these kinds instead of listedTask and listedLarge.
 	listedResult      = 'r'

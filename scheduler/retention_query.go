@@ -127,7 +127,7 @@ func (s *State) FinishedFrom(from string, look int, fn func(*TaskRecord) bool) (
 		} else {
 			p.below--
 		}
-		if l.isTask() && !fn(mustTask(s.rec.Get(l.key()))) {
+		if l.isTask() && !fn(mustTask(s.rec.Get(l.key())).in(s.rec)) {
 			break
 		}
 	}

@@ -18,6 +18,9 @@ func retainedSize(s *State, key string) uint64 {
 	if strings.HasPrefix(key, "t/") && mustTask(rec).LargeResult != nil {
 		size += mustTask(rec).LargeResult.Size
 	}
+	if strings.HasPrefix(key, "t/") {
+		size += mustTask(rec).separate.bytes()
+	}
 	return size
 }
 

@@ -208,7 +208,7 @@ func Load(rec Records) (*State, error) {
 	}
 	slices.SortFunc(live, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
 	for _, t := range live {
-		if err := s.loadTask(t); err != nil {
+		if err := s.loadTask(t.in(rec)); err != nil {
 			return nil, fmt.Errorf("record %q: %w", "q/"+t.ID, err)
 		}
 	}

@@ -34,7 +34,7 @@ type TaskRecord struct {
 	Job       string // job to which it belongs, or empty
 	FoldOf    string // in a fold task: the task whose results it folds
 	Kind      Kind
-	Body      []byte
+	Body      []byte       // empty if a task of the kind Run has a large one: use ReadBody
 	Timeout   int64        // nanoseconds for one attempt; 0: the worker's default
 	Retries   uint32       // number of attempts that may follow failed ones
 	Priority  int32        // among tasks that can start, the highest priority starts first
@@ -62,6 +62,7 @@ type TaskRecord struct {
 	Earlier     []EarlierAttempt // earlier attempts that have an outcome, oldest first
 	Usage       AttemptUsage     // of the last attempt, after its report
 
+	separate   *separateBody      // replaces Body if it is not nil
 	seq        uint64             // number of its assignment; orders the tasks of a worker
 	ready      int64              // log time at which it began to wait, or 0; only for WaitingSince
 	inputsDone uint64             // inputs that have a result according to the last report
@@ -129,7 +130,7 @@ const (
 )
 
 func (t *TaskRecord) append(b []byte) []byte {
-	b = appendOwner(b, t.By)
+	b = appendOwner(t.separate.append(b), t.By)
 	used := t.hasUsage()
 	if used {
 		b = t.Usage.append(append(b, usedVersion))
@@ -196,11 +197,12 @@ func (t *TaskRecord) append(b []byte) []byte {
 
 func decodeTask(b []byte) (*TaskRecord, error) {
 	r := wire.NewReader(b)
+	separate := readSeparateBody(r)
 	by, usage, used, v := readRecordHead(r)
 	if v < recordVersion || v > largeVersion {
 		return nil, &VersionError{What: "task record", Got: v, Want: largeVersion}
 	}
-	t := &TaskRecord{By: by, Usage: usage}
+	t := &TaskRecord{By: by, Usage: usage, separate: separate}
 	t.ID, t.Namespace, t.Job, t.FoldOf = r.String(), r.String(), r.String(), r.String()
 	t.Kind, t.State = Kind(r.Byte()), TaskState(r.Byte())
 	t.Body = r.Bytes()

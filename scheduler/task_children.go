@@ -168,7 +168,7 @@ func (s *State) sameWork(c *Submit, b *batch) Result {
 	}
 	var same bool
 	if t := s.Task(c.ID); t != nil {
-		same = t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.Body, c.Body) && sameKindAndFiles(t.Options, c.Options)
+		same = t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.ReadBody(), c.Body) && sameKindAndFiles(t.Options, c.Options)
 	} else {
 		x := b.taken[c.ID]
 		same = x.Namespace == c.Namespace && bytes.Equal(x.Body, c.Body) && sameKindAndFiles(x.Options, c.Options)

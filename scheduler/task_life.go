@@ -1,9 +1,6 @@
 package scheduler
 
-import (
-	"bytes"
-	"fmt"
-)
+import "fmt"
 
 // TaskState is the state of a task. This comment explains the state machine of tasks. The methods in
 // its file, task_life.go, are the transitions, and the other files decide when to use them.
@@ -116,7 +113,7 @@ func (s TaskState) Final() bool { return s >= Succeeded }
 // createTask creates the task of a submission that is allowed. parent is the task that submitted
 // it, or nil for a client's submission.
 func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord {
-	t := &TaskRecord{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: bytes.Clone(c.Body), Timeout: c.Timeout,
+	t := &TaskRecord{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: c.Body, Timeout: c.Timeout,
 		Retries: c.Retries, Priority: c.Priority, By: by}
 	if !c.Options.None() {
 		t.Options = c.Options.clone()
@@ -152,8 +149,9 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	return t
 }
 
-// addTask makes a new task live.
+// addTask makes a new task live, with a copy of its body.
 func (s *State) addTask(t *TaskRecord) {
+	s.setBody(t, t.Body)
 	t.Submitted = s.Clock
 	s.blobs.hold(t.Options.attached())
 	s.makeLive(t)

@@ -115,6 +115,7 @@ func (t *TaskRecord) nextAttempt() uint32 { return max(t.Attempt, t.race().highe
 // describeSecond copies what a worker needs of the task into the record of its second attempt.
 func (t *TaskRecord) describeSecond(a *TaskRecord) {
 	a.ID, a.Job, a.Kind, a.Body, a.By = t.ID, t.Job, t.Kind, t.Body, t.By
+	a.separate = t.separate
 	a.Timeout, a.Retries, a.Failures, a.Losses, a.Priority = t.Timeout, t.Retries, t.Failures, t.Losses, t.Priority
 	a.Order, a.Submitted, a.State = t.Order, t.Submitted, Running
 	options := *t.Options

@@ -36,7 +36,7 @@ func OtherTask(t *scheduler.TaskRecord, c *scheduler.Submit) string {
 	case t.Kind != scheduler.Run:
 		return ""
 	}
-	return contentError("task", t.ID, append(otherWork(t.Body, c.Body), otherAttachments(attachedTo(t.Options), attachedTo(c.Options))...))
+	return contentError("task", t.ID, append(otherWork(t.ReadBody(), c.Body), otherAttachments(attachedTo(t.Options), attachedTo(c.Options))...))
 }
 
 // OtherKeyHolder returns an error message if a submission cannot take the result of the task that holds its unique key,
@@ -121,7 +121,7 @@ func otherSchedule(old *scheduler.Schedule, c *scheduler.PutSchedule) string {
 func ReuseBodies(s *scheduler.State, submits []*scheduler.Submit) {
 	for _, c := range submits {
 		if t := s.Task(c.ID); t != nil && OtherTask(t, c) == "" {
-			c.Body = t.Body
+			c.Body = t.ReadBody()
 		}
 	}
 }

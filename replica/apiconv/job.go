@@ -109,7 +109,7 @@ func incomplete(j *scheduler.Job) string {
 // Work decodes the work of a task.
 func Work(t *scheduler.TaskRecord) (*api.Work, error) {
 	work := &api.Work{}
-	if err := bulk.Unmarshal(t.Body, work); err != nil {
+	if err := bulk.Unmarshal(t.ReadBody(), work); err != nil {
 		return nil, fmt.Errorf("cannot read the work of task %s: %w", t.ID, err)
 	}
 	return work, nil
@@ -175,14 +175,14 @@ func retryTasks(t *scheduler.TaskRecord, round uint64) ([]scheduler.Replacement,
 	}
 	base := withoutRound(t.ID)
 	if t.FoldOf != "" {
-		return []scheduler.Replacement{{ID: fmt.Sprintf("%s/r%d", base, round), Body: t.Body}}, nil
+		return []scheduler.Replacement{{ID: fmt.Sprintf("%s/r%d", base, round), Body: t.ReadBody()}}, nil
 	}
 	work, err := Work(t)
 	if err != nil {
 		return nil, err
 	}
 	if len(work.Inputs) <= 1 && work.DividedAfter == 0 {
-		return []scheduler.Replacement{{ID: fmt.Sprintf("%s/r%d", base, round), Body: t.Body}}, nil
+		return []scheduler.Replacement{{ID: fmt.Sprintf("%s/r%d", base, round), Body: t.ReadBody()}}, nil
 	}
 	var out []scheduler.Replacement
 	inputs := work.Inputs

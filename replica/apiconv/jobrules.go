@@ -82,13 +82,13 @@ func WithFirstResult(work []byte, from *scheduler.TaskRecord, o *api.Outcome) []
 func FoldWork(s *scheduler.State, t *scheduler.TaskRecord) (work []byte) {
 	j := s.Job(t.Job)
 	if j == nil {
-		return t.Body
+		return t.ReadBody()
 	}
-	work = slices.Clip(t.Body)
+	work = slices.Clip(t.ReadBody())
 	for rest := j.Body; len(rest) > 0; {
 		field, _, size := protowire.ConsumeField(rest)
 		if size < 0 {
-			return t.Body
+			return t.ReadBody()
 		}
 		if field == foldArgsField {
 			work = protowire.AppendTag(work, workArgsField, protowire.BytesType)

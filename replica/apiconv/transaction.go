@@ -109,7 +109,7 @@ func ReadAt(t *scheduler.TaskRecord) (index uint64) {
 	if t == nil || t.Kind != scheduler.Run || !t.IsTransaction() {
 		return 0
 	}
-	for b := t.Body; len(b) > 0; {
+	for b := t.ReadBody(); len(b) > 0; {
 		field, kind, n := protowire.ConsumeField(b)
 		if n < 0 {
 			return 0

@@ -106,7 +106,7 @@ func listMapTasks(q *api.ListMapTasks) View {
 			v.StdoutEnd, v.StderrEnd = nil, nil
 			showNamedFiles(v, s, t, work)
 			list.Tasks = append(list.Tasks, v)
-			first, size = first+uint64(len(work.Inputs)), size+len(t.Body)+len(t.Outcome)+len(v.Files.GetHashes())+len(v.LargeResult.GetHashes())
+			first, size = first+uint64(len(work.Inputs)), size+t.BodyBytes()+len(t.Outcome)+len(v.Files.GetHashes())+len(v.LargeResult.GetHashes())
 		}
 		if t != nil || job.Sealed && first < job.Inputs { // the next request reports a missing task
 			list.Next = strconv.FormatUint(first, 10)

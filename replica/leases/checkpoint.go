@@ -59,7 +59,7 @@ func isProgram(t *scheduler.TaskRecord) bool {
 // keepsFiles reports whether a task, which can be nil, is a program whose files are a part of its result.
 func keepsFiles(t *scheduler.TaskRecord) bool {
 	var work api.Work
-	return t != nil && isProgram(t) && proto.Unmarshal(t.Body, &work) == nil && work.KeepFiles
+	return t != nil && isProgram(t) && proto.Unmarshal(t.ReadBody(), &work) == nil && work.KeepFiles
 }
 
 // CheckpointReply returns the reply to the request with the given number.

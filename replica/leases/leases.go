@@ -503,7 +503,7 @@ func (x *Session) stop(task string, attempt uint32) {
 
 // assign sends a task to the worker, with all data that the worker needs and does not have.
 func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
-	a := &api.Assign{Task: t.ID, Attempt: t.Attempt, Namespace: t.Home(), Epoch: t.Epoch, Work: t.Body, Timeout: t.Timeout, Job: t.Job, Order: t.Order}
+	a := &api.Assign{Task: t.ID, Attempt: t.Attempt, Namespace: t.Home(), Epoch: t.Epoch, Work: t.ReadBody(), Timeout: t.Timeout, Job: t.Job, Order: t.Order}
 	a.Last = t.Failures >= t.Retries
 	a.SubtaskBase, a.RunAt = s.SubtaskBase(t), s.RunAt(t)
 	if x.hasHandlers {

@@ -203,7 +203,7 @@ func recordWork(t *scheduler.TaskRecord) int {
 	if t == nil {
 		return lookup
 	}
-	size := len(t.Body) + len(t.Outcome)
+	size := t.BodyBytes() + len(t.Outcome)
 	for _, e := range t.Earlier {
 		size += len(e.Outcome)
 	}
