@@ -6,6 +6,7 @@ import (
 
 	"farm/internal/wire"
 	"farm/internal/work/kinds"
+	"farm/scheduler/internal/placement"
 )
 
 // A straggler is an attempt that runs much longer than the typical task of its job. If a worker has a slot that no other task can
@@ -169,7 +170,7 @@ func (s *State) SpeculationDue(now int64) bool {
 	if !s.MaySpeculate() {
 		return false
 	}
-	if slices.ContainsFunc(s.withSecondAttempts(), func(t *TaskRecord) bool { return s.mustGiveWay(t, now) }) {
+	if slices.ContainsFunc(s.withSecondAttempts(), func(t *TaskRecord) bool { return s.mustGiveWay(t, now) || s.isMisplaced(t, now) }) {
 		return true
 	}
 	for range s.secondStarts(now) {
@@ -188,6 +189,10 @@ func (s *State) speculate() Result {
 	for _, t := range s.withSecondAttempts() {
 		if s.mustGiveWay(t, s.Clock) {
 			s.revokeSecond(t, "returned: the second attempt gave way to other work")
+			s.assignReady()
+		} else if s.isMisplaced(t, s.Clock) {
+			t.race().mishaps++
+			s.revokeSecond(t, "returned: the second attempt was slow too, and a better machine had room")
 			s.assignReady()
 		}
 	}
@@ -228,6 +233,27 @@ func (s *State) mustGiveWay(t *TaskRecord, now int64) bool {
 	return isUnasked || s.workers.get(a.Worker).place.Obstructs(&a.placing, now)
 }
 
+// isMisplaced reports whether a task has a second attempt that is a straggler too, on a machine that may hang, while a
+// proven worker has room. The task must be able to get a further second attempt.
+func (s *State) isMisplaced(t *TaskRecord, now int64) bool {
+	a, j := t.SecondAttempt(), s.jobs[t.Job]
+	if s.Level < SickMachines || a == nil || t.race().mishaps+1 >= maxMishaps || !j.straggles(a, now, s.Level) {
+		return false
+	}
+	second := s.workers.get(a.Worker)
+	if s.isProvenElsewhere(second, t) {
+		return false
+	}
+	return slices.ContainsFunc(s.workers.list, func(w *Worker) bool {
+		return w.place.HasFreeSlot() && !w.sharesHost(second) && s.isProvenElsewhere(w, t) && s.mayRunSecond(w, t, now)
+	})
+}
+
+// isProvenElsewhere reports whether a worker has results in the job of a running task, and another machine than that task.
+func (s *State) isProvenElsewhere(w *Worker, t *TaskRecord) bool {
+	return w.ID != t.Worker && s.jobs[t.Job].Tallies.hasResults(w.ID) && !w.sharesHost(s.workers.get(t.Worker))
+}
+
 // secondStarts yields the stragglers that can get a second attempt, the oldest first, each with its worker. The
 // caller can start each attempt before it takes the next.
 func (s *State) secondStarts(now int64) func(yield func(*TaskRecord, *Worker) bool) {
@@ -265,12 +291,32 @@ const (
 
 // jobSurvey describes the workers of a job with stragglers.
 type jobSurvey struct {
+	job           *Job
+	machines      *machines
 	doubts        map[string]int // by worker
+	hostDoubts    map[uint64]int // the strongest doubt of each machine
 	trustedAtWork bool           // a trusted worker runs a task of the job, so it will soon have a slot or a straggler
 	misses        int            // see maxMisses
 }
 
-func (v *jobSurvey) doubtOf(w *Worker) int { return v.doubts[w.ID] }
+// doubtOf returns the strongest reason against a worker. Until it has results, the reasons against its machine count too.
+func (v *jobSurvey) doubtOf(w *Worker) int {
+	if v.job.Tallies.hasResults(w.ID) {
+		return v.doubts[w.ID]
+	}
+	return max(v.doubts[w.ID], v.hostDoubts[w.Host])
+}
+
+// suspect records a reason against a worker, which can be nil.
+func (v *jobSurvey) suspect(w *Worker, doubt int) {
+	if w == nil {
+		return
+	}
+	v.doubts[w.ID] = max(v.doubts[w.ID], doubt)
+	if host := v.machines.hostOf(w); host != 0 {
+		v.hostDoubts[host] = max(v.hostDoubts[host], doubt)
+	}
+}
 
 // findStragglers returns the stragglers that may have a second attempt, the oldest first, and a survey for each of their jobs.
 func (s *State) findStragglers(now int64) (stragglers []*TaskRecord, surveys map[string]*jobSurvey) {
@@ -281,9 +327,9 @@ func (s *State) findStragglers(now int64) (stragglers []*TaskRecord, surveys map
 				continue
 			}
 			if surveys[t.Job] == nil {
-				surveys[t.Job] = s.jobs[t.Job].newSurvey()
+				surveys[t.Job] = s.newSurvey(s.jobs[t.Job])
 			}
-			surveys[t.Job].doubts[w.ID] = max(surveys[t.Job].doubtOf(w), hasStraggler)
+			surveys[t.Job].suspect(w, hasStraggler)
 			if s.mayHaveSecond(t, now) {
 				stragglers = append(stragglers, t)
 			}
@@ -303,14 +349,14 @@ func (s *State) findStragglers(now int64) (stragglers []*TaskRecord, surveys map
 	return stragglers, surveys
 }
 
-func (j *Job) newSurvey() *jobSurvey {
-	v := &jobSurvey{doubts: map[string]int{}}
+func (s *State) newSurvey(j *Job) *jobSurvey {
+	v := &jobSurvey{job: j, machines: &s.health.machines, doubts: map[string]int{}, hostDoubts: map[uint64]int{}}
 	for _, id := range j.Speculation.overtaken {
-		v.doubts[id] = wasOvertaken
+		v.suspect(s.workers.get(id), wasOvertaken)
 	}
 	for _, x := range j.Tallies {
 		if x.Failures > 0 && x.Done == 0 {
-			v.doubts[x.Worker] = onlyFails
+			v.suspect(s.workers.get(x.Worker), onlyFails)
 		}
 	}
 	return v
@@ -318,7 +364,7 @@ func (j *Job) newSurvey() *jobSurvey {
 
 // workerForSecond chooses the worker for the second attempt of a straggler, or returns nil. It takes a doubtful worker only
 // if it cannot expect a trusted one. Among equals it prefers one on another machine, then one that has results of the job, and
-// then the emptiest.
+// then the emptiest. After a useless second attempt, it waits for a proven worker of another machine, if the farm has one.
 func (s *State) workerForSecond(t *TaskRecord, v *jobSurvey, idle []*Worker, now int64) (best *Worker) {
 	j, first := s.jobs[t.Job], s.workers.get(t.Worker)
 	rank := func(w *Worker) []int {
@@ -331,7 +377,13 @@ func (s *State) workerForSecond(t *TaskRecord, v *jobSurvey, idle []*Worker, now
 		}
 		return []int{v.doubtOf(w), beside, untried, w.place.Load() - int(w.Slots)}
 	}
+	isProven := func(w *Worker) bool { return s.isProvenElsewhere(w, t) && !t.hasFailedOn(w) }
+	needsProven := s.Level >= SickMachines && t.race().mishaps > 0 &&
+		s.placement.HasWorker(&t.placing, func(p *placement.Worker) bool { return isProven(p.Owner.(*Worker)) })
 	for _, w := range idle {
+		if needsProven && !isProven(w) {
+			continue
+		}
 		if w.sharesHost(first) && j.Speculation.Mode != SpeculateAlways {
 			continue
 		}

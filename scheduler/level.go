@@ -218,6 +218,8 @@ const (
 	Methods = 6
 	// separateBodies is the level from which a large body has a record of its own, see task_body.go.
 	separateBodies = 6
+	// SickMachines is the level from which failures and stragglers count against all workers of a machine. See worker_host.go.
+	SickMachines = 6
 	// LargeMessages is the level from which a cell can have an attached input: the arguments of a message.
 	LargeMessages = 6
 	// stayingNamespaces is the level from which the tasks of a large namespace wait for its holder. See namespace_holder.go.
@@ -270,6 +272,9 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	}
 	if s.Level >= ClientFolders {
 		s.workers.seekFolders(s.Level)
+	}
+	for _, w := range s.workers.list {
+		s.health.markMachine(w.Host)
 	}
 	return Result{Code: OK}
 }

@@ -248,6 +248,7 @@ func emptyState(rec Records) *State {
 		unfolded:     map[string]bool{},
 		folding:      map[string]bool{},
 	}
+	s.health.machines = machines{workers: &s.workers, level: &s.Level, marks: map[uint64][]placement.Mark{}}
 	s.checkpoints.files = &s.blobs.files
 	live := liveWork{tasks: s.tasks, jobs: s.jobs, unfolded: s.unfolded, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)

@@ -39,7 +39,11 @@ func (s *State) followReport(t *TaskRecord, c *Complete) *Complete {
 		s.followSuccess(t)
 	case c.Status == Failure && t.Failures >= t.Retries:
 		s.followLastFailure(t, c.Cause)
-	case c.Status == Failure, c.Status == Disturbed:
+	case c.Status == Failure:
+		w := s.workers.get(t.Worker)
+		s.health.failed(w, t, c.Cause, false, s.Clock)
+		t.addSetback(failedOn{worker: t.Worker, at: s.Clock, host: s.health.machines.hostOf(w)})
+	case c.Status == Disturbed:
 		s.health.failed(s.workers.get(t.Worker), t, c.Cause, false, s.Clock)
 		t.addSetback(failedOn{worker: t.Worker, at: s.Clock})
 	case c.Status == Unfit:
@@ -138,10 +142,21 @@ func (h *workerHealth) rules(t *TaskRecord, hold hold) (rules []placement.Avoid)
 	if h.hasAside(work) {
 		rules = append(rules, placement.Avoid{Mark: work.mark(asideMark)})
 	}
-	if hold != notHeld {
+	switch hosts := t.setbacks().hosts(); {
+	case hold == notHeld:
+	case len(hosts) == 0:
 		rules = append(rules, placement.Avoid{Mark: work.mark(suspectMark)}, placement.Avoid{Mark: work.mark(pendingMark)})
+		own(false, failedMark)
+	default: // a further worker of a broken machine has no failures yet, so the task's own come first
+		rules = append(rules, placement.Avoid{Mark: work.mark(suspectMark)})
+		own(false, failedMark)
+		for _, host := range hosts {
+			if hold == heldByTask {
+				rules = append(rules, placement.Avoid{Mark: work.hostMark(host)})
+			}
+		}
+		rules = append(rules, placement.Avoid{Mark: work.mark(pendingMark)}, placement.Avoid{Mark: work.mark(nearMark)})
 	}
-	own(false, failedMark)
 	if h.hasAside(work) { // last, because a rest has the least evidence
 		rules = append(rules, placement.Avoid{Mark: work.mark(restMark)})
 	}

@@ -302,6 +302,10 @@ func (s *State) mayHaveSecond(t *TaskRecord, now int64) bool {
 
 // mayRunSecond reports whether a worker can start a second attempt of a task at the log time now.
 func (s *State) mayRunSecond(w *Worker, t *TaskRecord, now int64) bool {
-	failedThere := slices.Contains(t.race().failedOn, w.ID) || slices.ContainsFunc(t.setbacks().list, func(f failedOn) bool { return f.worker == w.ID })
-	return w.ID != t.Worker && !failedThere && w.place.CanSpare(&t.placing, now) && s.mayReceiveInputs(w, t)
+	return w.ID != t.Worker && !t.hasFailedOn(w) && w.place.CanSpare(&t.placing, now) && s.mayReceiveInputs(w, t)
+}
+
+// hasFailedOn reports whether an attempt of a task has failed on a worker.
+func (t *TaskRecord) hasFailedOn(w *Worker) bool {
+	return slices.Contains(t.race().failedOn, w.ID) || slices.ContainsFunc(t.setbacks().list, func(f failedOn) bool { return f.worker == w.ID })
 }

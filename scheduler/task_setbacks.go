@@ -22,7 +22,15 @@ type failedOn struct {
 	worker string
 	at     int64 // log time; 0 if the failure is no evidence against the worker
 	unfit  bool
+	host   uint64 // machine of the worker; 0 if it is unknown, or if the attempt has used no retry
 }
+
+// The forms of a failedOn in a record.
+const (
+	plainSetback = iota
+	unfitSetback
+	hostSetback // the host follows
+)
 
 // hold says which workers a task avoids besides those that are set aside.
 type hold uint8
@@ -94,13 +102,30 @@ func (x *setbacks) workers() (ids []string) {
 	return ids
 }
 
+// hosts returns the known hosts in the list, each once, the newest first.
+func (x *setbacks) hosts() (hosts []uint64) {
+	for _, f := range slices.Backward(x.list) {
+		if f.host != 0 && !slices.Contains(hosts, f.host) {
+			hosts = append(hosts, f.host)
+		}
+	}
+	return hosts
+}
+
 func (x *setbacks) append(b []byte) []byte {
 	b = append(b, x.unfit, byte(x.hold))
 	b = wire.AppendUint(b, uint64(len(x.list)))
 	for _, f := range x.list {
 		b = wire.AppendString(b, f.worker)
 		b = wire.AppendInt(b, f.at)
-		b = wire.AppendBool(b, f.unfit)
+		switch {
+		case f.unfit:
+			b = append(b, unfitSetback)
+		case f.host != 0:
+			b = wire.AppendUint(append(b, hostSetback), f.host)
+		default:
+			b = append(b, plainSetback)
+		}
 	}
 	return b
 }
@@ -108,7 +133,14 @@ func (x *setbacks) append(b []byte) []byte {
 func readSetbacks(r *wire.Reader) *setbacks {
 	x := &setbacks{unfit: r.Byte(), hold: hold(r.Byte())}
 	for range r.Count() {
-		x.list = append(x.list, failedOn{r.String(), r.Int(), r.Bool()})
+		f := failedOn{worker: r.String(), at: r.Int()}
+		switch r.Byte() {
+		case unfitSetback:
+			f.unfit = true
+		case hostSetback:
+			f.host = r.Uint()
+		}
+		x.list = append(x.list, f)
 	}
 	return x
 }

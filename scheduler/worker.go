@@ -128,7 +128,8 @@ func (s *State) workerUp(c *WorkerUp) Result {
 		return refuse(Stale, "worker %s has a newer incarnation, %d", c.Worker, w.Incarnation)
 	default:
 		s.loseWorker(w, nil, true, "the worker was started again")
-		w.Patience, w.awaited, w.Host = 0, nil, 0
+		w.Patience, w.awaited = 0, nil
+		s.health.setHost(w, 0)
 	}
 	w.Incarnation, w.Node, w.Slots = c.Incarnation, c.Node, c.Slots
 	s.workers.applyOrder(w)

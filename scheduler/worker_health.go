@@ -46,6 +46,7 @@ const (
 	unfitMark
 	asideMark
 	restMark   // see worker_streak.go
+	nearMark   // a worker of the same machine has the mark pending, see worker_host.go
 	markGrades = 8
 )
 
@@ -132,6 +133,7 @@ type workerHealth struct {
 	asideWorks []asideWork
 	streaks    map[*Worker][]*streak // the oldest failure first
 	rests      heap.Heap[*streak]    // those whose phase has an end
+	machines   machines
 
 	// Changes that followHealth must apply.
 	marksChanged, worksChanged bool
@@ -222,7 +224,11 @@ func (h *workerHealth) confirm(w *Worker, work workID, f failedOn, differs bool,
 	}
 	if differs && !d.aside {
 		d.confirmed = min(d.confirmed+1, convincing)
-		if f.unfit || d.confirmed == convincing {
+		isAside := func(o *Worker) bool {
+			other := h.get(o, work)
+			return other != nil && other.aside
+		}
+		if f.unfit || d.confirmed == convincing || h.machines.hasNeighbour(w, isAside) {
 			h.setAside(d, now)
 		}
 	}
@@ -371,8 +377,14 @@ func (h *workerHealth) changed(w *Worker) {
 	}
 }
 
+// mark updates the marks of a worker and of its machine.
 func (h *workerHealth) mark(w *Worker) {
-	var marks []placement.Mark
+	h.markMachine(w.Host)
+	h.markWorker(w)
+}
+
+func (h *workerHealth) markWorker(w *Worker) {
+	marks := slices.Clone(h.machines.marks[w.Host])
 	for _, d := range h.byWorker[w] {
 		marks = d.appendMarks(marks)
 	}

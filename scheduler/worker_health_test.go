@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
-	"farm/scheduler/internal/placement"
 )
 
 // avoids reports whether a task keeps away from a worker, as placement/avoid.go describes it.
@@ -19,7 +18,7 @@ func avoids(s *State, w *Worker, t *TaskRecord) bool {
 	})
 	for _, rule := range s.health.avoided(t) {
 		excluded := func(o *Worker) bool {
-			var marks []placement.Mark
+			marks := machineMarks(s, o)
 			for _, d := range s.health.byWorker[o] {
 				marks = d.appendMarks(marks)
 			}

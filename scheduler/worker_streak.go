@@ -127,7 +127,11 @@ func (s *State) extendStreak(j *Job, t *TaskRecord, took int64) {
 	x.failedAt = s.Clock
 	x.longest = max(x.longest, min(took, longestHold))
 	x.proven = !j.Tallies.lacksResults(w.ID)
-	x.long = x.long || x.failures > x.tolerated()
+	hasLongStreak := func(o *Worker) bool {
+		other := h.streakOf(o, x.work)
+		return other != nil && other.long
+	}
+	x.long = x.long || x.failures > x.tolerated() || (!x.proven && h.machines.hasNeighbour(w, hasLongStreak))
 	switch {
 	case !x.long:
 	case !s.hasBetterWorker(j, t):

@@ -19,12 +19,16 @@ type speculation struct {
 // speculate proposes a Speculate if it would change the state. The state must first know the hosts of the workers.
 func (v *review) speculate() {
 	x := &v.speculation
-	if x.proposed > 0 || v.now.Before(x.next) || !v.s.MaySpeculate() {
+	searches := !v.now.Before(x.next) && v.s.MaySpeculate()
+	needsHosts := searches || v.s.Level >= scheduler.SickMachines // the first failure of a worker can come at once
+	if x.proposed > 0 || !needsHosts {
 		return
 	}
-	x.next = v.now.Add(speculateEvery)
+	if searches {
+		x.next = v.now.Add(speculateEvery)
+	}
 	commands := v.missingHosts()
-	if len(commands) == 0 && v.s.SpeculationDue(v.logTime) {
+	if searches && len(commands) == 0 && v.s.SpeculationDue(v.logTime) {
 		commands = append(commands, &scheduler.Speculate{})
 	}
 	x.proposed = len(commands)

@@ -28,3 +28,14 @@ func TestHostIsRecordedForJobs(t *testing.T) {
 		t.Errorf("the leader proposes %v again", again)
 	}
 }
+
+// The retries of single tasks avoid machines too.
+func TestHostIsRecordedWithoutJobs(t *testing.T) {
+	for level, want := range map[uint64]uint64{scheduler.SickMachines - 1: 0, scheduler.SickMachines: 7} {
+		w := startWaiting(t, level, &api.Hello{Host: 7}, 0)
+		w.pass(time.Second, true)
+		if got := w.s.Worker("w").Host; got != want {
+			t.Errorf("level %d: the worker has the host %d, want %d", level, got, want)
+		}
+	}
+}

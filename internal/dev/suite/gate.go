@@ -66,6 +66,7 @@ var gateChoices = map[string]choice{
 		"TestOldLeaderTakesBackARunningCell", "TestPatienceWaitsForTheUpgrade", "TestPressProgram", "TestRelayWaitsForTheUpgrade",
 		"TestReleasedProgram", "TestReleasedProgramsTests", "TestRetentionAcrossUpgrade", "TestRetriesMoveAfterTheUpgrade",
 		"TestRetriesOfOtherTokensWaitForTheUpgrade", "TestRightsAndIDsWaitForTheUpgrade", "TestScriptsOfARelease",
+		"TestFailuresOnMachinesAcrossUpgrade",
 		"TestUnknownGoVersion", "TestUpgradeKeepsWork", "TestValuesThatTheFourthReleaseCannotStore", "TestWaitingRulesNeedAllNodes",
 		"TestValueRoadsWithTheFifthRelease", "TestWorkAcrossAnUpgrade", "TestYaegiValuesInInterfacesOnTheFourthRelease",
 	}},
