@@ -129,7 +129,7 @@ func startPair(protected protection) (*pair, error) {
 	if err != nil {
 		return nil, err
 	}
-	protected.MaxLandlock = maxLandlock
+	protected.MaxLandlock, protected.Patience = maxLandlock, killPatience
 	p := &pair{guard: roleCommand(guardRole, guardAttr(protected), theirs), link: l, protected: protected}
 	err = p.guard.Start()
 	_ = theirs.Close()
@@ -154,6 +154,14 @@ func startPair(protected protection) (*pair, error) {
 func (p *pair) close() {
 	p.link.close()
 	_ = p.guard.Wait() // its status does not matter
+}
+
+// abandon gives up a pair whose command has a survivor. A guard in the sandbox stays, and keeps killing it.
+func (p *pair) abandon() {
+	if p.protected.Plain {
+		_ = p.guard.Process.Kill()
+	}
+	go p.close()
 }
 
 // take returns an idle or a new pair.
@@ -193,7 +201,7 @@ func (c *Commands) take(folder uint64, mounts bool, settings []settingsFile) (*p
 
 // startPlain returns a new pair for commands without the sandbox.
 func (c *Commands) startPlain(inodes []uint64) (*pair, error) {
-	p, err := startPair(protection{Plain: true, Patience: killPatience})
+	p, err := startPair(protection{Plain: true})
 	if err == nil {
 		p.inodes = inodes
 	}
@@ -318,8 +326,7 @@ func (t *Tree) follow(c *Commands, name string) {
 			t.exit.Usage, t.exit.Exceeded = n.Usage, limitErrors[n.Exceeded]
 			t.exit.CutShort = n.CutShort
 			if n.Exceeded == killLimit { // the pair would take the survivor for a part of the next command
-				_ = p.guard.Process.Kill()
-				p.close()
+				p.abandon()
 				return
 			}
 			c.putIdle(p)

@@ -14,8 +14,8 @@ const (
 	MaxThreads   = 1024 // of a program, beyond two for each processor
 	MaxOpenFiles = 1024 // of a program
 	MaxProcesses = 4096 // of a command at the same time
-	// KillPatience is the time for which farm tries to kill a command without the sandbox. Such a command can start
-	// processes of another user.
+	// KillPatience is the time for which an attempt waits for the end of its killed processes. A process can wait for a
+	// file server that hangs. Without the sandbox it can also belong to another user.
 	KillPatience = 30 * time.Second
 )
 
@@ -29,8 +29,8 @@ var (
 	ErrProcesses = fmt.Errorf("the command has more than %d processes at the same time", MaxProcesses)
 )
 
-// ErrSurvivor reports that a command without the sandbox has a process that SIGKILL has not ended for KillPatience.
-var ErrSurvivor = errors.New("the command has left a process that farm cannot end, such as one that sudo has started")
+// ErrSurvivor reports that a command has a process that SIGKILL has not ended for KillPatience.
+var ErrSurvivor = errors.New("the command has left a process that farm cannot end, such as one that sudo has started or that waits for a file server")
 
 // ErrSupervisor reports that the process which watched a command has died. The command is not to blame.
 var ErrSupervisor = errors.New("the supervisor of the command has died")

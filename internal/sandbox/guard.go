@@ -80,6 +80,9 @@ func guard(fd int) {
 		defer close(gone)
 		f.awaitEmpty(ignore)
 	}()
+	if !protected.Plain {
+		protected.Patience = 0 // a stranger's process must not outlast its guard
+	}
 	f.terminate()
 	select {
 	case <-gone:
