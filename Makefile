@@ -99,7 +99,7 @@ test-releases: program-runtime ## compare the behaviour of this version with the
 	$(GO) test -count=1 -vet=off -timeout 1h -parallel 4 -run '^TestReleases$$/$(CASE)' ./compat/oracle -releases $(ORACLE)
 
 .PHONY: test-slurm
-test-slurm: ## run the sbatch script on a private Slurm, for three minutes; needs root and slurm-wlm
+test-slurm: ## test --slurm and the sbatch script on a private Slurm, for five minutes; needs root and slurm-wlm
 	$(GO) test -count=1 -vet=off -v ./packaging/slurm -slurm
 
 .PHONY: test-ssh

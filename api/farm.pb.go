@@ -7834,6 +7834,7 @@ type WaitingGroup struct {
 	Stuck         bool                   `protobuf:"varint,6,opt,name=stuck,proto3" json:"stuck,omitempty"`      // the tasks do not start until somebody acts
 	Blocked       bool                   `protobuf:"varint,10,opt,name=blocked,proto3" json:"blocked,omitempty"` // the tasks wait for the condition of farm.Wait
 	Held          bool                   `protobuf:"varint,1202,opt,name=held,proto3" json:"held,omitempty"`     // the tasks belong to held jobs
+	Cause         string                 `protobuf:"bytes,1691,opt,name=cause,proto3" json:"cause,omitempty"`    // code of the reason for the oldest task
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7922,6 +7923,13 @@ func (x *WaitingGroup) GetHeld() bool {
 		return x.Held
 	}
 	return false
+}
+
+func (x *WaitingGroup) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
 }
 
 // ListAttempts lists running attempts, and the recent ones that the node remembers.
@@ -17076,7 +17084,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x12\n" +
 	"\x04task\x18\x03 \x01(\tR\x04task\x12\x16\n" +
 	"\x06newest\x18\x04 \x01(\x03R\x06newest\x12\x18\n" +
-	"\amessage\x18\x05 \x01(\tR\amessage\"\xc3\x01\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage\"\xda\x01\n" +
 	"\fWaitingGroup\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
@@ -17086,7 +17094,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05stuck\x18\x06 \x01(\bR\x05stuck\x12\x18\n" +
 	"\ablocked\x18\n" +
 	" \x01(\bR\ablocked\x12\x13\n" +
-	"\x04held\x18\xb2\t \x01(\bR\x04held\"\x90\x01\n" +
+	"\x04held\x18\xb2\t \x01(\bR\x04held\x12\x15\n" +
+	"\x05cause\x18\x9b\r \x01(\tR\x05cause\"\x90\x01\n" +
 	"\fListAttempts\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x14\n" +

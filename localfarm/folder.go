@@ -44,6 +44,7 @@ type clusterFile struct {
 
 	Lacks map[string]string `json:"lacks,omitempty"`
 	Gated bool              `json:"gated,omitempty"`
+	Host  string            `json:"host,omitempty"`
 }
 
 // The first farm on a machine gets two ports for each node, from firstPort on. Other farms
@@ -131,6 +132,7 @@ type Attachment struct {
 	LacksByKind map[string]string
 	// Gated reports whether the farm was started with ClusterOptions.BeforeWork.
 	Gated bool
+	Host  string // name of the machine that runs the farm; empty if it is unknown
 	users *os.File
 }
 
@@ -161,7 +163,7 @@ func Attach(ctx context.Context, dir string) (*Attachment, error) {
 		}
 		var r clusterFile
 		if err := readJSON(filepath.Join(dir, "cluster.json"), &r); err == nil && len(r.Addrs) > 0 {
-			return &Attachment{Addrs: r.Addrs, HTTP: r.HTTP, LacksByKind: r.Lacks, Gated: r.Gated, users: users}, nil
+			return &Attachment{Addrs: r.Addrs, HTTP: r.HTTP, LacksByKind: r.Lacks, Gated: r.Gated, Host: r.Host, users: users}, nil
 		}
 		unlock(users)
 		if err := sleep(ctx, pollInterval); err != nil {

@@ -252,6 +252,7 @@ func (c *Cluster) writeReady() error {
 	c.writing.Lock() // several nodes can restart at the same time
 	defer c.writing.Unlock()
 	r := clusterFile{Addrs: c.Addrs(), HTTP: c.http, Lacks: c.LacksByKind(), Gated: c.opt.BeforeWork != nil}
+	r.Host, _ = os.Hostname() // only a message needs it
 	for i := range c.nodes {
 		r.PIDs = append(r.PIDs, c.PID(i))
 	}

@@ -62,6 +62,7 @@ type WaitingGroup struct {
 	Task   string    // ID of the oldest task
 	Oldest time.Time // submission of that task
 	Stuck  bool      // somebody must act, for example start a worker or resume the queue
+	Cause  string    // code of the reason, as in JobWait; empty unless the leader supports feature level 6
 }
 
 // Overview returns the activity of each queue, the causes of failures and the reasons for waiting.
@@ -89,7 +90,8 @@ func (c *Client) Overview(ctx context.Context) (*Overview, error) {
 		o.Retrying = append(o.Retrying, FailureGroup{Cause: g.Cause, Count: int(g.Count), Task: g.Task, Message: g.Message})
 	}
 	for _, g := range v.GetWaiting() {
-		o.Waiting = append(o.Waiting, WaitingGroup{g.Reason, g.Queue, int(g.Count), g.Task, unixTime(g.Oldest), g.Stuck})
+		o.Waiting = append(o.Waiting, WaitingGroup{Reason: g.Reason, Queue: g.Queue, Count: int(g.Count), Task: g.Task, Oldest: unixTime(g.Oldest),
+			Stuck: g.Stuck, Cause: g.Cause})
 		o.OtherWaiting -= int(g.Count)
 	}
 	return o, nil

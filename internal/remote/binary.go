@@ -2,6 +2,7 @@ package remote
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ type binary struct {
 	size   int64
 	name   string // on hosts; it contains a hash of the content
 	glibc  glibc  // the version that it needs
-	packed func() ([]byte, error)
+	packed func() []byte
 }
 
 func openBinary(path string) (*binary, error) {
@@ -37,23 +38,33 @@ func openBinary(path string) (*binary, error) {
 		return nil, err
 	}
 	b := &binary{file: file, size: size, name: fmt.Sprintf("farm-%x", hash.Sum(nil)[:12]), glibc: neededGlibc(file)}
-	b.packed = sync.OnceValues(b.pack)
+	b.packed = sync.OnceValue(b.pack)
 	return b, nil
 }
 
-func (b *binary) pack() ([]byte, error) {
+// pack returns the compressed binary, or nil after an error.
+func (b *binary) pack() []byte {
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
 	_, err := io.Copy(w, io.NewSectionReader(b.file, 0, b.size))
-	err = errors.Join(err, w.Close())
-	return packed.Bytes(), err
+	if errors.Join(err, w.Close()) != nil {
+		return nil
+	}
+	return packed.Bytes()
 }
 
-// contentFor returns the step that installs the binary on a host, and the bytes that follow it.
-func (b *binary) contentFor(g greeting) (step string, content *io.SectionReader) {
+// contentFor returns the step that installs the binary on a host, and the bytes that follow it. It waits for their compression
+// until ctx ends.
+func (b *binary) contentFor(ctx context.Context, g greeting) (step string, content *io.SectionReader) {
 	if g.hasGzip {
-		if packed, err := b.packed(); err == nil {
-			return stepUnpack, io.NewSectionReader(bytes.NewReader(packed), 0, int64(len(packed)))
+		done := make(chan []byte, 1)
+		go func() { done <- b.packed() }()
+		select {
+		case <-ctx.Done():
+		case packed := <-done:
+			if packed != nil {
+				return stepUnpack, io.NewSectionReader(bytes.NewReader(packed), 0, int64(len(packed)))
+			}
 		}
 	}
 	return stepInstall, io.NewSectionReader(b.file, 0, b.size)

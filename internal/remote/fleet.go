@@ -16,6 +16,7 @@ import (
 
 	"farm/internal/credential"
 	"farm/internal/frontend/usage"
+	"farm/internal/remote/slurm"
 	"farm/tasks"
 )
 
@@ -31,8 +32,9 @@ const (
 
 // Config describes the workers of a Fleet.
 type Config struct {
-	Hosts []string // from Flag
-	Flags []string // of "farm worker", without those for the farm, the name and the format of the log
+	Hosts []string     // from ParseHosts
+	Slurm *SlurmConfig // takes the place of Hosts; can be nil
+	Flags []string     // of "farm worker", without those for the farm, the name and the format of the log
 	// NeedsSandbox refuses a host without the sandbox. Otherwise its worker does without, for the client's token only.
 	NeedsSandbox bool
 	// Notify gets each notice, and Ready the line with which a new worker says that it is ready. Ready can be nil.
@@ -41,7 +43,29 @@ type Config struct {
 	Ready  func(host, line string)
 }
 
-// Fleet has one worker on each of some hosts. Create it with Start.
+// way returns the name of the flag that starts the workers.
+func (c Config) way() string {
+	if c.Slurm != nil {
+		return ViaSlurm
+	}
+	return "ssh"
+}
+
+// checkPrograms returns an error if this machine lacks a program that starts the workers.
+func (c Config) checkPrograms() error {
+	programs, remedy := []string{"ssh"}, "install the client of OpenSSH"
+	if c.Slurm != nil {
+		programs, remedy = slurm.Programs, "run this command on a login machine of the cluster"
+	}
+	for _, program := range programs {
+		if _, err := exec.LookPath(program); err != nil {
+			return fmt.Errorf("%s: %w", remedy, err)
+		}
+	}
+	return nil
+}
+
+// Fleet has one worker on each of some hosts, or in each of some allocations of Slurm. Create it with Start.
 type Fleet struct {
 	cfg     Config
 	binary  *binary
@@ -62,31 +86,43 @@ type Fleet struct {
 
 	calls     sync.Mutex    // serializes the functions of cfg
 	progress  chan struct{} // gets an element when a suitable host accepts a login, or a piece of the binary
-	working   chan struct{} // closed when the first worker is ready
+	working   chan struct{} // closed when the first worker is ready, or Slurm has accepted the first allocation
 	noteReady func()        // closes working
 	settled   chan struct{} // closed when each host has had a ready worker, has ended, or is overdue
 	ended     chan struct{} // closed when no host has a worker any more
-	failures  atomic.Int64  // number of hosts that have failed
+	err       error         // see Err
+	reason    atomic.Value  // see PendingReason
 }
 
 // Start begins to start the workers. They run until Close, even if ctx ends.
 func Start(ctx context.Context, client *tasks.Client, cfg Config) (*Fleet, error) {
 	f, err := prepare(ctx, client, cfg)
 	if err != nil {
-		return nil, fmt.Errorf("--ssh: %w", err)
+		return nil, fmt.Errorf("--%s: %w", cfg.way(), err)
 	}
 	f.ending, f.end = context.WithCancel(context.WithoutCancel(ctx))
 	f.draining, f.drain = context.WithCancel(f.ending)
 	go f.token.keep(f.ending, func(err error) {
-		f.notify(Notice{Level: slog.LevelWarn, Text: fmt.Sprintf("the workers of --ssh end within %v, unless this passes: %v", tasks.RenewedTokenLifetime, err)})
+		f.notify(Notice{Level: slog.LevelWarn, Text: fmt.Sprintf("the workers of --%s end within %v, unless this passes: %v", cfg.way(), tasks.RenewedTokenLifetime, err)})
 	})
+	if cfg.Slurm != nil {
+		f.startAllocations()
+	} else {
+		f.startHosts()
+	}
+	return f, nil
+}
+
+// startHosts begins to log in to the hosts.
+func (f *Fleet) startHosts() {
 	var unsettled, running sync.WaitGroup
-	unsettled.Add(len(cfg.Hosts))
-	for _, name := range cfg.Hosts {
+	var failures atomic.Int64
+	unsettled.Add(len(f.cfg.Hosts))
+	for _, name := range f.cfg.Hosts {
 		f.expect(name, true)
 		running.Go(func() {
 			if f.newHost(name, unsettled.Done).run() {
-				f.failures.Add(1)
+				failures.Add(1)
 			}
 		})
 	}
@@ -94,9 +130,11 @@ func Start(ctx context.Context, client *tasks.Client, cfg Config) (*Fleet, error
 		unsettled.Wait()
 		close(f.settled)
 		running.Wait()
+		if int(failures.Load()) == len(f.cfg.Hosts) {
+			f.err = errNoWorker
+		}
 		close(f.ended)
 	}()
-	return f, nil
 }
 
 // prepare returns a fleet with its binary and its token.
@@ -104,8 +142,8 @@ func prepare(ctx context.Context, client *tasks.Client, cfg Config) (*Fleet, err
 	if runtime.GOOS != "linux" {
 		return nil, usage.Errorf("the hosts get a copy of this binary, so this machine needs Linux as they do")
 	}
-	if _, err := exec.LookPath("ssh"); err != nil {
-		return nil, fmt.Errorf("install the client of OpenSSH: %w", err)
+	if err := cfg.checkPrograms(); err != nil {
+		return nil, err
 	}
 	status, err := client.PeekStatus(ctx, false)
 	if err != nil {
@@ -117,7 +155,7 @@ func prepare(ctx context.Context, client *tasks.Client, cfg Config) (*Fleet, err
 	if f.binary, err = openBinary("/proc/self/exe"); err != nil {
 		return nil, err
 	}
-	if f.token, err = createToken(ctx, client, status.Security); err != nil {
+	if f.token, err = createToken(ctx, client, cfg.way(), status.Security); err != nil {
 		return nil, errors.Join(err, f.binary.file.Close())
 	}
 	return f, nil
@@ -255,13 +293,14 @@ func (f *Fleet) Drain() { f.drain() }
 // Ended returns a channel that is closed when no host has a worker any more.
 func (f *Fleet) Ended() <-chan struct{} { return f.ended }
 
-// Err returns an error if all hosts have failed.
-func (f *Fleet) Err() error {
-	if int(f.failures.Load()) == len(f.cfg.Hosts) {
-		return errNoWorker
-	}
-	return nil
-}
+// Err returns an error if all hosts have failed, or if the submissions to Slurm have stopped. The fleet must have ended.
+func (f *Fleet) Err() error { return f.err }
+
+// UsesSlurm reports whether the workers run in allocations. f can be nil.
+func (f *Fleet) UsesSlurm() bool { return f != nil && f.cfg.Slurm != nil }
+
+// Flag returns the flag that has started the fleet.
+func (f *Fleet) Flag() string { return "--" + f.cfg.way() }
 
 // Close makes the workers return their attempts and end, and revokes their token.
 func (f *Fleet) Close() {

@@ -5,10 +5,12 @@ import (
 	"crypto/rand"
 	"fmt"
 	"log/slog"
+	"os/exec"
 	"slices"
 	"sync"
 	"time"
 
+	"farm/internal/remote/slurm"
 	"farm/internal/remote/tunnel"
 )
 
@@ -31,11 +33,13 @@ const (
 // host keeps the worker on one machine running and connected. Only the goroutine of run changes it.
 type host struct {
 	*Fleet
-	name    string
-	target  *target
-	hello   tunnel.Hello
-	settle  func()      // tells Await that this host needs no more waiting
-	overdue func() bool // stops the timer of readyTimeout
+	name       string
+	target     *target
+	allocation *allocation                     // takes the place of target; can be nil
+	process    func(context.Context) *exec.Cmd // returns the process of a login
+	hello      tunnel.Hello
+	settle     func()      // tells Await that this host needs no more waiting
+	overdue    func() bool // stops the timer of readyTimeout
 
 	access   access
 	troubled bool  // a login was silent or the tunnel has broken, so shared connections matter
@@ -47,8 +51,12 @@ type host struct {
 }
 
 func (f *Fleet) newHost(name string, settle func()) *host {
-	return &host{Fleet: f, name: name, target: newTarget(f.ending, name), settle: sync.OnceFunc(settle), overdue: func() bool { return false },
+	h := &host{Fleet: f, name: name, target: newTarget(f.ending, name), settle: sync.OnceFunc(settle), overdue: func() bool { return false },
 		route: usualRoute, pause: pauseMin}
+	h.process = func(ctx context.Context) *exec.Cmd {
+		return h.target.ssh(ctx, f.binary.command(), h.route.options()...)
+	}
+	return h
 }
 
 func (h *host) tell(level slog.Level, format string, args ...any) {
@@ -215,6 +223,9 @@ func (h *host) session() (last tunnel.Event, err error) {
 			return last, l.explain()
 		}
 		if e.Kind == tunnel.Ended || e.Kind == tunnel.Failed {
+			if h.allocation != nil {
+				l.leave()
+			}
 			return e, nil
 		}
 		h.follow(e)
@@ -242,6 +253,9 @@ func (h *host) follow(e tunnel.Event) {
 		h.overdue()
 		h.pause = pauseMin
 		h.expect(h.name, false)
+		if h.allocation != nil {
+			h.allocation.ready.Store(true)
+		}
 		h.ready(h.name, e.Text)
 		h.settle()
 	default:
@@ -249,10 +263,14 @@ func (h *host) follow(e tunnel.Event) {
 	}
 }
 
-// tellOverdue ends the wait for a worker that is not ready. The worker can still join later.
+// tellOverdue ends the wait for a worker that is not ready. The worker can still join later, unless it uses up an allocation.
 func (h *host) tellOverdue() {
 	h.tell(slog.LevelWarn, "its worker is not ready after %v; a disk of that host may hang", readyTimeout)
 	h.settle()
+	if h.allocation != nil {
+		h.allocation.overdue.Store(true)
+		_ = slurm.Cancel(h.allocation.ID()) // Release tries again
+	}
 }
 
 // reach returns a login to the host, which has the binary and has greeted.
@@ -293,7 +311,7 @@ func (h *host) logIn(ctx context.Context) (*login, greeting, error) {
 		return nil, greeting{}, err
 	}
 	defer release()
-	l, err := startLogin(ctx, h.target, h.route, h.binary.command())
+	l, err := startLogin(ctx, h.process)
 	if err != nil {
 		return nil, greeting{}, err
 	}

@@ -173,7 +173,9 @@ func TestEachWaitForAHostEnds(t *testing.T) {
 		"copy":        {func(g *login) error { return g.install(stepInstall, bytes.NewReader(l.content), func() {}) }, "no progress"},
 		"end of copy": {func(g *login) error { return g.install(stepInstall, strings.NewReader("x"), func() {}) }, "no progress"},
 	} {
-		g, err := startLogin(t.Context(), newTarget(t.Context(), "lab1"), usualRoute, "echo touch your key >&2; exec sleep 600")
+		g, err := startLogin(t.Context(), func(ctx context.Context) *exec.Cmd {
+			return newTarget(ctx, "lab1").ssh(ctx, "echo touch your key >&2; exec sleep 600")
+		})
 		l.must(err)
 		for g.complaints.String() == "" {
 			time.Sleep(time.Millisecond)

@@ -1,4 +1,4 @@
-// Package remote runs workers on other machines through the user's ssh. It copies this binary to them, gives the workers
+// Package remote runs workers on other machines through the user's ssh or Slurm. It copies this binary to them, gives the workers
 // a short-lived token, and keeps their tunnels open. It never prints, and connects them only to the nodes of the farm.
 package remote
 

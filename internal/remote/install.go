@@ -80,8 +80,12 @@ func (h *host) provide(ctx context.Context, l *login) (copied bool, err error) {
 	if err != nil || g.hasBinary {
 		return false, err
 	}
-	stalled.Stop() // all hosts need the compression, which takes long on a busy machine
-	step, content := h.binary.contentFor(g)
+	stalled.Stop()                               // all hosts need the compression, which takes long on a busy machine
+	g.hasGzip = g.hasGzip && h.allocation == nil // the network of a cluster is faster than the compression
+	step, content := h.binary.contentFor(ctx, g)
+	if ctx.Err() != nil {
+		return false, ctx.Err()
+	}
 	stalled.Reset(h.handOver)
 	h.tell(slog.LevelInfo, "copying farm (%d MB), once for this version", content.Size()/1e6)
 	progress := func() {

@@ -26,7 +26,7 @@ const (
 	maxComplaintBytes = 1000
 )
 
-// login is one process of ssh. It is a tunnel.Link.
+// login is one process of ssh or srun. It is a tunnel.Link.
 type login struct {
 	cmd        *exec.Cmd
 	kill       context.CancelFunc
@@ -40,8 +40,8 @@ type login struct {
 	guard      *exec.Cmd // nil before attach
 }
 
-// startLogin runs a command on a host, until ctx ends.
-func startLogin(ctx context.Context, to *target, by route, command string) (*login, error) {
+// startLogin starts a process that runs a command on a host, until ctx ends.
+func startLogin(ctx context.Context, process func(context.Context) *exec.Cmd) (*login, error) {
 	stdin, input, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -56,7 +56,8 @@ func startLogin(ctx context.Context, to *target, by route, command string) (*log
 	l := &login{exited: make(chan struct{}), input: input, output: output, lines: bufio.NewReader(output), patience: answerTimeout}
 	ctx, l.kill = context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { _ = output.Close() })
-	l.cmd = to.ssh(ctx, command, by.options()...)
+	l.cmd = process(ctx)
+	l.complaints.program = l.cmd.Args[0]
 	l.cmd.Stdin, l.cmd.Stdout, l.cmd.Stderr = stdin, stdout, &l.complaints
 	if err := l.cmd.Start(); err != nil {
 		l.kill()
@@ -128,19 +129,37 @@ func (l *login) SetReadDeadline(t time.Time) error { return l.output.SetReadDead
 // Close ends the reads. ssh keeps running until stop, so that it can explain why a session has ended.
 func (l *login) Close() error { return l.output.Close() }
 
+// leave lets tunnel.Attach end by itself, so that Slurm records a success.
+func (l *login) leave() {
+	l.stopGuard()                                 // it would keep the input open
+	_, _ = fmt.Fprintln(l.input, tunnel.Farewell) // stop follows in any case
+	_ = l.input.Close()
+	select {
+	case <-l.exited:
+	case <-time.After(exitTimeout):
+	}
+}
+
 // stop ends ssh and the guard, without a farewell.
 func (l *login) stop() {
 	l.kill()
 	<-l.exited
+	l.stopGuard()
+	_ = l.input.Close()
+}
+
+func (l *login) stopGuard() {
 	if l.guard != nil {
 		_ = l.guard.Process.Kill()
 		_ = l.guard.Wait() // it was killed
 	}
-	_ = l.input.Close()
 }
 
 // sshFailed is the exit code with which ssh reports its own errors.
 const sshFailed = 255
+
+// signalled is the lowest exit code that stands for a signal.
+const signalled = 128
 
 // explain returns the reason why the output of ssh has ended.
 func (l *login) explain() error {
@@ -152,10 +171,10 @@ func (l *login) explain() error {
 	text, code := l.complaints.String(), l.cmd.ProcessState.ExitCode()
 	switch {
 	case text == "":
-		return fmt.Errorf("ssh has ended (%v)", l.cmd.ProcessState)
-	case code == sshFailed && !l.greeted:
+		return fmt.Errorf("%s has ended (%v)", l.complaints.program, l.cmd.ProcessState)
+	case code == sshFailed && !l.greeted && l.complaints.program == "ssh":
 		return loginFailure(text)
-	case code > 0 && code != sshFailed && l.guard != nil:
+	case code > 0 && code < signalled && l.guard != nil:
 		return fmt.Errorf("%s%s", text, libraryAdvice())
 	}
 	return errors.New(text)
@@ -163,6 +182,8 @@ func (l *login) explain() error {
 
 // complaints keeps the end of a standard error.
 type complaints struct {
+	program string
+
 	mu   sync.Mutex
 	tail []byte
 }
@@ -185,7 +206,7 @@ func (c *complaints) String() string {
 // remark returns the text as the end of an error about an ssh that still runs, or "".
 func (c *complaints) remark() string {
 	if text := c.String(); text != "" {
-		return "; ssh has said: " + text
+		return "; " + c.program + " has said: " + text
 	}
 	return ""
 }

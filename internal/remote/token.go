@@ -11,8 +11,6 @@ import (
 )
 
 const (
-	// tokenName begins the IDs of the workers' tokens.
-	tokenName = "ssh"
 	// renewEvery leaves most of tasks.RenewedTokenLifetime for a farm without a leader.
 	renewEvery = 20 * time.Second
 	// callTimeout limits one renewal or removal.
@@ -36,11 +34,11 @@ type token struct {
 }
 
 // createToken returns a token for the workers.
-func createToken(ctx context.Context, client *tasks.Client, farm tasks.Security) (*token, error) {
+func createToken(ctx context.Context, client *tasks.Client, name string, farm tasks.Security) (*token, error) {
 	if farm.Mode == tasks.ModeOpen {
 		return &token{}, nil
 	}
-	text, info, err := client.CreateToken(ctx, tasks.TokenOptions{Name: tokenName, Role: tasks.RoleWorker, Lifetime: tasks.RenewedTokenLifetime})
+	text, info, err := client.CreateToken(ctx, tasks.TokenOptions{Name: name, Role: tasks.RoleWorker, Lifetime: tasks.RenewedTokenLifetime})
 	if errors.Is(err, tasks.ErrDenied) {
 		return nil, fmt.Errorf("only an administrator can add workers to a farm: %w", err)
 	} else if err != nil {

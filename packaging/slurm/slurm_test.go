@@ -26,21 +26,36 @@ var (
 const enter = `hostname localhost && ip link set lo up && ip address add 127.0.0.2/8 dev lo && "$@"; exit $?`
 
 const config = `ClusterName=test
-SlurmctldHost=localhost
+SlurmctldHost=localhost(127.0.0.1)
 SlurmUser=root
 AuthInfo=socket=DIR/munge.socket
 StateSaveLocation=DIR/state
-SlurmdSpoolDir=DIR/spool
+SlurmdSpoolDir=DIR/spool-%n
 SlurmctldPidFile=DIR/slurmctld.pid
-SlurmdPidFile=DIR/slurmd.pid
+SlurmdPidFile=DIR/slurmd-%n.pid
 MailProg=/bin/true
 ProctrackType=proctrack/linuxproc
 TaskPlugin=task/none
 SelectType=select/cons_tres
 SelectTypeParameters=CR_CPU_Memory
 SlurmdParameters=config_overrides
-NodeName=localhost CPUs=12 RealMemory=32000
-PartitionName=all Nodes=ALL Default=YES
+DefMemPerCPU=1000
+MinJobAge=3600
+GresTypes=gpu
+PreemptType=preempt/partition_prio
+PreemptMode=CANCEL
+NodeName=DEFAULT RealMemory=32000
+NodeName=main NodeAddr=127.0.0.1 Port=7000 CPUs=24
+NodeName=first NodeAddr=127.0.0.1 Port=7001 CPUs=2 Weight=1
+NodeName=broken NodeAddr=127.0.0.1 Port=7002 CPUs=4 Weight=2
+NodeName=last NodeAddr=127.0.0.1 Port=7003 CPUs=4 Weight=3
+NodeName=one NodeAddr=127.0.0.1 Port=7004 CPUs=1
+NodeName=whole NodeAddr=127.0.0.1 Port=7005 CPUs=2 Gres=gpu:2
+PartitionName=all Nodes=main Default=YES
+PartitionName=short Nodes=first,broken,last
+PartitionName=urgent Nodes=last PriorityTier=2
+PartitionName=one Nodes=one
+PartitionName=whole Nodes=whole
 `
 
 // program needs 20 seconds for each input, which is more than the workers drain.
@@ -66,7 +81,7 @@ touch "$0/$1"
 while [ $FARM_WORKER != last ]; do sleep 1; done
 echo whole`
 
-// cluster is a Slurm with one machine.
+// cluster is a Slurm whose machines differ only in their names.
 type cluster struct {
 	*testing.T
 	dir string
@@ -90,7 +105,7 @@ func (c cluster) run(program string, args ...string) string {
 
 func (c cluster) await(what string, ok func() bool) {
 	c.Helper()
-	for end := time.Now().Add(4 * time.Minute); !ok(); time.Sleep(200 * time.Millisecond) {
+	for end := time.Now().Add(4 * time.Minute); !ok(); time.Sleep(500 * time.Millisecond) {
 		if time.Now().After(end) {
 			c.Fatalf("not in time: %s", what)
 		}
@@ -98,8 +113,8 @@ func (c cluster) await(what string, ok func() bool) {
 	c.Log(time.Now().Format(time.TimeOnly), what)
 }
 
-func (c cluster) daemon(program string, args ...string) {
-	log, err := os.Create(filepath.Join(c.dir, program+".log"))
+func (c cluster) daemon(name, program string, args ...string) {
+	log, err := os.Create(filepath.Join(c.dir, name+".log"))
 	c.must(err)
 	defer log.Close()
 	cmd := exec.Command(program, args...)
@@ -116,13 +131,21 @@ func (c cluster) start() {
 			}
 		}
 	})
+	account := fmt.Sprintf("scientist:*:%d:%[1]d::%s/home:/bin/sh\n", userID, c.dir)
+	c.must(os.WriteFile(c.dir+"/passwd", []byte(read("/etc/passwd")+account), 0o644))
+	c.run("mount", "--bind", "passwd", "/etc/passwd")
+	c.run("sh", "-c", "mkdir home tmp && chown scientist home && chmod 1777 tmp && mount --bind tmp /var/tmp && mknod gpu0 c 1 3 && mknod gpu1 c 1 5")
+	c.must(os.WriteFile(c.dir+"/gres.conf", []byte("NodeName=whole Name=gpu File="+c.dir+"/gpu[0-1]\n"), 0o644))
+	c.Setenv("FARM", c.dir+"/farm")
 	c.Setenv("SLURM_CONF", c.dir+"/slurm.conf")
 	c.must(os.WriteFile(c.dir+"/slurm.conf", []byte(strings.ReplaceAll(config, "DIR", c.dir)), 0o644))
 	c.must(os.WriteFile(c.dir+"/munge.key", []byte(rand.Text()+rand.Text()), 0o600))
-	c.daemon("munged", "--foreground", "--key-file", c.dir+"/munge.key", "--socket", c.dir+"/munge.socket", "--pid-file", c.dir+"/munge.pid", "--seed-file", c.dir+"/munge.seed")
+	c.daemon("munged", "munged", "--foreground", "--key-file", c.dir+"/munge.key", "--socket", c.dir+"/munge.socket", "--pid-file", c.dir+"/munge.pid", "--seed-file", c.dir+"/munge.seed")
 	c.await("munged listens", func() bool { _, err := os.Stat(c.dir + "/munge.socket"); return err == nil })
-	c.daemon("slurmctld", "-D")
-	c.daemon("slurmd", "-D")
+	c.daemon("slurmctld", "slurmctld", "-D")
+	for _, node := range []string{"main", "first", "broken", "last", "one", "whole"} {
+		c.daemon(node, "unshare", "--uts", "sh", "-c", `hostname "$0" && exec slurmd -D -N "$0"`, node)
+	}
 	c.await("Slurm is ready", func() bool { return c.run("sinfo", "--noheader", "--format", "%T") == "idle" })
 }
 
@@ -150,7 +173,13 @@ func (c cluster) awaitEnd(job, state, reason string) {
 
 func TestSlurm(t *testing.T) {
 	if *inside != "" {
-		testAllocations(cluster{t, *inside})
+		c := cluster{t, *inside}
+		c.start()
+		t.Run("script", func(t *testing.T) {
+			t.Parallel()
+			testAllocations(cluster{t, c.dir})
+		})
+		testFleets(c)
 		return
 	}
 	if !*enabled {
@@ -162,18 +191,18 @@ func TestSlurm(t *testing.T) {
 		}
 	}
 	c := cluster{t, t.TempDir()}
-	c.must(os.Chmod(filepath.Dir(c.dir), 0o711)) // munged insists that all users reach its socket
-	c.must(os.Chmod(c.dir, 0o711))
+	c.must(os.Chmod(filepath.Dir(c.dir), 0o755)) // munged insists that all users reach its socket
+	c.must(os.Chmod(c.dir, 0o755))
 	_, err := localfarm.Build(c.dir)
 	c.must(err)
-	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c", enter, "sh", os.Args[0], "-test.v", "-test.timeout=8m", "-inside", c.dir)
+	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c", enter, "sh", os.Args[0],
+		"-test.v", "-test.timeout=9m", "-test.parallel=8", "-test.run="+flag.Lookup("test.run").Value.String(), "-inside", c.dir)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	c.must(cmd.Run())
 }
 
 func testAllocations(c cluster) {
 	ctx, binary := c.Context(), c.dir+"/farm"
-	c.start()
 	nodes, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: c.dir + "/nodes", Binary: binary, Args: []string{"--no-work"}})
 	c.must(err)
 	defer func() { c.must(nodes.Stop()) }()
@@ -184,7 +213,6 @@ func testAllocations(c cluster) {
 	c.must(err)
 	c.must(os.WriteFile(c.dir+"/worker.token", []byte(token), 0o600))
 
-	c.Setenv("FARM", binary)
 	script, err := filepath.Abs("worker.sh")
 	c.must(err)
 	sbatch := func(options string, args ...string) string {
@@ -245,7 +273,7 @@ func testAllocations(c cluster) {
 	if string(folded.Value) != fmt.Sprint(sum) {
 		c.Errorf("the sum is %s, want %d", folded.Value, sum)
 	}
-	checkAttempts(c, farm, "localhost-"+cancelled)
+	checkAttempts(c, farm, "main-"+cancelled)
 }
 
 // solvers are two tasks without retries that run solver, each in an allocation of its own.
@@ -286,7 +314,7 @@ func (s *solvers) finish() {
 		s.must(err)
 		list, err := s.farm.Attempts(s.Context(), tasks.AttemptFilter{Task: name})
 		s.must(err)
-		returned := slices.ContainsFunc(list.Attempts, func(a tasks.AttemptSpan) bool { return a.Worker == "localhost-"+job && a.Outcome == "returned" })
+		returned := slices.ContainsFunc(list.Attempts, func(a tasks.AttemptSpan) bool { return a.Worker == "main-"+job && a.Outcome == "returned" })
 		if !strings.Contains(string(i.Value), "whole") || i.Attempt != 2 || !returned {
 			s.Errorf("solver %s has the result %s after %+v", name, i.Value, list.Attempts)
 		}

@@ -11,7 +11,6 @@
 #SBATCH --nodes=1
 #SBATCH --ntasks=1
 #SBATCH --cpus-per-task=4
-#SBATCH --mem-per-cpu=2G
 #SBATCH --time=4:00:00
 set -eu
 
@@ -27,6 +26,13 @@ if [ -z "${SLURM_JOB_END_TIME:-}" ]; then
 	SLURM_JOB_END_TIME=$(SLURM_TIME_FORMAT=%s squeue --noheader --jobs "$SLURM_JOB_ID" --format '%A %e' |
 		awk -v job="$SLURM_JOB_ID" '$1 == job && $2 ~ /^[0-9]+$/ { print $2 }')
 	export SLURM_JOB_END_TIME
+fi
+
+# The worker is the only task, so it has all CPUs of the allocation. With --exclusive these are more than --cpus-per-task.
+unset SLURM_CPUS_PER_TASK
+
+if [ "${SLURM_JOB_NUM_NODES:-1}" != 1 ]; then
+	echo "worker.sh: warning: only one of the $SLURM_JOB_NUM_NODES nodes gets a worker; use --array instead of --nodes" >&2
 fi
 
 # Without exec, SIGTERM would end this shell, and with it the allocation of a worker that still drains.

@@ -88,7 +88,7 @@ func (o *overviewer) addLive(live *census) {
 		g := groups[key]
 		g.Count += c.tasks
 		if oldest.at < g.Oldest {
-			g.Oldest, g.Task = oldest.at, oldest.task
+			g.Oldest, g.Task, g.Cause = oldest.at, oldest.task, string(c.wait.Code)
 		}
 	}
 	o.out.Waiting = slices.SortedFunc(maps.Values(groups), func(a, b *api.WaitingGroup) int {

@@ -49,7 +49,8 @@ var groups = []place{
 	{pkg: "internal/frontend/...", uses: shared("internal/frontend/console", "tasks")},
 	{pkg: "internal/tables/records", uses: []string{"internal/text/...", "internal/work/jsonfit"}, tests: []string{"internal/tables/codecs", "namespace/value"}}, // package tasks links it
 	{pkg: "internal/tables/...", uses: []string{"internal/tables/...", "internal/frontend/console", "internal/frontend/usage", "tasks", "internal/text/...", "internal/sys/atomicfile", "internal/work/jsonfit"}},
-	{pkg: "internal/remote/...", uses: []string{"internal/remote/...", "internal/frontend/usage", "internal/credential", "internal/net/hosts", "tasks"}, tests: []string{"internal/net/slowlink", "internal/work/names", "tasks/taskstest"}},
+	{pkg: "internal/remote/...", uses: []string{"internal/remote/...", "internal/frontend/usage", "internal/credential", "internal/net/hosts", "internal/resources",
+		"internal/work/kinds", "internal/work/waiting", "internal/work/wording", "tasks"}, tests: []string{"internal/net/slowlink", "internal/work/names", "tasks/taskstest"}},
 	{pkg: "internal/httpapi", uses: shared("internal/frontend/...", "tasks"), tests: []string{"internal/jupyter/protocol", "localfarm"}},
 	{pkg: "internal/jupyter/...", uses: shared("internal/jupyter/...", "internal/frontend/...", "internal/tables/...", "engine/cell", "namespace/...", "tasks"), tests: []string{"embedded", "internal/sandbox", "localfarm", "worker"}},
 	{pkg: "internal/dev/...", uses: []string{"internal/dev/...", "internal/net/hosts", "internal/sys/clock"}},

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"os/signal"
 	"syscall"
 	"time"
 )
@@ -16,6 +17,9 @@ import (
 // it gets the beginning of Farewell.
 const lastWords = time.Second
 
+// dismissTimeout is the time that the worker of an allocation has to end after its session.
+const dismissTimeout = 8 * time.Second
+
 // Attach joins a session of ssh with the worker that its Hello names, and returns when one of them ends. errs gets
 // what a new worker prints outside the tunnel, such as a crash.
 func Attach(in io.Reader, out, errs io.Writer) error {
@@ -23,9 +27,12 @@ func Attach(in io.Reader, out, errs io.Writer) error {
 	if err := receive(in, &hello); err != nil {
 		return fmt.Errorf("read the request of the client: %w", err)
 	}
+	if hello.Allocation != "" {
+		return attachOnce(hello, in, out, errs)
+	}
 	worker, err := call(hello, false)
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		if err = startWorker(hello, errs); err == nil {
+		if _, err = startWorker(hello, errs); err == nil {
 			worker, err = call(hello, false)
 		}
 	}
@@ -33,16 +40,62 @@ func Attach(in io.Reader, out, errs io.Writer) error {
 		return err
 	}
 	defer worker.Close()
-	over := make(chan bool, 2) // whether the input has ended with Farewell
+	if !<-relay(worker, in, out) {
+		return nil
+	}
+	return dismiss(hello)
+}
+
+// attachOnce is Attach in an allocation. Slurm kills the worker when this process ends, so it ends last.
+func attachOnce(hello Hello, in io.Reader, out, errs io.Writer) error {
+	exited, err := startWorker(hello, errs)
+	if err != nil {
+		return err
+	}
+	signal.Ignore(syscall.SIGTERM, syscall.SIGPIPE) // Slurm signals all processes, and the worker needs its tunnel to return its attempts
+	worker, err := call(hello, false)
+	if err != nil {
+		return err
+	}
+	defer worker.Close()
+	over := relay(worker, in, out)
+	farewell := <-over
+	_ = dismiss(hello) // the worker may have ended
+	select {
+	case err = <-exited:
+	case <-time.After(dismissTimeout):
+	}
+	if err != nil {
+		fmt.Fprintln(errs, "the worker has ended:", err)
+	}
+	if !farewell && err == nil { // a busy client can be late
+		select {
+		case farewell = <-over:
+		case <-time.After(dismissTimeout):
+		}
+	}
+	if farewell {
+		return nil
+	}
+	// Nobody else releases the allocation if the machine of the client has crashed.
+	return exec.Command("scancel", "--quiet", hello.Allocation).Run()
+}
+
+// relay copies the bytes of one session. The channel gets an element at the end of each direction, which is true for
+// an input that has ended with Farewell.
+func relay(worker net.Conn, in io.Reader, out io.Writer) <-chan bool {
+	over := make(chan bool, 2)
 	go func() { over <- passInput(worker, in) }()
 	go func() {
 		_ = copyAll(out, worker) // each error is the end of the session
 		time.Sleep(lastWords)
 		over <- false
 	}()
-	if !<-over {
-		return nil
-	}
+	return over
+}
+
+// dismiss tells the worker that its client has ended.
+func dismiss(hello Hello) error {
 	last, err := call(hello, true)
 	if err != nil {
 		return err
@@ -66,36 +119,37 @@ func call(hello Hello, farewell bool) (net.Conn, error) {
 	return conn, nil
 }
 
-// startWorker starts the worker in a session of its own. It inherits its socket, which therefore accepts a call at
+// startWorker starts the worker, and returns a channel for its end. It inherits its socket, which therefore accepts a call at
 // once. Its secrets travel through its standard input.
-func startWorker(hello Hello, errs io.Writer) error {
+func startWorker(hello Hello, errs io.Writer) (<-chan error, error) {
 	program, err := os.Executable()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	listener, err := net.ListenUnix("unix", hello.socket())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer listener.Close()
 	socket, err := listener.File()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer socket.Close()
 	cmd := exec.Command(program, append([]string{"worker", "--" + WorkerFlag}, hello.Args...)...)
 	cmd.Stderr = struct{ io.Writer }{errs} // a file of the session would keep it open for as long as the worker runs
 	cmd.ExtraFiles = []*os.File{socket}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: hello.Allocation == ""} // Slurm may find its processes by their group
 	input, err := cmd.StdinPipe()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("start the worker: %w", err)
+		return nil, fmt.Errorf("start the worker: %w", err)
 	}
-	go func() { _ = cmd.Wait() }() // the client notices the end of the worker
-	return send(input, hello)
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }()
+	return exited, send(input, hello)
 }
 
 // passInput copies the input to the worker, and reports whether it has ended with Farewell. It reads to the end even if

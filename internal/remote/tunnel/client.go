@@ -30,7 +30,7 @@ func Connect(link Link, hello Hello, dial Dialer) (*Client, error) {
 	if err := send(link, hello); err != nil {
 		return nil, err
 	}
-	session, err := yamux.Client(watchedLink{link}, sessionConfig())
+	session, err := yamux.Client(hello.watch(link), sessionConfig())
 	if err != nil {
 		return nil, err
 	}

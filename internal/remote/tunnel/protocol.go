@@ -7,6 +7,8 @@
 // worker if it does not exist, and then only copies bytes. Client and Worker divide these bytes into streams. The client
 // opens one stream for orders and events. The worker opens one for each connection to a node, and uses TLS inside it
 // like any other worker.
+//
+// In an allocation of Slurm, srun takes the place of ssh. The worker then has only one session, and ends with Attach.
 package tunnel
 
 import (
@@ -36,6 +38,8 @@ const (
 	pingEvery = 2 * time.Second
 	// maxSilence is the time without any byte after which an end gives up a session.
 	maxSilence = 15 * time.Second
+	// maxAllocationSilence replaces it in an allocation, whose worker does not outlive its session.
+	maxAllocationSilence = 5 * time.Minute
 	// windowBytes limits the unread bytes of one stream.
 	windowBytes = 1 << 20
 	// maxStreams limits the connections of one worker. It needs one for each node at most.
@@ -49,6 +53,16 @@ type Hello struct {
 	Key   string   // a secret that identifies the worker in all sessions
 	Token string   // of a new worker; empty in an open farm
 	Args  []string // flags of a new worker
+	// Allocation is the job of Slurm in which the worker runs, or empty.
+	Allocation string
+}
+
+// watch returns a link that fails after the silence that the worker's sessions permit.
+func (h Hello) watch(link Link) watchedLink {
+	if h.Allocation != "" {
+		return watchedLink{link, maxAllocationSilence}
+	}
+	return watchedLink{link, maxSilence}
 }
 
 // socket returns the address of the worker. It is in the abstract namespace of Linux, so that no file stays behind.
@@ -115,11 +129,14 @@ type Link interface {
 	SetReadDeadline(time.Time) error
 }
 
-// watchedLink is a link whose reads fail after maxSilence.
-type watchedLink struct{ Link }
+// watchedLink is a link whose reads fail after some silence.
+type watchedLink struct {
+	Link
+	silence time.Duration
+}
 
 func (l watchedLink) Read(b []byte) (int, error) {
-	if err := l.SetReadDeadline(time.Now().Add(maxSilence)); err != nil {
+	if err := l.SetReadDeadline(time.Now().Add(l.silence)); err != nil {
 		return 0, err
 	}
 	return l.Link.Read(b)

@@ -135,7 +135,7 @@ func TestOnlyTheLastLineIsAFarewell(t *testing.T) {
 func TestSilenceEndsARead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		link, _ := net.Pipe()
-		if err := receive(watchedLink{link}, new(Event)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		if err := receive((Hello{}).watch(link), new(Event)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Error(err)
 		}
 	})

@@ -34,7 +34,7 @@ type Worker struct {
 	// Draining ends when the worker must take no more tasks, and Ending when it must also return its attempts.
 	Draining, Ending context.Context
 
-	key        string
+	hello      Hello
 	drain, end context.CancelFunc
 	events     chan Event
 
@@ -61,7 +61,7 @@ func Inherit() (*Worker, error) {
 }
 
 func listen(socket *net.UnixListener, hello Hello) *Worker {
-	w := &Worker{Token: hello.Token, key: hello.Key, events: make(chan Event, maxEvents), changed: make(chan struct{})}
+	w := &Worker{Token: hello.Token, hello: hello, events: make(chan Event, maxEvents), changed: make(chan struct{})}
 	w.Ending, w.end = context.WithCancel(context.Background())
 	w.Draining, w.drain = context.WithCancel(w.Ending)
 	go func() {
@@ -79,12 +79,15 @@ func listen(socket *net.UnixListener, hello Hello) *Worker {
 	return w
 }
 
+// InAllocation reports whether the worker has an allocation of Slurm to itself. w can be nil.
+func (w *Worker) InAllocation() bool { return w != nil && w.hello.Allocation != "" }
+
 // admit serves one call of Attach.
 func (w *Worker) admit(conn *net.UnixConn) {
 	defer conn.Close()
-	link := watchedLink{conn}
+	link := w.hello.watch(conn)
 	var v visit
-	if checkOwner(conn) != nil || receive(link, &v) != nil || subtle.ConstantTimeCompare([]byte(v.Key), []byte(w.key)) != 1 {
+	if checkOwner(conn) != nil || receive(link, &v) != nil || subtle.ConstantTimeCompare([]byte(v.Key), []byte(w.hello.Key)) != 1 {
 		return
 	}
 	if v.Farewell {

@@ -2,6 +2,7 @@ package offer
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -118,4 +119,16 @@ func gpusOf(fields []string, env LookupEnv) ([]string, error) {
 			strings.Join(units, ","), describeGPUs(env))
 	}
 	return units, nil
+}
+
+// WithAllocatedGPUs returns the offer with the GPUs that the variables of a batch system name, unless it has GPUs already.
+func (o Offer) WithAllocatedGPUs(env LookupEnv) Offer {
+	own, consistent := allocatedGPUs(env)
+	if !consistent || len(own.devices) == 0 {
+		return o
+	}
+	units := map[string][]string{gpuResource: own.devices}
+	maps.Copy(units, o.Units)
+	o.Units = units
+	return o
 }

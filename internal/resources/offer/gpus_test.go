@@ -77,3 +77,19 @@ func TestCountStandsForTheDevicesThatROCmShows(t *testing.T) {
 		}
 	}
 }
+
+func TestOfferWithAllocatedGPUs(t *testing.T) {
+	for _, c := range []struct {
+		env    string
+		stated map[string][]string
+		want   string
+	}{
+		{"CUDA=4,5", map[string][]string{"fpga": {"0"}}, "map[fpga:[0] gpu:[4 5]]"},
+		{"CUDA=4,5", map[string][]string{"gpu": {"4"}}, "map[gpu:[4]]"},
+		{"CUDA=NoDevFiles", nil, "map[]"},
+	} {
+		if got := fmt.Sprint(Offer{Units: c.stated}.WithAllocatedGPUs(environment(c.env)).Units); got != c.want {
+			t.Errorf("%s with %v: %s, want %s", c.env, c.stated, got, c.want)
+		}
+	}
+}

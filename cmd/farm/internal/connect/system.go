@@ -3,6 +3,8 @@ package connect
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
 
 	"farm/internal/frontend/console"
 	"farm/internal/work/kinds"
@@ -28,6 +30,8 @@ func dialAttached(ctx context.Context, attached *localfarm.Attachment) (*Connect
 	conn, err := dialOr(ctx, attached.Addrs, attached.Release)
 	if err == nil {
 		conn.lacks, conn.holds = attached.LacksByKind, attached.Gated
+	} else if own, _ := os.Hostname(); attached.Host != "" && attached.Host != own {
+		err = fmt.Errorf("the farm of this folder runs on the machine %s, so use it from there: %w", attached.Host, err)
 	}
 	return conn, err
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -40,6 +41,7 @@ type devOptions struct {
 	passEnv       []string
 	open          bool
 	noSandbox     bool
+	noWork        bool
 	offer         offer.Offer
 }
 
@@ -61,6 +63,7 @@ func (a *actions) devCommand() *cli.Command {
 			&cli.IntFlag{Name: "slots", Usage: "run up to `N` attempts at a time on each node (default: the nodes share the CPUs)", Destination: &o.slots},
 			&cli.StringFlag{Name: "log-store", Usage: "store the log as `KIND`, wal or boltdb (default: wal)", Destination: &o.logStore},
 			&cli.BoolFlag{Name: "open", Usage: "accept clients without a token, such as programs built with an earlier version of farm", Destination: &o.open},
+			&cli.BoolFlag{Name: "no-work", Usage: "run no tasks on this machine, and leave them to workers", Destination: &o.noWork},
 			cmdline.NoSandboxFlag(&o.noSandbox),
 			cmdline.GrantFlag(&o.grants),
 			cmdline.PassEnvFlag(&o.passEnv),
@@ -69,6 +72,9 @@ func (a *actions) devCommand() *cli.Command {
 		Action: cmdline.Action(0, 0, func(c *cli.Context, _ []string) error {
 			if o.nodes < 0 || o.slots < 0 {
 				return cmdline.UsageErrorf("dev: -n and --slots cannot be negative")
+			}
+			if o.noWork && slices.ContainsFunc([]string{"slots", "cpus", "memory", "resource", "grant", "pass-env"}, c.IsSet) {
+				return cmdline.UsageErrorf(`dev: with --no-work the nodes run nothing: give --slots, --cpus, --memory, --resource, --grant and --pass-env to "farm worker"`)
 			}
 			if err := o.offer.Check(); err != nil {
 				return cmdline.UsageErrorf("dev: %v", err)
@@ -97,9 +103,12 @@ func (a *actions) runDev(ctx context.Context, o *devOptions) error {
 		case <-ctx.Done():
 		}
 	}}
-	if o.slots > 0 {
+	switch {
+	case o.noWork:
+		opt.Args, opt.NodeArgs = append(opt.Args, "--no-work"), nil
+	case o.slots > 0:
 		opt.Args = append(opt.Args, "--slots", strconv.Itoa(o.slots))
-	} else {
+	default:
 		opt.NodeSlots = connect.ShareCPUs(o.offer)
 	}
 	for _, name := range o.passEnv {

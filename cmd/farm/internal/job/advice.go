@@ -25,7 +25,7 @@ func (a *actions) adviseBefore(ctx context.Context, conn *connect.Connection, o 
 	a.warnOfOverwriting(ctx, conn, o)
 	work.WarnOfWorkers(ctx, a.io, conn, work.Needs{Of: "job", Kind: o.kind(), Handler: o.Handler, Program: o.Program, Labels: o.Labels, Grants: o.Grants})
 	_, setsPath := o.Env["PATH"]
-	hasOtherWorkers := !conn.StartedFarm() || len(o.hosts) > 0
+	hasOtherWorkers := !conn.StartedFarm() || o.hasFleet()
 	if len(o.Command) > 0 && !o.Here && !setsPath && hasOtherWorkers {
 		work.WarnOfEnvironment(a.io, o.Command, o.Shell || o.Bash)
 	}
@@ -140,7 +140,7 @@ func (a *actions) tellDetached(ctx context.Context, conn *connect.Connection, id
 		a.io.Message(`job %s continues with the inputs that it has; to send the others, repeat the command with "--id %[1]s" among its flags`, id)
 	}
 	if a.fleet != nil {
-		a.io.Message("the workers of --ssh end with this command, so the job has only the other workers of the farm. %s", terminalAdvice)
+		a.io.Message("the workers of %s end with this command, so the job has only the other workers of the farm. %s", a.fleet.Flag(), terminalAdvice)
 	}
 }
 

@@ -26,7 +26,7 @@ import (
 type actions struct {
 	io    *console.Streams
 	farm  *connect.Connector
-	fleet *remote.Fleet // the hosts of --ssh; nil without any
+	fleet *remote.Fleet // the workers of --ssh or --slurm; nil without any
 }
 
 // Commands returns the commands of this package.

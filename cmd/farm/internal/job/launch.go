@@ -64,7 +64,12 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 	if err != nil {
 		return err
 	}
-	if err := work.CheckLocalFarm(ctx, conn, o.kind()); err != nil {
+	if o.slurm.Used {
+		if ctx, err = a.startAllocations(ctx, conn, o, run.ID, in.Total); err != nil {
+			return err
+		}
+		defer a.fleet.Close()
+	} else if err := work.CheckLocalFarm(ctx, conn, o.kind()); err != nil {
 		return err
 	}
 
@@ -113,7 +118,7 @@ func (o *jobOptions) mayEditInputs() bool {
 
 // connectFor connects to the farm of a job, and makes the checks that need its namespaces.
 func (a *actions) connectFor(ctx context.Context, o *jobOptions, src work.Source) (*connect.Connection, error) {
-	if len(o.hosts) == 0 { // otherwise -j counts their slots too
+	if !o.hasFleet() { // otherwise -j counts their slots too
 		a.farm.LeastSlots = o.Concurrency
 	}
 	a.farm.AsksForResources = o.asksForResources()

@@ -47,7 +47,7 @@ func (v limitValue) String() string {
 
 // tellFewerSlots warns if the workers have too few slots for -j. total is the number of inputs, or 0 if that is not known.
 func (a *actions) tellFewerSlots(ctx context.Context, conn *connect.Connection, o *jobOptions, total int64) {
-	if o.Concurrency == 0 || len(a.expectedHosts()) > 0 {
+	if o.Concurrency == 0 || o.slurm.Used || len(a.expectedHosts()) > 0 {
 		return
 	}
 	s, err := conn.Status(ctx)

@@ -45,6 +45,7 @@ type jobOptions struct {
 	addr   string
 	detach bool
 	hosts  []string // values of --ssh
+	slurm  cmdline.Slurm
 }
 
 // newJobOptions returns the options of a command before its flags are parsed.
@@ -69,7 +70,7 @@ func (o *jobOptions) flags(own ...cli.Flag) []cli.Flag {
 		&cli.IntFlag{Name: "max-failures", Usage: "stop the job when more than `N` inputs have failed; -1 means that any number may fail (default: 0, and -1 with --detach)", Destination: &o.maxFailures},
 		&cli.StringFlag{Name: "id", Usage: "choose `ID` as the ID of the job. The same command with the same ID continues the job. The same ID with other code or inputs is an error.", Destination: &o.ID},
 		&cli.BoolFlag{Name: "detach", Usage: "submit all inputs and print the ID of the job, instead of waiting for the results. \"farm job results ID\" prints them later", Destination: &o.detach},
-	}, cmdline.OptionFlags(&o.Map))...)
+	}, o.slurm.Flags("run the inputs only in allocations of Slurm with `OPTIONS`, such as '-p short -c 16 -t 2:00:00'"), cmdline.OptionFlags(&o.Map))...)
 }
 
 // read reads the flags that have no destination.
@@ -93,12 +94,15 @@ func (o *jobOptions) validate() error {
 		return cmdline.UsageErrorf("%s: --detach prints no results; use \"farm job results --with-inputs\" later", o.verb)
 	case o.detach && o.outDir != "":
 		return cmdline.UsageErrorf("%s: --detach writes no files; use --keep-files now, and \"farm job results --out-dir\" later", o.verb)
-	case o.detach && len(o.hosts) > 0:
-		return cmdline.UsageErrorf("%s: the workers of --ssh end with this command, so it cannot --detach; \"farm worker --ssh\" keeps them running", o.verb)
-	case o.Handler != "" && len(o.hosts) > 0:
-		return cmdline.UsageErrorf("%s: a handler runs in a program of your own, which --ssh cannot start", o.verb)
+	case o.detach && o.hasFleet():
+		return cmdline.UsageErrorf("%s: the workers of %s end with this command, so it cannot --detach; \"farm worker %[2]s\" keeps them running", o.verb, o.slurm.FleetFlag())
+	case o.Handler != "" && o.hasFleet():
+		return cmdline.UsageErrorf("%s: a handler runs in a program of your own, which %s cannot start", o.verb, o.slurm.FleetFlag())
 	case o.withInputs && o.FoldCall != "" && o.out == "":
 		return cmdline.UsageErrorf("%s: --fold prints only its own value, so --with-inputs needs --out FILE", o.verb)
+	}
+	if err := o.requireSlurm(); err != nil {
+		return err
 	}
 	return cmdline.CheckOptions(o.verb, &o.Map)
 }

@@ -25,13 +25,21 @@ func sshFlag(hosts *[]string) cli.Flag {
 	return cmdline.SSHFlag("also work on `HOSTS` while this command runs, such as lab1,me@gpu7; with --label "+sshLabel+" only there", hosts)
 }
 
-// startHosts starts workers for a job on the hosts of --ssh, and waits until the job can begin. The caller must close the fleet.
-func (a *actions) startHosts(ctx context.Context, conn *connect.Connection, o *jobOptions) (*remote.Fleet, error) {
-	flags := []string{"--label=" + sshLabel, "--log-level=warn"}
+// hasFleet reports whether the command starts workers on other machines.
+func (o *jobOptions) hasFleet() bool { return len(o.hosts) > 0 || o.slurm.Used }
+
+// fleetConfig describes the workers that a job starts, which get a label.
+func (a *actions) fleetConfig(o *jobOptions, label string) remote.Config {
+	flags := []string{"--label=" + label, "--log-level=warn"}
 	if kind := o.kind(); kind != kinds.Cell {
 		flags = append(flags, "--allow="+kind.Plural())
 	}
-	fleet, err := remote.Start(ctx, conn.Client, remote.Config{Hosts: o.hosts, Flags: flags, Notify: func(n remote.Notice) { a.io.Message("%s", noticeText(n)) }})
+	return remote.Config{Hosts: o.hosts, Flags: flags, Notify: func(n remote.Notice) { a.io.Message("%s", noticeText(n)) }}
+}
+
+// startHosts starts workers for a job on the hosts of --ssh, and waits until the job can begin. The caller must close the fleet.
+func (a *actions) startHosts(ctx context.Context, conn *connect.Connection, o *jobOptions) (*remote.Fleet, error) {
+	fleet, err := remote.Start(ctx, conn.Client, a.fleetConfig(o, sshLabel))
 	if err != nil {
 		return nil, err
 	}

@@ -42,6 +42,9 @@ func (a *actions) watchJob(ctx context.Context, conn *connect.Connection, id str
 				continue
 			}
 			awaitHosts(&j.Waiting, a.expectedHosts())
+			if a.fleet.UsesSlurm() {
+				awaitSlurm(&j.Waiting, a.fleet.PendingReason())
+			}
 			w.last.Store(j)
 			if notes.due(j.Waiting) {
 				a.io.Message("%s", j.WaitText())

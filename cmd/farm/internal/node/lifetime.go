@@ -44,7 +44,7 @@ type lifeOptions struct {
 func (o *lifeOptions) lifeFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.DurationFlag{Name: "lifetime", Usage: "end within `TIME`, and take no task whose --duration is longer than the rest; 0 means no limit (default: until the end of a Slurm allocation)", Destination: &o.lifetime},
-		&cli.DurationFlag{Name: "idle-exit", Usage: "end after this `TIME` without a task (default: never)", Destination: &o.idleExit},
+		&cli.DurationFlag{Name: "idle-exit", Usage: "end after this `TIME` without a task (default: never, but 5m with --slurm)", Destination: &o.idleExit},
 	}
 }
 
@@ -114,7 +114,7 @@ func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, str
 		defer time.AfterFunc(steps.drain-age, func() { stop(errLifetime) }).Stop()
 		exit = time.After(steps.exit - age)
 		o.log.Info("this worker has a lifetime", "lifetime", o.lifetime.Round(time.Second), "ends", o.born.Add(o.lifetime).Format(time.RFC3339))
-	} else if os.Getenv("SLURM_JOB_ID") != "" && os.Getenv(slurmEnd) == "" {
+	} else if os.Getenv("SLURM_JOB_ID") != "" && os.Getenv(slurmEnd) == "" && !o.tunnel.InAllocation() {
 		o.log.Warn("this worker does not know the end of its allocation: set --lifetime, or " + slurmEnd)
 	}
 	if o.idleExit > 0 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"time"
@@ -18,11 +19,12 @@ import (
 	"farm/internal/remote/tunnel"
 )
 
-// sshOptions are the settings of "farm worker --ssh", and of the workers that it starts.
+// sshOptions are the settings of "farm worker --ssh" and "farm worker --slurm", and of the workers that they start.
 type sshOptions struct {
 	hosts []string
+	slurm cmdline.Slurm
 	texts map[string][]string // values of the flags that keep only their meaning
-	// tunnel is nil unless --ssh has started this process.
+	// tunnel is nil unless --ssh or --slurm has started this process.
 	tunnel *tunnel.Worker
 }
 
@@ -39,6 +41,7 @@ func (o *sshOptions) withSSHFlags(flags []cli.Flag) []cli.Flag {
 		}
 	}
 	afterJoin := slices.Index(flags, findFlag(flags, "join")) + 1
+	flags = slices.Insert(flags, afterJoin, o.slurm.Flags("while work waits, run workers in allocations of Slurm with `OPTIONS`, such as '-p short -c 16 -t 2:00:00'")...)
 	return slices.Insert(flags, afterJoin, cmdline.SSHFlag("run a worker on each of `HOSTS` instead of this machine, such as lab1,me@gpu7", &o.hosts),
 		cli.Flag(&cli.BoolFlag{Name: tunnel.AttachFlag, Hidden: true}), cli.Flag(&cli.BoolFlag{Name: tunnel.WorkerFlag, Hidden: true}),
 		cli.Flag(&cli.GenericFlag{Name: remote.ConfigFlag, Hidden: true, Value: cmdline.Setter(useClientConfig)}))
@@ -54,7 +57,7 @@ func useClientConfig(dir string) error {
 
 // passedFlags returns the settings that apply to the workers on the hosts, from whichever source they come.
 func (o *sshOptions) passedFlags(c *cli.Context) (args []string) {
-	for _, f := range withoutFlags(c.Command.Flags, "config", "join", "ssh", "log-format", tunnel.AttachFlag, tunnel.WorkerFlag) {
+	for _, f := range withoutFlags(c.Command.Flags, "config", "join", "ssh", "slurm", "allocations", "log-format", tunnel.AttachFlag, tunnel.WorkerFlag) {
 		name := f.Names()[0]
 		texts := o.texts[name]
 		if texts == nil && c.IsSet(name) {
@@ -67,22 +70,22 @@ func (o *sshOptions) passedFlags(c *cli.Context) (args []string) {
 	return args
 }
 
-// checkSSH returns an error for a setting that does not go with --ssh.
-func checkSSH(c *cli.Context) error {
+// checkFleet returns an error for a setting that does not go with the flag --ssh or --slurm.
+func checkFleet(c *cli.Context, flag string) error {
 	switch {
 	case c.IsSet("token") || c.IsSet("token-file"):
-		return cmdline.UsageErrorf("worker: --ssh creates the token of its workers, and takes no --token or --token-file; it uses your login or FARM_TOKEN")
+		return cmdline.UsageErrorf("worker: %s creates the token of its workers, and takes no --token or --token-file; it uses your login or FARM_TOKEN", flag)
 	case c.IsSet("name"):
-		return cmdline.UsageErrorf("worker: --ssh names each worker after its host, and takes no --name")
+		return cmdline.UsageErrorf("worker: %s names each worker after its host, and takes no --name", flag)
 	case c.Bool("check"):
-		return cmdline.UsageErrorf("worker: --check examines only this machine, so it does not go with --ssh")
+		return cmdline.UsageErrorf("worker: --check examines only this machine, so it does not go with %s", flag)
 	}
 	return nil
 }
 
-// runOnHosts is "farm worker --ssh". ignored has the unknown environment variables.
+// runOnHosts is "farm worker" with --ssh or --slurm. ignored has the unknown environment variables.
 func (a *actions) runOnHosts(c *cli.Context, o *workerOptions, ignored []error) (err error) {
-	if err := checkSSH(c); err != nil {
+	if err := checkFleet(c, o.slurm.FleetFlag()); err != nil {
 		return err
 	}
 	if o.log, err = o.logger("worker", a.io); err != nil {
@@ -92,19 +95,39 @@ func (a *actions) runOnHosts(c *cli.Context, o *workerOptions, ignored []error) 
 	return o.logFailure(o.log, "this command ends", a.keepHosts(c, o))
 }
 
+// slurmIdleExit is the default of --idle-exit with --slurm. It leaves the user of a notebook some time to think.
+const slurmIdleExit = 5 * time.Minute
+
+// addSlurm lets a fleet use allocations.
+func (o *workerOptions) addSlurm(c *cli.Context, cfg *remote.Config) {
+	labels := map[string]string{remote.ViaLabel: remote.ViaSlurm}
+	maps.Copy(labels, o.labels)
+	if _, has := o.labels[remote.ViaLabel]; !has {
+		cfg.Flags = append(cfg.Flags, "--label="+remote.ViaLabel+"="+remote.ViaSlurm)
+	}
+	if !c.IsSet("idle-exit") {
+		cfg.Flags = append(cfg.Flags, "--idle-exit="+slurmIdleExit.String())
+	}
+	cfg.Slurm = o.slurm.Config(labels)
+}
+
 // keepHosts runs the workers until all have ended. The first signal lets them drain, and Ctrl-C then ends them.
 func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
 	conn, err := connect.New(a.io).ConnectRunning(c.Context, cmp.Or(c.String("join"), os.Getenv(cmdline.AddrEnv)))
 	if err != nil {
-		return fmt.Errorf("worker: --ssh needs a running farm, such as that of \"farm dev\": %w", err)
+		return fmt.Errorf("worker: %s needs a running farm, such as that of \"farm dev\": %w", o.slurm.FleetFlag(), err)
 	}
 	defer conn.Close()
 	conn.LetFarmStop()
 	out := &lineQueue{to: a.io.Out}
 	defer out.flush()
-	fleet, err := remote.Start(c.Context, conn.Client, remote.Config{Hosts: o.hosts, Flags: o.passedFlags(c), NeedsSandbox: c.IsSet("hide"),
+	cfg := remote.Config{Hosts: o.hosts, Flags: o.passedFlags(c), NeedsSandbox: c.IsSet("hide"),
 		Notify: func(n remote.Notice) { o.log.Log(c.Context, n.Level, n.String()) },
-		Ready:  func(host, line string) { fmt.Fprintf(out, "%s host=%s\n", console.Visible(line), host) }})
+		Ready:  func(host, line string) { fmt.Fprintf(out, "%s host=%s\n", console.Visible(line), host) }}
+	if o.slurm.Used {
+		o.addSlurm(c, &cfg)
+	}
+	fleet, err := remote.Start(c.Context, conn.Client, cfg)
 	if err != nil {
 		return err
 	}

@@ -61,14 +61,15 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 	cmd := &cli.Command{
 		Name:        "worker",
 		Usage:       "run tasks on this machine, or list, drain and stop workers",
-		UsageText:   "farm worker --join HOST:PORT [--token TOKEN] [flags]\nfarm worker --ssh HOSTS [flags]\nfarm worker --config FILE [--check]\nfarm worker VERB [flags] [args]",
+		UsageText:   "farm worker --join HOST:PORT [--token TOKEN] [flags]\nfarm worker --ssh HOSTS [flags]\nfarm worker --slurm OPTIONS [flags]\nfarm worker --config FILE [--check]\nfarm worker VERB [flags] [args]",
 		Subcommands: verbs,
 		Description: "A worker runs the cells of a farm, and with --allow also programs and commands. It keeps no state, opens no port and needs no root. It waits until the farm can be " +
 			"reached, and finds the leader through any node. One token from \"farm token create --worker\" serves any number of workers.\n\n" +
 			"Ending: After SIGTERM or Ctrl-C the worker takes no new tasks, and ends when its running attempts have finished. It returns those " +
 			"that outlast --drain-timeout, which costs no retry. It does the same before the end of its --lifetime.\n\n" +
 			"Joining: With --ssh the command starts a worker with the other flags on each host, and tunnels their connections until it ends. It is then a client " +
-			"of a running farm, which it finds through --join or like any other command, and needs the role admin. docs/ssh.md has the details.\n\n" +
+			"of a running farm, which it finds through --join or like any other command, and needs the role admin. --slurm does the same in allocations of Slurm. " +
+			"docs/ssh.md and docs/clusters.md have the details.\n\n" +
 			"Settings: Each flag is also an environment variable, such as FARM_WORKER_TOKEN, and a line in the file of --config, " +
 			"such as slots = 8. Flags override variables, and variables override the file.",
 		Flags: slices.Concat([]cli.Flag{
@@ -102,7 +103,11 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 func (a *actions) checkOrRunWorker(c *cli.Context, o *workerOptions, unprepared []error) error {
 	defer o.endLog(a.io)
 	ignored, err := loadSettings(c, os.Environ())
-	if err == nil && len(o.hosts) > 0 && o.tunnel == nil {
+	if err == nil && o.tunnel == nil {
+		err = o.slurm.Check("worker", o.hosts)
+	}
+	hasFleet := len(o.hosts) > 0 || o.slurm.Used
+	if err == nil && hasFleet && o.tunnel == nil {
 		return a.runOnHosts(c, o, ignored)
 	}
 	if err == nil {
@@ -132,6 +137,9 @@ func (o *workerOptions) validate(c *cli.Context, s *console.Streams) error {
 	}
 	o.log, logErr = o.logger("worker", s)
 	o.name, o.machine = cmp.Or(o.name, uniqueName()), offer.Detect()
+	if o.tunnel.InAllocation() {
+		o.offer = o.offer.WithAllocatedGPUs(os.LookupEnv)
+	}
 	offerErr := o.offer.Check()
 	o.offer, o.slots = o.machine.Complete(o.offer, o.slots, offer.WorkerReserve)
 	switch {

@@ -1,0 +1,94 @@
+package job
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"farm/cmd/farm/internal/cmdline"
+	"farm/cmd/farm/internal/connect"
+	"farm/internal/remote"
+	"farm/internal/remote/slurm"
+	"farm/internal/work/label"
+	"farm/tasks"
+)
+
+// jobIdleExit is the time without a task after which a job gives an allocation back.
+const jobIdleExit = "1m"
+
+// requireSlurm lets a job with --slurm require the label of its workers, so that the login machine runs no input.
+func (o *jobOptions) requireSlurm() error {
+	if err := o.slurm.Check(o.verb, o.hosts); err != nil || !o.slurm.Used {
+		return err
+	}
+	labels := map[string]string{remote.ViaLabel: remote.ViaSlurm}
+	maps.Copy(labels, o.Labels)
+	if len(labels) > 1 || labels[remote.ViaLabel] != remote.ViaSlurm || len(o.Grants) > 0 {
+		return cmdline.UsageErrorf(`%s: the workers of --slurm have no grants and no further labels; "farm worker --slurm" can have both`, o.verb)
+	}
+	o.Labels = labels
+	return nil
+}
+
+// startAllocations lets Slurm start workers for a job with a total number of inputs, and waits until Slurm has accepted the
+// options. The returned context ends when no further worker will come. The caller must close a.fleet.
+func (a *actions) startAllocations(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, total int64) (context.Context, error) {
+	if err := checkContinued(ctx, conn, o); err != nil {
+		return nil, err
+	}
+	cfg := a.fleetConfig(o, label.Format(o.Labels)[0])
+	cfg.Flags = append(cfg.Flags, "--idle-exit="+jobIdleExit)
+	cfg.Slurm = o.slurm.Config(o.Labels)
+	cfg.Slurm.Job, cfg.Slurm.Inputs = job, total
+	fleet, err := remote.Start(ctx, conn.Client, cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := fleet.AwaitAccepted(ctx); err != nil {
+		fleet.Close()
+		return nil, err
+	}
+	a.fleet = fleet
+	ctx, cancel := context.WithCancelCause(ctx)
+	go func() {
+		<-fleet.Ended()
+		if j, err := conn.Job(ctx, job); err == nil && !j.Finished.IsZero() { // the command still writes the results
+			<-ctx.Done()
+		}
+		cancel(fleet.Err())
+	}()
+	return ctx, nil
+}
+
+// checkContinued refuses a job that began without --slurm, if the nodes of the farm would run its inputs.
+func checkContinued(ctx context.Context, conn *connect.Connection, o *jobOptions) error {
+	if o.ID == "" {
+		return nil
+	}
+	first, _ := conn.MapOptions(ctx, o.ID) // the job need not exist
+	if first == nil || first.Labels[remote.ViaLabel] == remote.ViaSlurm {
+		return nil
+	}
+	s, err := conn.Status(ctx)
+	if err != nil {
+		return err
+	}
+	isOfNode := func(w tasks.WorkerStatus) bool {
+		return slices.ContainsFunc(s.Nodes, func(n tasks.NodeStatus) bool { return n.ID == w.Node })
+	}
+	if slices.ContainsFunc(s.Workers, isOfNode) {
+		return cmdline.UsageErrorf(`%s: job %s began without --slurm, so its inputs would also run on the nodes of the farm: use another --id, or start "farm dev --no-work" first`, o.verb, o.ID)
+	}
+	return nil
+}
+
+// awaitSlurm replaces the advice to start a worker with Slurm's reason, which can be empty. Such a wait is normal.
+func awaitSlurm(w *tasks.JobWait, reason string) {
+	if !slurm.LacksWorker(w.Cause) {
+		return
+	}
+	w.Cause, w.Stuck = "Slurm", false
+	if reason != "" {
+		w.Cause += ": " + reason
+	}
+}

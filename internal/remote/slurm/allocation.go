@@ -1,0 +1,202 @@
+package slurm
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+)
+
+const (
+	// releaseTimeout is the time that salloc has to give its allocation back.
+	releaseTimeout = 15 * time.Second
+	// maxWords limits the lines of salloc that an error quotes.
+	maxWords = 12
+
+	grantWord = "farm-granted"
+	// holder is the script that salloc runs on this machine. The allocation ends with its input, and so with farm.
+	holder = `echo ` + grantWord + ` "$SLURM_JOB_ID" "$SLURM_JOB_NUM_NODES" "$SLURM_JOB_NODELIST"; read -r line; exit 0`
+	// guard is the script that ends a salloc that still waits in the queue when farm dies.
+	guard = `read -r line; kill "$0"`
+)
+
+// accepted matches the line in which salloc names its job.
+var accepted = regexp.MustCompile(`(?:Pending|Granted) job allocation (\d+)`)
+
+// revoked matches the line in which salloc reports the end of its job.
+var revoked = regexp.MustCompile(`Job allocation \d+ has been revoked`)
+
+// ErrSeveralNodes is the error for an allocation of which a worker could use only a part.
+var ErrSeveralNodes = errors.New("the options give several nodes: " + oneMachine)
+
+// Allocation is one job of Slurm. Create it with Submit, and end it with Release.
+type Allocation struct {
+	salloc, guard *exec.Cmd
+	input         io.Closer
+	granted       chan struct{}
+	exited        chan struct{}
+
+	mu       sync.Mutex
+	id, node string
+	several  bool     // it has more than one node
+	words    []string // the last lines of salloc
+}
+
+// Submit asks for an allocation on any node but the avoided ones. It does not wait for Slurm.
+func Submit(o Options, avoided []string) (*Allocation, error) {
+	a := &Allocation{granted: make(chan struct{}), exited: make(chan struct{})}
+	// An option that lacks its value takes --no-bell instead of the command.
+	args := slices.Concat([]string{"--job-name=farm", "--nodes=1"}, o.excluding(avoided), []string{"--no-bell", "/bin/sh", "-c", holder})
+	a.salloc = command(context.Background(), "salloc", args...)
+	output, err := a.salloc.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	a.salloc.Stderr = a.salloc.Stdout
+	if a.input, err = a.salloc.StdinPipe(); err != nil {
+		return nil, err
+	}
+	if err := a.salloc.Start(); err != nil {
+		return nil, err
+	}
+	go a.follow(output)
+	a.guard = command(context.Background(), "/bin/sh", "-c", guard, strconv.Itoa(a.salloc.Process.Pid))
+	if _, err = a.guard.StdinPipe(); err == nil {
+		err = a.guard.Start()
+	}
+	if err != nil {
+		return nil, errors.Join(err, a.Release())
+	}
+	return a, nil
+}
+
+// follow reads the output of salloc until that process ends.
+func (a *Allocation) follow(output io.Reader) {
+	for lines := bufio.NewScanner(output); lines.Scan(); {
+		a.read(lines.Text())
+	}
+	_ = a.salloc.Wait() // Await and Release read the state
+	close(a.exited)
+}
+
+func (a *Allocation) read(line string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	fields, job := strings.Fields(line), accepted.FindStringSubmatch(line)
+	switch {
+	case len(fields) == 4 && fields[0] == grantWord && a.node == "":
+		a.id, a.several, a.node = fields[1], fields[2] != "1", fields[3]
+		close(a.granted)
+	case job != nil:
+		a.id = job[1]
+	case len(fields) > 0:
+		a.words = append(a.words[max(len(a.words)+1-maxWords, 0):], strings.Join(fields, " "))
+	}
+}
+
+// ID returns the number of the job, or "" until Slurm has accepted it.
+func (a *Allocation) ID() string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.id
+}
+
+// Node returns the name of the machine, or "" until Slurm has granted one.
+func (a *Allocation) Node() string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.node
+}
+
+// Revoked reports whether Slurm has taken the allocation back. It has no meaning after Release.
+func (a *Allocation) Revoked() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.ContainsFunc(a.words, revoked.MatchString)
+}
+
+// Await waits for the grant, however long that takes. If salloc ends first, the error has its words.
+func (a *Allocation) Await(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-a.granted:
+		if a.several {
+			return ErrSeveralNodes
+		}
+		return nil
+	case <-a.exited:
+	}
+	if len(a.words) == 0 {
+		return fmt.Errorf("salloc has ended (%v)", a.salloc.ProcessState)
+	}
+	return errors.New(strings.Join(a.words, "; "))
+}
+
+// Step returns the process that runs a line for sh with all resources of the allocation, until ctx ends. Without
+// --unbuffered, srun would hold back output that is no whole line.
+func (a *Allocation) Step(ctx context.Context, limits Limits, line string) *exec.Cmd {
+	options := []string{"--jobid=" + a.ID(), "--job-name=farm", "--nodes=1", "--ntasks=1", "--unbuffered", "--quiet", "--cpu-bind=none", "--mpi=none", "--export=ALL"}
+	return command(ctx, "srun", slices.Concat(options, []string{"/usr/bin/env"}, limits.variables(), []string{"/bin/sh", "-c", line})...)
+}
+
+// Release ends the allocation, whether it is pending or running. It fails if Slurm may still have the job.
+func (a *Allocation) Release() error {
+	_ = a.input.Close()
+	if a.Node() == "" {
+		_ = a.salloc.Process.Signal(syscall.SIGTERM) // it may have ended
+	}
+	late := time.AfterFunc(releaseTimeout, func() { _ = a.salloc.Cancel() })
+	<-a.exited
+	late.Stop()
+	if a.guard.Process != nil {
+		_ = a.guard.Process.Kill()
+		_ = a.guard.Wait() // it was killed
+	}
+	if a.salloc.ProcessState.Success() || a.id == "" {
+		return nil
+	}
+	if err := Cancel(a.id); err != nil {
+		return fmt.Errorf(`allocation %s may still exist, and "scancel %[1]s" ends it: %w`, a.id, err)
+	}
+	return nil
+}
+
+// command returns a process in a session of its own, which Ctrl-C does not reach.
+func command(ctx context.Context, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env = slices.DeleteFunc(os.Environ(), isWithheld)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.WaitDelay = time.Second
+	return cmd
+}
+
+// isWithheld reports whether Slurm must not get an entry of the environment. That holds for tokens, which Slurm could record,
+// for the description of an allocation in which farm itself runs, and for the defaults of the user's other commands.
+func isWithheld(entry string) bool {
+	name, value, _ := strings.Cut(entry, "=")
+	begins := func(prefixes ...string) bool {
+		return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p) })
+	}
+	switch {
+	case begins("SLURM_CONF", "SLURM_JWT"):
+		return false
+	case begins("SLURM_", "SRUN_", "SQUEUE_", "SCANCEL_", "FARM_TOKEN", "FARM_WORKER_TOKEN", "FARM_WORKER_CONFIG"):
+		return true
+	}
+	return strings.HasSuffix(name, "_VISIBLE_DEVICES") || tokenText.MatchString(value)
+}
+
+// tokenText matches a token in a variable of the user's choice.
+var tokenText = regexp.MustCompile(`farm1-[a-z]+-[a-z2-7]{52}-`)

@@ -1,0 +1,126 @@
+// Package slurm gets allocations from Slurm, and decides how many a farm needs. It starts no worker, and never prints.
+//
+// One process of salloc holds each allocation, and srun runs commands in it. srun alone would also get an allocation, but would
+// confine its command to a part of an exclusive machine.
+package slurm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// Limits of --slurm and --allocations.
+const (
+	DefaultAllocations = 4
+	MaxAllocations     = 256
+	maxOptionBytes     = 8 << 10
+)
+
+// Options are the user's arguments for salloc.
+type Options []string
+
+const oneMachine = "each allocation has one machine, and --allocations sets their number"
+
+// refused lists the options that salloc accepts, but with which farm would lose track of an allocation.
+var refused = []struct{ long, short, reason string }{
+	{"--no-shell", "", "the allocation would outlive farm"},
+	{"--quiet", "-Q", "farm reads the messages of Slurm"},
+	{"--clusters", "-M", "start farm on a login machine of that cluster"},
+	{"--cluster", "", "start farm on a login machine of that cluster"},
+}
+
+// ParseOptions splits and checks the value of --slurm. Its error continues the sentence "--slurm TEXT …".
+func ParseOptions(text string) (Options, error) {
+	if len(text) > maxOptionBytes {
+		return nil, fmt.Errorf("is too long; the limit is %d bytes", maxOptionBytes)
+	}
+	o, err := split(text)
+	if err != nil {
+		return nil, err
+	}
+	mayBeValue := false
+	for _, word := range o {
+		isOption := strings.HasPrefix(word, "-")
+		if word == "--" || word == ":" || (!isOption && !mayBeValue) {
+			return nil, fmt.Errorf("is not valid: %.80q is no option of salloc", word)
+		}
+		mayBeValue = isOption && !strings.Contains(word, "=")
+	}
+	for _, r := range refused {
+		if _, has := o.value(r.long, r.short); has {
+			return nil, fmt.Errorf("cannot have %s: %s", r.long, r.reason)
+		}
+	}
+	if nodes, has := o.value("--nodes", "-N"); has && nodes != "1" && nodes != "1-1" {
+		return nil, errors.New("asks for several nodes: " + oneMachine)
+	}
+	return o, nil
+}
+
+// split divides a text at the spaces outside of quotes. It expands nothing.
+func split(text string) (words Options, err error) {
+	var word []rune
+	var quote rune
+	begun := false
+	for _, r := range text + " " {
+		switch {
+		case quote != 0 && r == quote:
+			quote = 0
+		case quote == 0 && (r == '"' || r == '\''):
+			quote, begun = r, true
+		case quote != 0 || !unicode.IsSpace(r):
+			word, begun = append(word, r), true
+		case begun:
+			words = append(words, string(word))
+			word, begun = nil, false
+		}
+	}
+	if quote != 0 {
+		return nil, fmt.Errorf("is not valid: the quote %c has no end", quote)
+	}
+	return words, nil
+}
+
+// value returns the last value of an option. The short name can be empty.
+func (o Options) value(long, short string) (value string, has bool) {
+	next := ""
+	for _, word := range slices.Backward(o) {
+		switch {
+		case word == long, short != "" && word == short:
+			return next, true
+		case strings.HasPrefix(word, long+"="):
+			return word[len(long)+1:], true
+		case short != "" && strings.HasPrefix(word, short):
+			return word[len(short):], true
+		}
+		next = word
+	}
+	return "", false
+}
+
+// LeastCPUs returns a number of CPUs that each allocation has at least.
+func (o Options) LeastCPUs() int {
+	number := func(long, short string) int {
+		text, _ := o.value(long, short)
+		n, _ := strconv.ParseUint(text, 10, 15) // Slurm reports a wrong number
+		return max(int(n), 1)
+	}
+	return number("--cpus-per-task", "-c") * number("--ntasks", "-n")
+}
+
+// excluding returns options that also exclude some nodes, unless the user names the nodes or has them in a file.
+func (o Options) excluding(nodes []string) Options {
+	own, has := o.value("--exclude", "-x")
+	_, namesNodes := o.value("--nodelist", "-w")
+	if len(nodes) == 0 || namesNodes || strings.Contains(own, "/") {
+		return o
+	}
+	if has {
+		nodes = append([]string{own}, nodes...)
+	}
+	return append(slices.Clone(o), "--exclude="+strings.Join(nodes, ","))
+}

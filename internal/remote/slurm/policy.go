@@ -1,0 +1,131 @@
+package slurm
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+const (
+	// maxUselessRounds is the number of generations of useless allocations after which the submissions stop.
+	maxUselessRounds = 3
+	// The pause after a refusal or a useless allocation doubles between these times.
+	firstPause   = 4 * time.Second
+	longestPause = 5 * time.Minute
+	// avoidTime is the time for which new allocations exclude a broken node.
+	avoidTime = 6 * time.Hour
+	// keepPending is the time without waiting work after which pending allocations leave the queue.
+	keepPending = time.Minute
+)
+
+// Policy decides when a fleet submits an allocation. It reads no clock, and asks neither Slurm nor the farm.
+type Policy struct {
+	Max int // of the pending and running allocations together
+
+	accepted   bool      // Slurm has accepted the options
+	neededAt   time.Time // the last time at which work has waited
+	pause      time.Duration
+	notBefore  time.Time // the end of the pause
+	rounds     int       // generations of useless allocations in a row
+	roundEnded time.Time // allocations from before this time belong to a generation that has counted
+	useless    error     // the reason of the last one
+	stopped    error
+	avoided    map[string]time.Time // nodes, each with the time of its fault
+}
+
+// Count has the numbers on which a decision rests.
+type Count struct {
+	Needed int // further workers for the work that waits
+	Coming int // allocations whose workers have not joined the farm yet
+	Live   int // all pending and running allocations
+}
+
+// Decision is the next step of a fleet.
+type Decision int
+
+// The decisions.
+const (
+	Wait Decision = iota
+	SubmitOne
+	WithdrawPending
+)
+
+// Decide returns the next step. The first allocation needs no work, so that the user hears of a wrong option at once.
+func (p *Policy) Decide(c Count, now time.Time) Decision {
+	if c.Needed > 0 || !p.accepted {
+		p.neededAt = now
+	}
+	switch {
+	case p.Stopped() != nil, now.Sub(p.neededAt) > keepPending:
+		return WithdrawPending
+	case !p.accepted && c.Live == 0:
+		return SubmitOne
+	case p.accepted && c.Needed > c.Coming && c.Live < p.Max && !now.Before(p.notBefore):
+		return SubmitOne
+	}
+	return Wait
+}
+
+// Accepted records that Slurm has queued an allocation.
+func (p *Policy) Accepted() { p.accepted = true }
+
+// Refused records an allocation that has never run. The first one ends the submissions. Later refusals cost nothing and
+// usually pass: the controller is busy, or the user has too many jobs.
+func (p *Policy) Refused(err error, now time.Time) {
+	if !p.accepted {
+		p.Stop(err)
+	}
+	p.beginPause(now)
+}
+
+func (p *Policy) beginPause(now time.Time) {
+	if !now.Before(p.notBefore) {
+		p.pause = min(max(2*p.pause, firstPause), longestPause)
+		p.notBefore = now.Add(p.pause)
+	}
+}
+
+// Useful records the end of an allocation whose worker has done work.
+func (p *Policy) Useful() { p.rounds, p.pause, p.notBefore = 0, 0, time.Time{} }
+
+// Useless records the end of an allocation that has used the account for nothing.
+func (p *Policy) Useless(reason error, submitted, now time.Time) {
+	p.useless = reason
+	if submitted.After(p.roundEnded) {
+		p.rounds, p.roundEnded = p.rounds+1, now
+	}
+	p.beginPause(now)
+}
+
+// Stop ends the submissions for good.
+func (p *Policy) Stop(reason error) {
+	if p.stopped == nil {
+		p.stopped = reason
+	}
+}
+
+// Stopped returns the reason why no allocation follows, or nil. Useful can end a stop that Useless has caused.
+func (p *Policy) Stopped() error {
+	if p.stopped == nil && p.rounds >= maxUselessRounds {
+		return fmt.Errorf("allocations were useless %d times in a row, the last %w", p.rounds, p.useless)
+	}
+	return p.stopped
+}
+
+// Avoid keeps new allocations from a node.
+func (p *Policy) Avoid(node string, now time.Time) {
+	if p.avoided == nil {
+		p.avoided = map[string]time.Time{}
+	}
+	p.avoided[node] = now
+}
+
+// AvoidNone must follow if the avoided nodes may be the only ones that fit.
+func (p *Policy) AvoidNone() { clear(p.avoided) }
+
+// Avoided returns the nodes that a new allocation excludes.
+func (p *Policy) Avoided(now time.Time) []string {
+	maps.DeleteFunc(p.avoided, func(_ string, at time.Time) bool { return now.Sub(at) > avoidTime })
+	return slices.Sorted(maps.Keys(p.avoided))
+}

@@ -1,0 +1,90 @@
+package slurm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// askTimeout limits one run of squeue or scancel.
+const askTimeout = 20 * time.Second
+
+// Programs lists the commands of Slurm that this package runs.
+var Programs = []string{"salloc", "srun", "squeue", "scancel"}
+
+// ask returns the output of a command of Slurm.
+func ask(ctx context.Context, program string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	cmd := command(ctx, program, args...)
+	cmd.Env = append(cmd.Env, "SLURM_TIME_FORMAT=%s")
+	out, err := cmd.Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return "", fmt.Errorf("%s: %w: %.300s", program, err, strings.TrimSpace(string(exit.Stderr)))
+	}
+	return string(out), err
+}
+
+// Cancel ends a job, unless it has ended already.
+func Cancel(id string) error {
+	_, err := ask(context.Background(), "scancel", "--quiet", id)
+	return err
+}
+
+// Reason returns Slurm's code for the reason why a job is pending, such as "Priority". It returns "" if there is none, or Slurm does not answer.
+func Reason(ctx context.Context, id string) string {
+	out, _ := ask(ctx, "squeue", "--noheader", "--jobs="+id, "--format=%r")
+	code, _, _ := strings.Cut(out, "\n")
+	if code == "None" {
+		return ""
+	}
+	return fmt.Sprintf("%.80s", code)
+}
+
+// IsLasting reports whether a reason means that the job asks for more than it can ever get. Many clusters queue such a job.
+func IsLasting(code string) bool {
+	return strings.Contains(code, "PerJob") || slices.Contains([]string{"PartitionConfig", "PartitionTimeLimit", "PartitionNodeLimit", "BadConstraints"}, code)
+}
+
+// Limits are the facts about an allocation that only some versions of Slurm put into variables.
+type Limits struct {
+	End       time.Time // zero without a time limit
+	MemoryMiB int64     // 0 if Slurm does not count memory
+}
+
+// Limits asks Slurm about an allocation that it has granted.
+func (a *Allocation) Limits(ctx context.Context) (Limits, error) {
+	out, err := ask(ctx, "squeue", "--noheader", "--jobs="+a.ID(), "--Format=EndTime:30,tres-alloc:500")
+	return parseLimits(out), err
+}
+
+var memoryText = regexp.MustCompile(`[ ,]mem=([\d.]+)([MGTP])`)
+
+func parseLimits(line string) (l Limits) {
+	end, _, _ := strings.Cut(line, " ")
+	if seconds, err := strconv.ParseInt(end, 10, 40); err == nil {
+		l.End = time.Unix(seconds, 0)
+	}
+	if m := memoryText.FindStringSubmatch(line); m != nil && m[1]+m[2] != "1M" { // the size of a node whose memory nobody has configured
+		n, _ := strconv.ParseFloat(m[1], 64) // 0 is no limit
+		l.MemoryMiB = int64(n * float64(int64(1)<<(10*strings.Index("MGTP", m[2]))))
+	}
+	return l
+}
+
+// variables returns the limits as a worker reads them.
+func (l Limits) variables() (list []string) {
+	if !l.End.IsZero() {
+		list = append(list, fmt.Sprint("SLURM_JOB_END_TIME=", l.End.Unix()))
+	}
+	if l.MemoryMiB > 0 {
+		list = append(list, fmt.Sprint("SLURM_MEM_PER_NODE=", l.MemoryMiB))
+	}
+	return list
+}
