@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -118,5 +119,43 @@ func TestSecondAttemptsLeaveHungMachines(t *testing.T) {
 	}
 	if leftBefore == 0 {
 		t.Error("the rules of the released level have changed")
+	}
+}
+
+// The marks of machines have no record, so a state that is loaded must find the same ones.
+func TestMachinesAfterLoad(t *testing.T) {
+	for seed := range seeds.Range(10, 200) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		f := newSickFarm(t, SickMachines-seed%2)
+		f.addMachine(1, 3, 1, Failure)
+		f.addMachine(2, 2, 1, Failure)
+		f.addMachine(3, 2, 1, 0)
+		f.submit(12, 6)
+		for step := range 80 {
+			f.Advance(f.Clock + second)
+			f.Effects()
+			loaded := *f
+			loaded.State = mustLoad(f.settled())
+			picked := f.Workers()[r.IntN(len(f.Workers()))]
+			id, incarnation, event, host := picked.ID, picked.Incarnation, r.IntN(20), r.Uint64N(4)
+			for _, s := range []*sickFarm{f, &loaded} {
+				switch {
+				case step == 20:
+					s.Step(&RaiseLevel{Level: SickMachines})
+				case event == 0 && len(s.Workers()) > 3:
+					s.Step(&WorkerLost{Worker: id, Incarnation: incarnation})
+				case event == 1:
+					s.Step(&WorkerUp{Worker: id, Incarnation: incarnation + 1, Slots: 1})
+				case event < 5:
+					s.Step(&WorkerHost{Worker: id, Incarnation: incarnation, Host: host})
+				default:
+					s.finishOn(s.Worker(id))
+				}
+			}
+			sameMarks := maps.EqualFunc(f.health.machines.marks, loaded.health.machines.marks, slices.Equal)
+			if a, b := f.take(), loaded.take(); !slices.Equal(a, b) || !sameMarks {
+				t.Fatalf("seed %d, step %d: effects %q, after loading %q; same marks: %v", seed, step, a, b, sameMarks)
+			}
+		}
 	}
 }
