@@ -206,6 +206,17 @@ func testOffer(u user) {
 	}
 }
 
+func testCells(u user) {
+	u.dev()
+	u.start(`exec farm worker --slurm "-J $JOB -c 1" --log-level warn`)
+	p := u.start(`set -e; farm exec n 'import "time"; sum := 0'; for i in $(seq 8); do farm exec n "sum += $i; time.Sleep(time.Second); sum"; done`)
+	u.awaitText(p.out, "10")
+	u.run("scancel", "--name", u.name)
+	if got := u.output(p); got != "1\n3\n6\n10\n15\n21\n28\n36\n" || len(u.jobs("cancelled", "%A")) == 0 {
+		u.Errorf("the sums are %q, with the allocations %v", got, u.jobs("all", "%T"))
+	}
+}
+
 func testFold(u user) {
 	u.dev()
 	const source = "func Square(n int) int { return n * n }\nvar total int\nfunc Add(n int) int { total += n; return total }\n"
@@ -219,7 +230,7 @@ func testFold(u user) {
 func testFleets(c cluster) {
 	for name, test := range map[string]func(user){
 		"generations": testGenerations, "endings": testEndings, "mistakes": testMistakes, "long": testLongInput, "offer": testOffer,
-		"fold": testFold,
+		"fold": testFold, "cells": testCells,
 	} {
 		c.Run(name, func(t *testing.T) {
 			t.Parallel()

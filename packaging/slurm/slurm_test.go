@@ -45,7 +45,7 @@ GresTypes=gpu
 PreemptType=preempt/partition_prio
 PreemptMode=CANCEL
 NodeName=DEFAULT RealMemory=32000
-NodeName=main NodeAddr=127.0.0.1 Port=7000 CPUs=24
+NodeName=main NodeAddr=127.0.0.1 Port=7000 CPUs=32
 NodeName=first NodeAddr=127.0.0.1 Port=7001 CPUs=2 Weight=1
 NodeName=broken NodeAddr=127.0.0.1 Port=7002 CPUs=4 Weight=2
 NodeName=last NodeAddr=127.0.0.1 Port=7003 CPUs=4 Weight=3
@@ -196,7 +196,7 @@ func TestSlurm(t *testing.T) {
 	_, err := localfarm.Build(c.dir)
 	c.must(err)
 	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c", enter, "sh", os.Args[0],
-		"-test.v", "-test.timeout=9m", "-test.parallel=8", "-test.run="+flag.Lookup("test.run").Value.String(), "-inside", c.dir)
+		"-test.v", "-test.timeout=9m", "-test.parallel=12", "-test.run="+flag.Lookup("test.run").Value.String(), "-inside", c.dir)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	c.must(cmd.Run())
 }
