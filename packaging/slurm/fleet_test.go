@@ -230,7 +230,7 @@ func testFold(u user) {
 func testFleets(c cluster) {
 	for name, test := range map[string]func(user){
 		"generations": testGenerations, "endings": testEndings, "mistakes": testMistakes, "long": testLongInput, "offer": testOffer,
-		"fold": testFold, "cells": testCells,
+		"fold": testFold, "cells": testCells, "kmeans": testKMeans,
 	} {
 		c.Run(name, func(t *testing.T) {
 			t.Parallel()
