@@ -147,7 +147,9 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 		if err != nil {
 			return exitProtocol
 		}
-		req.addLargeItems(c.large)
+		for key, item := range c.large {
+			req.delta.Put = putItem(req.delta.Put, key, item)
+		}
 		c.large = nil
 		limits.apply(req.allotment)
 		ctx, cancel := context.WithCancel(context.Background())

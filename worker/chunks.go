@@ -43,24 +43,6 @@ func (p crashableParts) Put(ctx context.Context, worker string, chunks []chunk.C
 // bytes.
 const maxPlainDelta = 1 << 20
 
-// chunkLargeItems replaces the large items of a report with manifests, and returns their
-// chunks. smallBytes is the total size of the items in the namespace that are not in
-// chunks.
-func chunkLargeItems(items []*api.Item, smallBytes int64, memo chunkMemo) (chunks []chunk.Chunk) {
-	sizes := make([]int, len(items))
-	for i, it := range items {
-		sizes[i] = len(it.Value)
-	}
-	for i, large := range chunk.SelectChunked(sizes, uint64(max(smallBytes, 0))) {
-		if large {
-			m, p := memo.split(items[i].Key, items[i].Value)
-			items[i].Value, items[i].Parts = nil, transfer.EncodeManifest(&m)
-			chunks = append(chunks, p...)
-		}
-	}
-	return chunks
-}
-
 // fetchInputs fetches the large results that an attempt needs: the inputs of a fold or message, and
 // the results of the tasks on which a cell depends. If the attempt ends first, ready is
 // false and res is its result.

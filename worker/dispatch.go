@@ -132,10 +132,9 @@ func (c *child) Start(a *attempts.Attempt) {
 	c.attempt.Watch(c, c.process.output, cr.cpuBefore)
 	if ns := a.Namespace; ns != nil {
 		cr.namespaceBytes = ns.ItemBytes
-		if ns.ItemBytes > ns.SmallBytes {
-			cr.bases, req.mayPatch = largeItems(ns.Items), true
-			req.omitValues()
-			req.separateLargeItems()
+		if len(ns.Large) > 0 {
+			cr.bases, req.mayPatch = maps.Clone(ns.Large), true
+			req.listOmitted(ns.Large)
 		}
 	}
 	c.requests <- cr
@@ -155,7 +154,7 @@ func (e *cellExecutor) loadInto(req *request, ns *attempts.CachedNamespace, c *c
 	case loadNothing:
 		e.stats.Kept++
 	case loadDelta:
-		req.delta = delta(ns.LastUpdate.Delta)
+		req.delta = delta{Put: ns.LastUpdate.Delta.Put, Delete: ns.LastUpdate.Delta.Delete}
 		e.stats.Updated++
 	case loadAll:
 		req.items = maps.Clone(ns.Items)

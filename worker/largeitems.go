@@ -3,9 +3,10 @@ package worker
 import (
 	"errors"
 	"io"
-	"maps"
 	"os"
 
+	"farm/internal/agent/attempts"
+	"farm/internal/chunk"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/namespace"
@@ -15,46 +16,35 @@ import (
 // So the worker copies nothing, and the child can free each item by itself. A response lists the sizes of its large
 // items, and their bytes follow its frame.
 
-// separateLargeItems moves the large items of the namespace out of the frame of a request.
-func (req *request) separateLargeItems() {
-	items := req.loadedItems()
-	req.large = largeItems(*items)
-	if req.large != nil {
-		*items = maps.Clone(*items)
-		maps.DeleteFunc(*items, func(key string, _ []byte) bool { return req.large[key] != nil })
+// largeItems returns the items that travel outside the frame of a response.
+func largeItems(items map[string][]byte) (large map[string][]byte) {
+	for key, item := range items {
+		if len(item) >= chunk.LargeBytes {
+			large = putItem(large, key, item)
+		}
 	}
-}
-
-// addLargeItems undoes separateLargeItems in the child.
-func (req *request) addLargeItems(large map[string][]byte) {
-	items := req.loadedItems()
-	for key, item := range large {
-		*items = putItem(*items, key, item)
-	}
-}
-
-func (req *request) loadedItems() *map[string][]byte {
-	if req.mode == loadDelta {
-		return &req.delta.Put
-	}
-	return &req.items
+	return large
 }
 
 // writeRequest sends large items and then the frame of their request. It returns the number of written bytes.
-func (p *process) writeRequest(large map[string][]byte, request []byte) (written int, err error) {
-	for key, item := range large {
-		head := wire.AppendString(frame.Start(nil, frameItem), key)
-		head, _ = frame.End(wire.AppendUint(head, uint64(len(item)))) // it is small
-		for _, b := range [][]byte{head, item} {
-			n, err := p.link.Write(b)
+func (p *process) writeRequest(large map[string]*attempts.LargeItem, request []byte) (written int, err error) {
+	write := func(b []byte) {
+		if err == nil {
+			var n int
+			n, err = p.link.Write(b)
 			written += n
-			if err != nil {
-				return written, err
-			}
 		}
 	}
-	n, err := p.link.Write(request)
-	return written + n, err
+	for key, item := range large {
+		head := wire.AppendString(frame.Start(nil, frameItem), key)
+		head, _ = frame.End(wire.AppendUint(head, uint64(item.Size()))) // it is small
+		write(head)
+		for _, c := range item.Chunks() {
+			write(c.Bytes)
+		}
+	}
+	write(request)
+	return written, err
 }
 
 // readLargeItem reads the item that a frameItem announces.

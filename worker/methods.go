@@ -7,10 +7,8 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/program/schema"
-	"farm/internal/wire/changes"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
-	"farm/worker/internal/program"
 )
 
 // forMethods lends steps of cells to the methods of programs. It implements program.Namespaces.
@@ -44,22 +42,4 @@ func bindReceiver(items namespace.Items, description []byte) *response {
 // AttachArguments implements program.Namespaces.
 func (m forMethods) AttachArguments(in *api.Assign, subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure) {
 	return m.cells.attachArguments(in, subtasks)
-}
-
-// NewChunker implements program.Namespaces.
-func (forMethods) NewChunker() program.Chunker { return chunkMemo{} }
-
-// Patch implements program.Chunker.
-func (m chunkMemo) Patch(key string, base []byte, edits changes.Patch) []byte {
-	if !(itemPatch{len(base), edits}).fits(base) {
-		return nil
-	}
-	item := edits.Apply(base)
-	m.inherit(key, item, base, edits)
-	return item
-}
-
-// Chunk implements program.Chunker.
-func (m chunkMemo) Chunk(items []*api.Item, smallBytes int64) []chunk.Chunk {
-	return chunkLargeItems(items, smallBytes, m)
 }

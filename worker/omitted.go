@@ -2,51 +2,48 @@ package worker
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
-	"farm/internal/chunk"
+	"farm/internal/agent/attempts"
 	"farm/namespace"
 	"farm/worker/internal/subprocess"
 )
 
-// Of a very large variable, a child first gets only the beginning, which has the types. Before it runs any code, it
-// asks for the values that the code can reach, and the worker repeats the request with them. The child remembers
-// which values it still lacks.
+// Of a large variable, a child first gets only the beginning, which has the types. Before it runs any code, it
+// asks for the values that the code can reach, and the worker repeats the request with them. The worker itself
+// fetches a value from the farm only then. The child remembers which values it still lacks.
 
-// omittedBytes is the size from which a variable is omitted.
-const omittedBytes = 1 << 20
-
-// omitValues shortens the very large variables that a request loads.
-func (req *request) omitValues() {
-	items := req.loadedItems()
-	*items = maps.Clone(*items)
-	for key, item := range *items {
-		if len(item) >= omittedBytes && namespace.IsVariable(key) {
-			(*items)[key] = item[:chunk.MinBytes]
+// listOmitted names the large variables among the items that a request loads.
+func (req *request) listOmitted(large map[string]*attempts.LargeItem) {
+	for key := range large {
+		if req.items[key] != nil || req.delta.Put[key] != nil {
 			req.omitted = append(req.omitted, namespace.ItemName{Namespace: req.namespace, Key: key})
 		}
 	}
 }
 
-// supplyValues calls exchange until the child lacks no values.
-func (cr *childRequest) supplyValues(exchange func() result) result {
+// supplyValues calls exchange until the child lacks no values. Fetching does not count towards the task's timeout.
+func (e *cellExecutor) supplyValues(p *process, cr *childRequest, exchange func() result) result {
 	req := cr.request
+	interrupted := func() bool { return p.link.End() != subprocess.NotInterrupted }
 	var supplied map[string]bool
 	for {
 		res := exchange()
 		if res.response == nil || len(res.response.neededValues) == 0 || res.interruption != subprocess.NotInterrupted {
 			return res
 		}
-		req.mode, req.items, req.delta, req.large, req.omitted = loadDelta, nil, delta{}, nil, nil
+		e.Budget.Release(res.response.reservedBytes)
+		req.mode, req.delta = loadDelta, delta{}
+		req.items, req.large, req.omitted = nil, nil, nil
 		for _, name := range res.response.neededValues {
-			if cr.bases[name.Key] == nil || supplied[name.Key] || res.response.reservedBytes > 0 {
-				reserved := res.response.reservedBytes
-				res.response = brokenChild(fmt.Errorf("the cell's process has made an invalid request for %.64q", name.Key))
-				res.response.reservedBytes = reserved
-				return res
+			item := cr.bases[name.Key]
+			if item == nil || supplied[name.Key] {
+				return result{response: brokenChild(fmt.Errorf("the cell's process has made an invalid request for %.64q", name.Key))}
 			}
-			req.large = putItem(req.large, name.Key, cr.bases[name.Key])
+			if !e.Agent.FetchItem(e.runContext, req.namespace, name.Key, item, interrupted) {
+				return result{interruption: p.link.End()}
+			}
+			req.large = putItem(req.large, name.Key, item)
 			supplied = putItem(supplied, name.Key, true)
 		}
 	}

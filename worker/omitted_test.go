@@ -2,10 +2,12 @@ package worker
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
 	"farm/api"
+	"farm/internal/chunk"
 	"farm/namespace"
 	"farm/namespace/live"
 )
@@ -57,6 +59,25 @@ func TestOmittedVariablesArrive(t *testing.T) {
 		if o := l.report(task, 1).Outcome; o.Error != nil || string(o.Value) != step.want {
 			t.Fatalf("%v: %v, want %s", step.work, o, step.want)
 		}
+	}
+}
+
+// The farm has lost the end of one variable. Only a cell that can reach that variable waits, and it can be stopped.
+func TestOnlyReachableVariablesAreFetched(t *testing.T) {
+	s := newMemoryParts()
+	load := storedBy(t, s, "kept, lost := make([]byte, 1<<20), make([]byte, 1<<20); lost[len(lost)-1] = 9")
+	maps.DeleteFunc(s.chunks, func(_ chunk.Hash, b []byte) bool { return b[len(b)-1] == 9 })
+	l := startLarge(t, s, withRealChildren)
+	l.onReport = settleReport
+	l.send(l.inNamespace("s", 1, "a", "kept[5]++", load), l.inNamespace("s", 1, "b", "len(lost)", nil), l.inNamespace("s", 1, "c", "kept[5]", nil))
+	l.report("a", 1)
+	l.awaitStats("the second cell to start", func(s Stats) bool { return s.Kept == 1 })
+	l.send(&api.Instruction{Do: &api.Instruction_Stop{Stop: &api.AttemptRef{Task: "b", Attempt: 1}}})
+	if r := l.report("b", 1); r.Ending != api.Ending_STOPPED {
+		t.Errorf("the cell without its variable: %v", r)
+	}
+	if o := l.report("c", 1).Outcome; string(o.Value) != "1" {
+		t.Errorf("the next cell: %v", o)
 	}
 }
 

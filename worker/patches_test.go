@@ -3,74 +3,13 @@ package worker
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
-	"reflect"
 	"runtime"
-	"slices"
 	"testing"
 
 	"farm/api"
-	"farm/internal/chunk"
-	"farm/internal/dev/seeds"
-	"farm/internal/wire/changes"
 	"farm/namespace"
 	"farm/namespace/live"
 )
-
-// randomPatch returns up to three edits, of which many lie at the ends of chunks.
-func randomPatch(random *rand.Rand, known []knownChunk) (patch changes.Patch) {
-	size := known[len(known)-1].to
-	var starts []int
-	for range 1 + random.IntN(3) {
-		end := known[random.IntN(len(known))].to
-		starts = append(starts, []int{0, size, end, end - 1, random.IntN(size)}[random.IntN(5)])
-	}
-	slices.Sort(starts)
-	lengths := []int{0, 0, 1, 8, 150_000}
-	for i, next := range append(slices.Clone(starts[1:]), size) {
-		to := min(starts[i]+lengths[random.IntN(len(lengths))], next)
-		patch = append(patch, changes.Edit{From: starts[i], To: to, Bytes: pseudoRandomBytes(lengths[random.IntN(len(lengths))])})
-	}
-	return patch
-}
-
-func TestPatchedItemsHaveTheUsualChunks(t *testing.T) {
-	for seed := range seeds.Range(4, 40) {
-		random := rand.New(rand.NewPCG(seed, 0))
-		item, memo := append(pseudoRandomBytes(2<<20), make([]byte, seed%2<<20)...), chunkMemo{}
-		memo.split("x", item)
-		for step := range 8 {
-			base, before := item, memo.get("x", item)
-			patch := randomPatch(random, before)
-			item = patch.Apply(base)
-			memo.inherit("x", item, base, patch)
-			if kept := len(memo.get("x", item)); kept < len(before)-3*len(patch) {
-				t.Errorf("seed %d, step %d: %d edits leave %d of %d chunks", seed, step, len(patch), kept, len(before))
-			}
-			manifest, chunks := memo.split("x", item)
-			if want, wantChunks := chunk.Split(item); !reflect.DeepEqual(manifest, want) || !reflect.DeepEqual(chunks, wantChunks) {
-				t.Fatalf("seed %d, step %d: the chunks differ from those of Split", seed, step)
-			}
-		}
-		if memo.get("x", make([]byte, len(item))) != nil {
-			t.Error("the memo confuses two items of one size")
-		}
-	}
-}
-
-func TestInvalidPatches(t *testing.T) {
-	for name, p := range map[string]itemPatch{
-		"another base":   {9, changes.Patch{{From: 1, To: 2}}},
-		"negative":       {10, changes.Patch{{From: -1, To: 2}}},
-		"backwards":      {10, changes.Patch{{From: 3, To: 2}}},
-		"overlapping":    {10, changes.Patch{{From: 1, To: 5}, {From: 4, To: 6}}},
-		"beyond the end": {10, changes.Patch{{From: 1, To: 11}}},
-	} {
-		if p.fits(make([]byte, 10)) {
-			t.Errorf("%s: the patch is accepted", name)
-		}
-	}
-}
 
 func TestChildSendsPatches(t *testing.T) {
 	e := newLiveEngine(host{})
@@ -81,7 +20,7 @@ func TestChildSendsPatches(t *testing.T) {
 	}
 }
 
-// A new list is copied into a buffer, a unit, an item and a frame. Further garbage would exhaust the child's memory.
+// A new list is copied into a unit, an item and, in this test, a frame. Further garbage would exhaust the child's memory.
 func TestNewListsLeaveLittleGarbage(t *testing.T) {
 	const size = 3 * 9e6
 	e := newLiveEngine(host{})
@@ -89,7 +28,7 @@ func TestNewListsLeaveLittleGarbage(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	body := e.run(t.Context(), &request{namespace: "s", source: "a, b, c := make([]byte, 9e6), make([]byte, 9e6), make([]byte, 9e6)"}).append(nil)
 	runtime.ReadMemStats(&after)
-	limit := 5.5 * size
+	limit := 4.5 * size
 	if raceDetector {
 		limit += 2 * size // there, slices.Grow allocates twice
 	}
@@ -141,4 +80,24 @@ func TestPatchesReachTheFarm(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestPatchUploadsOldChunksOnlyOnRequest(t *testing.T) {
+	s := newMemoryParts()
+	l := startLarge(t, s, withRealChildren)
+	l.send(l.inNamespace("s", 1, "a", "x := make([]byte, 3<<20)", loadOf(0, 0)))
+	l.report("a", 1)
+	s.mu.Lock()
+	clear(s.chunks)
+	s.mu.Unlock()
+	l.send(settled("a", 1), l.inNamespace("s", 1, "b", "x[7]++", nil))
+	report := l.report("b", 1)
+	s.mu.Lock()
+	if len(s.chunks) != 1 {
+		t.Errorf("the worker has uploaded %d chunks", len(s.chunks))
+	}
+	s.mu.Unlock()
+	l.send(&api.Instruction{Do: &api.Instruction_Missing{Missing: &api.AttemptRef{Task: "b", Attempt: 1}}})
+	l.await("the report again", func() bool { return len(l.completes) == 3 })
+	s.value(t, report, "v/x") // fails without all chunks
 }

@@ -231,7 +231,7 @@ func (e *cellExecutor) runAttempt(p *process, cr *childRequest) result {
 	case a.Shared != nil:
 		return e.runShared(p, cr, exchange)
 	}
-	res := cr.supplyValues(exchange)
+	res := e.supplyValues(p, cr, exchange)
 	if succeededInChild(res) {
 		e.applyPatches(p, res.response, cr.bases)
 	}

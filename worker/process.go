@@ -43,7 +43,6 @@ type process struct {
 	killsBefore    uint64          // result of memoryKills at the start
 	buf            []byte
 	checkpoints    subprocess.Relay
-	chunks         chunkMemo
 	allowStoring   func() error // nil unless an attempt runs
 }
 
@@ -53,7 +52,7 @@ var memoryKills = confine.MemoryKills
 // startProcess starts a child. The calling thread must live as long as the child. The child
 // would inherit the descriptors up to last, so they are closed in it.
 func startProcess(command []string, l Limits, last int) (*process, error) {
-	p := &process{grace: l.Grace, maxResponse: uint32(maxResponse + l.DeltaBytes), chunks: chunkMemo{}}
+	p := &process{grace: l.Grace, maxResponse: uint32(maxResponse + l.DeltaBytes)}
 	p.processors = runtime.GOMAXPROCS(0)
 	p.mappable = p.kernelLimit(allotment{}, l)
 	p.cmd = exec.Command(command[0], command[1:]...)

@@ -40,7 +40,7 @@ const (
 )
 
 // delta is an encodable delta.
-type delta attempts.ItemDelta
+type delta namespace.Delta
 
 func (d delta) append(b []byte) []byte {
 	b = frame.AppendItems(b, d.Put)
@@ -80,7 +80,7 @@ type request struct {
 	mode  loadMode
 	items map[string][]byte
 	delta delta
-	large map[string][]byte // further items of items or delta, which precede the frame
+	large map[string]*attempts.LargeItem // further items of delta, which precede the frame
 
 	mayPatch bool // the worker has the large items of the namespace, see patches.go
 
@@ -213,7 +213,8 @@ type response struct {
 	imported     map[string]namespace.Delta // changes of imported namespaces
 	submitted    [][]byte                   // submitted tasks, as encoded api.Submit messages
 
-	reservedBytes int64 // bytes of the worker's responseMemory that the response uses; not sent
+	patched       map[string]*attempts.LargeItem // results of the patches; not sent
+	reservedBytes int64                          // bytes of the worker's responseMemory that the response uses; not sent
 }
 
 func (resp *response) append(b []byte) []byte {

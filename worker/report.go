@@ -38,7 +38,7 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	if err := e.checkSignals(a, res); err != nil {
 		report = a.ReportError(e.runContext, err, nil)
 	} else {
-		report = e.buildReport(a, res, c.process.chunks)
+		report = e.buildReport(a, res)
 	}
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
@@ -89,7 +89,7 @@ func (e *cellExecutor) report(c *child, a *runner.Attempt, r attempts.Report, re
 func succeededInChild(res result) bool { return res.response != nil && res.response.failure == nil }
 
 // buildReport returns the report of an attempt. It must be called without the lock.
-func (e *cellExecutor) buildReport(a *runner.Attempt, res result, memo chunkMemo) attempts.Report {
+func (e *cellExecutor) buildReport(a *runner.Attempt, res result) attempts.Report {
 	r := a.NewReport()
 	f := e.failureOf(a, res)
 	var arguments []chunk.Chunk
@@ -116,12 +116,12 @@ func (e *cellExecutor) buildReport(a *runner.Attempt, res result, memo chunkMemo
 	case a.Namespace == nil:
 		r.Put, r.Delete = nil, nil
 	case r.Ending == api.Ending_SUCCESS:
-		report.Changes = attempts.ItemDelta(res.response.delta)
+		report.Changes = res.response.changes()
 		if e.cfg.Parts != nil {
 			e.Agent.Lock()
 			smallBytes := a.Namespace.SmallBytes
 			e.Agent.Unlock()
-			report.Chunks = append(report.Chunks, chunkLargeItems(r.Put, smallBytes, memo)...)
+			report.SetChanges(report.Changes, smallBytes)
 		}
 	}
 	return report
@@ -155,12 +155,17 @@ func (e *cellExecutor) checkVariableLevel(a *api.Assign, resp *response) *outcom
 	if a.MayAttachArguments || e.cfg.Limits.ValueBytes < namespace.DefaultMaxValue { // attached arguments have the same level
 		return nil
 	}
+	largest := 0
 	for _, d := range append(slices.Collect(maps.Values(resp.imported)), namespace.Delta(resp.delta)) {
 		for _, item := range d.Put {
-			if len(item)-len(namespace.VariableHead(item)) > feature.EarlyVariableBytes {
-				return outcome.FailureOf(outcome.Limit, feature.LargeVariables.Refusal(), true)
-			}
+			largest = max(largest, len(item)-len(namespace.VariableHead(item)))
 		}
+	}
+	for _, item := range resp.patched {
+		largest = max(largest, item.Size()-len(namespace.VariableHead(item.Chunks()[0].Bytes)))
+	}
+	if largest > feature.EarlyVariableBytes {
+		return outcome.FailureOf(outcome.Limit, feature.LargeVariables.Refusal(), true)
 	}
 	return nil
 }
@@ -191,6 +196,9 @@ func (e *cellExecutor) fillSuccess(r *api.Complete, a *runner.Attempt, resp *res
 	}
 	slices.SortFunc(r.Put, func(a, b *api.Item) int { return strings.Compare(a.Key, b.Key) })
 	r.Delete = resp.delta.Delete
+	for key, item := range resp.patched {
+		n += len(key) + item.Size()
+	}
 	for _, d := range resp.imported {
 		n += d.Size()
 	}
@@ -230,7 +238,7 @@ type childRequest struct {
 	timeout time.Duration
 	limit   subprocess.Size
 
-	cpuBefore      time.Duration     // processor time of the child before the attempt
-	namespaceBytes int64             // size of the namespace's items before the attempt
-	bases          map[string][]byte // its large items at that time
+	cpuBefore      time.Duration                  // processor time of the child before the attempt
+	namespaceBytes int64                          // size of the namespace's items before the attempt
+	bases          map[string]*attempts.LargeItem // its large items at that time
 }

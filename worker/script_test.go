@@ -86,6 +86,9 @@ func (s *script) update(d delta) error {
 }
 
 func (s *script) run(ctx context.Context, req *request) *response {
+	if len(req.omitted) > 0 && req.mayPatch {
+		return &response{failure: &outcome.Failure{Kind: outcome.Incomplete}, neededValues: req.omitted}
+	}
 	resp := &response{delta: delta{Put: map[string][]byte{}}}
 	defer func() { used = nil }()
 	if req.call != "" {

@@ -180,7 +180,7 @@ func (e *cellExecutor) addAccess(r *api.Complete, shared *api.Shared, resp *resp
 	if e.cfg.Parts == nil {
 		return nil
 	}
-	return chunkLargeItems(changed, smallBytes, nil)
+	return attempts.ChunkItems(changed, smallBytes)
 }
 
 // addCondition adds to a report for what the attempt waits, and how it has used channels.

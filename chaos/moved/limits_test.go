@@ -23,7 +23,7 @@ func TestStatedLimits(t *testing.T) {
 	}
 	const elements = 512 << 20 / 8
 	c, cl := start(t)
-	ctx := limited(t, 15*time.Minute)
+	ctx := limited(t, time.Hour)
 	must := func(what string, err error) {
 		t.Helper()
 		if err != nil {

@@ -2,7 +2,9 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"farm/internal/agent/attempts"
@@ -37,8 +39,8 @@ func WaitAndDouble(ctx context.Context, delay *time.Duration) bool {
 	return true
 }
 
-// fetchLargeItems fetches the large values of a namespace. No attempt in the namespace
-// starts before it has all of them.
+// fetchLargeItems fetches the values in chunks of a namespace, but of a large variable only the
+// beginning. No attempt in the namespace starts before that.
 func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespace) {
 	delay := TransferDelayMin
 	for {
@@ -51,9 +53,7 @@ func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespac
 		if m == nil {
 			return
 		}
-		b, err := transfer.Assemble(*m, g.cfg.ItemBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-			return g.cfg.Chunks.Get(ctx, hashes, have)
-		})
+		b, err := g.fetchForStart(ctx, key, m)
 		if transfer.IsLost(err) && g.refuseWaiting(ns, key, m, err) {
 			delay = TransferDelayMin
 			continue
@@ -82,4 +82,50 @@ func (g *Agent) refuseWaiting(ns *attempts.CachedNamespace, key string, m *chunk
 	}
 	g.Dispatch()
 	return refused
+}
+
+// fetchForStart returns the first chunk of a large variable, and all of another item.
+func (g *Agent) fetchForStart(ctx context.Context, key string, m *chunk.Manifest) (b []byte, err error) {
+	get := func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+		return g.cfg.Chunks.Get(ctx, hashes, have)
+	}
+	if !attempts.IsLarge(key, int(m.Size)) || len(m.Chunks) == 0 {
+		return transfer.Assemble(*m, g.cfg.ItemBytes, get)
+	}
+	err = get(m.Chunks[:1], func(_ chunk.Hash, first []byte) { b = first })
+	if err == nil && b == nil {
+		err = chunk.ErrMismatch
+	}
+	return b, err
+}
+
+// fetchBatch is the number of chunks after which FetchItem asks whether to stop.
+const fetchBatch = 256
+
+var errStopped = errors.New("the attempt has ended")
+
+// FetchItem fetches the rest of a large variable for a running attempt. It repeats failed transfers until ctx ends or
+// stop returns true, and then reports false. The caller must not hold the lock.
+func (g *Agent) FetchItem(ctx context.Context, namespace, key string, x *attempts.LargeItem, stop func() bool) bool {
+	get := func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+		for batch := range slices.Chunk(hashes, fetchBatch) {
+			if stop() {
+				return errStopped
+			}
+			if err := g.cfg.Chunks.Get(ctx, batch, have); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	for delay := TransferDelayMin; ; {
+		err := x.Fetch(get)
+		if err == nil || stop() {
+			return err == nil
+		}
+		g.cfg.Log.Warn("cannot fetch a large value of a namespace; retrying", "namespace", namespace, "item", key, "error", err, "retry_in", delay)
+		if !WaitAndDouble(ctx, &delay) {
+			return false
+		}
+	}
 }

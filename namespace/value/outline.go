@@ -61,12 +61,20 @@ type span struct {
 
 var outlineSeed = maphash.MakeSeed()
 
+// longSpanBytes is the size from which a span is hashed in one go. WriteString starts again after each 128 bytes.
+const longSpanBytes = 256
+
 // hashSpans returns the hash of a block of memory.
 func hashSpans(spans []span) uint64 {
 	var h maphash.Hash
 	h.SetSeed(outlineSeed)
 	for _, s := range spans {
-		_, _ = h.Write(unsafe.Slice((*byte)(s.addr), s.plan.size*uintptr(s.count))) // it never fails
+		memory := unsafe.String((*byte)(s.addr), s.plan.size*uintptr(s.count))
+		if len(memory) < longSpanBytes {
+			_, _ = h.WriteString(memory) // it never fails
+		} else {
+			maphash.WriteComparable(&h, memory)
+		}
 	}
 	return h.Sum64()
 }

@@ -47,7 +47,7 @@ func (b *box) Area() int   { return b.width * b.height }
 
 // Open must be the first call.
 func (a *Account) Open(n int) int {
-	*a = Account{Large: make([]float64, 20_000), ByName: map[string]*Entry{}, rand: rand.New(rand.NewPCG(uint64(n), 1))}
+	*a = Account{Large: make([]float64, 80_000), ByName: map[string]*Entry{}, rand: rand.New(rand.NewPCG(uint64(n), 1))}
 	a.Window, a.target = a.Large[10:20], &a.Balance
 	return a.Book(n)
 }

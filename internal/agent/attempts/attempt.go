@@ -82,6 +82,8 @@ type Report struct {
 	// sets Complete.Files. It must stay readable until Release.
 	Files   *io.SectionReader
 	Release func() // called when the report is no longer needed; can be nil
+
+	inherited []chunk.Chunk // further chunks, which earlier versions have; they are uploaded only if the farm misses any
 }
 
 func (r *Report) release() {
@@ -89,4 +91,5 @@ func (r *Report) release() {
 		r.Release()
 	}
 	r.Release, r.Chunks, r.Files = nil, nil, nil
+	r.inherited = nil
 }

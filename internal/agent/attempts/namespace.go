@@ -19,14 +19,15 @@ type CachedNamespace struct {
 	Name             string
 	Epoch            uint64
 	Version          uint64
-	Items            map[string][]byte // nil after the worker has removed the namespace
+	Items            map[string][]byte     // nil after the worker has removed the namespace
+	Large            map[string]*LargeItem // large variables, of which Items has only the beginning
 	ItemBytes        int64
 	SmallBytes       int64   // bytes of the items that are too small for chunks
 	DeclarationsHash uint64  // the same for namespaces whose declarations are probably equal
 	Content          uint64  // identifies the current content among all contents of all namespaces
 	LastUpdate       *Update // leads from the previous content to this one; nil if unknown
 
-	missing      map[string]*chunk.Manifest // large values that are still being fetched; attempts wait for them
+	missing      map[string]*chunk.Manifest // values in chunks that are still being fetched, or their beginnings; attempts wait for them
 	fetching     bool
 	countedBytes int64 // estimated memory in bytes, as counted in Tracker.MemoryBytes
 	recent       *list.Element
@@ -43,12 +44,13 @@ type CachedNamespace struct {
 type ItemDelta struct {
 	Put    map[string][]byte
 	Delete []string
+	Large  map[string]*LargeItem // large variables, of which Put has only the beginning
 }
 
 // Update is a delta that changes the content From into the next one.
 type Update struct {
 	From  uint64
-	Delta ItemDelta
+	Delta ItemDelta // its large variables are in CachedNamespace.Large
 }
 
 // inUse reports whether the namespace has attempts that the leader can still ask about.
@@ -130,10 +132,13 @@ func (t *Tracker) load(ns *CachedNamespace, l *api.Load) bool {
 			d.Put[it.Key], missing[it.Key] = nil, m
 		}
 	}
+	if !t.NoChunks {
+		d.splitLarge()
+	}
 	var update *Update
 	if l.Since == 0 {
 		ns.Items, ns.ItemBytes, ns.SmallBytes, ns.DeclarationsHash = make(map[string][]byte, len(l.Items)), 0, 0, 0
-		ns.missing = missing
+		ns.Large, ns.missing = map[string]*LargeItem{}, missing
 	} else {
 		if ns.Items == nil || ns.Version < l.Since || ns.Version > l.Version {
 			return false
@@ -161,22 +166,31 @@ func (t *Tracker) contentChanged(ns *CachedNamespace) {
 // apply applies a delta and returns the delta that undoes it.
 func (ns *CachedNamespace) apply(d ItemDelta) ItemDelta {
 	undo := ItemDelta{Put: map[string][]byte{}}
-	for k, v := range d.Put {
-		if old, ok := ns.Items[k]; ok {
+	release := func(k string) bool {
+		old, ok := ns.Items[k]
+		if ok {
 			undo.Put[k] = old
 			ns.countItem(k, old, -1)
-		} else {
+		}
+		if x := ns.Large[k]; x != nil {
+			undo.PutLarge(k, x)
+			delete(ns.Large, k)
+		}
+		return ok
+	}
+	for k, v := range d.Put {
+		if !release(k) {
 			undo.Delete = append(undo.Delete, k)
 		}
 		ns.Items[k] = v
+		if x := d.Large[k]; x != nil {
+			ns.Large[k] = x
+		}
 		ns.countItem(k, v, 1)
 	}
 	for _, k := range d.Delete {
-		if old, ok := ns.Items[k]; ok {
-			undo.Put[k] = old
-			ns.countItem(k, old, -1)
-			delete(ns.Items, k)
-		}
+		release(k)
+		delete(ns.Items, k)
 	}
 	slices.Sort(undo.Delete)
 	return undo
@@ -186,8 +200,12 @@ func (ns *CachedNamespace) apply(d ItemDelta) ItemDelta {
 // sign is -1. The hash ignores headers like the name of the engine, because the first cell
 // writes them: the namespace must have the same hash before and after.
 func (ns *CachedNamespace) countItem(k string, v []byte, sign int) {
-	ns.ItemBytes += int64(sign * (len(k) + len(v)))
-	if len(v) < chunk.LargeBytes {
+	size := len(v)
+	if x := ns.Large[k]; x != nil {
+		size = x.Size()
+	}
+	ns.ItemBytes += int64(sign * (len(k) + size))
+	if size < chunk.LargeBytes {
 		ns.SmallBytes += int64(sign * (len(k) + len(v)))
 	}
 	if strings.HasPrefix(k, "h/") {
@@ -265,7 +283,7 @@ func (t *Tracker) removeNamespace(ns *CachedNamespace) {
 	delete(t.namespaces, ns.Name)
 	t.recent.Remove(ns.recent)
 	t.MemoryBytes -= ns.countedBytes
-	ns.Items, ns.countedBytes = nil, 0
+	ns.Items, ns.Large, ns.LastUpdate, ns.countedBytes = nil, nil, nil, 0
 }
 
 // NamespaceBytes is the estimated memory of a namespace without its items, in bytes.
@@ -334,16 +352,20 @@ func (ns *CachedNamespace) WaitingFor(key string, m *chunk.Manifest) *Attempt {
 }
 
 // SetFetched sets a large value that the worker has fetched, unless the namespace has
-// another one meanwhile.
+// another one meanwhile. For a large variable, value is only the first chunk.
 func (t *Tracker) SetFetched(ns *CachedNamespace, key string, m *chunk.Manifest, value []byte) {
-	if ns.missing[key] != m {
+	if ns.missing[key] != m || ns.Items == nil {
 		return
 	}
 	delete(ns.missing, key)
-	ns.apply(ItemDelta{Put: map[string][]byte{key: value}})
+	d := ItemDelta{Put: map[string][]byte{key: value}}
+	if IsLarge(key, int(m.Size)) {
+		d.PutLarge(key, StoredItem(*m, value))
+	}
+	ns.apply(d)
 	if ns.LastUpdate != nil {
 		if _, ok := ns.LastUpdate.Delta.Put[key]; ok {
-			ns.LastUpdate.Delta.Put[key] = value
+			ns.LastUpdate.Delta.Put[key] = d.Put[key]
 		}
 	}
 	t.updateMemory(ns)

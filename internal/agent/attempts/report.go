@@ -105,6 +105,7 @@ func (t *Tracker) send(a *Attempt) bool {
 func (t *Tracker) repeatReport(a *Attempt) {
 	if a != nil && a.State == Reported {
 		a.uploaded, a.sent = false, false
+		a.report.Chunks, a.report.inherited = append(a.report.Chunks, a.report.inherited...), nil
 		t.sendReport(a)
 	}
 }

@@ -96,3 +96,15 @@ func (p Patch) Overwrite(base []byte) []byte {
 	}
 	return out
 }
+
+// Fits reports whether a patch from an untrusted process is valid for a base of the given size, and leaves some bytes.
+func (p Patch) Fits(size int) bool {
+	done := 0
+	for _, e := range p {
+		if e.From < done || e.To < e.From {
+			return false
+		}
+		done = e.To
+	}
+	return done <= size && size+p.Growth() > 0
+}

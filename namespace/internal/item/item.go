@@ -7,6 +7,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"runtime"
+	"slices"
 	"strings"
 )
 
@@ -75,7 +77,16 @@ func (d Decl) Encode() []byte {
 }
 
 // Encode encodes a variable.
-func (v Var) Encode() []byte { return append(v.header(len(v.Data)), v.Data...) }
+func (v Var) Encode() []byte {
+	// The runtime cannot interrupt a copy. A long one would stop a whole node at its next collection, and cause an election.
+	const step = 4 << 20
+	b, rest := v.header(len(v.Data)), v.Data
+	for ; len(rest) > step; rest = rest[step:] {
+		b = append(b, rest[:step]...)
+		runtime.Gosched()
+	}
+	return append(b, rest...)
+}
 
 // EncodesTo reports whether b equals v.Encode(), without encoding the data.
 func (v Var) EncodesTo(b []byte) bool {
@@ -85,6 +96,9 @@ func (v Var) EncodesTo(b []byte) bool {
 
 // header encodes the bytes before the data. The result has capacity for more bytes.
 func (v Var) header(more int) []byte {
+	for _, name := range slices.Concat(v.Shares, v.Funcs) {
+		more += len(name) + binary.MaxVarintLen16
+	}
 	b := make([]byte, 0, 16+len(v.Type)+more)
 	b = append(b, format)
 	if v.Owner != "" {

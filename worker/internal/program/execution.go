@@ -262,7 +262,7 @@ func (x *execution) prepare() (err error) {
 	}
 	p := &process{identity: x.identity}
 	if x.method != nil {
-		p.receiver = &receiver{room: x.method.room, held: heldItems{}, chunker: x.cfg.Namespaces.NewChunker()}
+		p.receiver = &receiver{room: x.method.room, held: heldItems{}, heldLarge: largeItems{}}
 	}
 	defer func() {
 		if err != nil {

@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
+	"time"
 
-	"farm/api"
 	"farm/internal/agent/attempts"
 	"farm/internal/chunk"
 	"farm/internal/program/protocol"
@@ -18,26 +19,23 @@ import (
 
 // This file moves the variables of a receiver between the items of its namespace and its process. It reads only their heads.
 
-// Chunker cuts large items into chunks, and remembers the chunks that a patch does not touch.
-type Chunker interface {
-	// Patch returns a patched item, or nil if the patch does not fit.
-	Patch(key string, base []byte, edits changes.Patch) []byte
-	// Chunk replaces the large items with manifests. smallBytes is as in attempts.CachedNamespace.
-	Chunk(items []*api.Item, smallBytes int64) []chunk.Chunk
-}
-
 // beginningBytes is the size of the part of a variable's item that has its head and its types.
 const beginningBytes = 64 << 10
 
 // heldItems has items by their keys.
 type heldItems = map[string][]byte
 
+// largeItems has the large variables, of which heldItems has only the beginning.
+type largeItems = map[string]*attempts.LargeItem
+
 // fields has the items of one call.
 type fields struct {
 	items        heldItems // all of the namespace, at the start
+	large        largeItems
 	smallBytes   int64
 	lacking      []string // fields whose items the process does not have yet
 	changed      heldItems
+	patched      largeItems // belongs to changed
 	changedBytes int64
 }
 
@@ -58,8 +56,8 @@ func (f *fields) beginnings() map[string][]byte {
 func (f *fields) findLacking(r *receiver) {
 	f.lacking = nil
 	for name := range r.binding.Types {
-		if key := keyOf(name); bytes.Equal(r.held[key], f.items[key]) {
-			r.held[key] = f.items[key]
+		if key := keyOf(name); bytes.Equal(r.held[key], f.items[key]) && r.heldLarge[key].Equal(f.large[key]) {
+			r.held[key], r.heldLarge[key] = f.items[key], f.large[key]
 		} else {
 			f.lacking = append(f.lacking, name)
 		}
@@ -117,15 +115,64 @@ func (c *exchange) sendField() error {
 		return c.link.Reply(protocol.FrameReply, nil, nil)
 	}
 	name := m.lacking[0]
-	item := m.items[keyOf(name)]
-	m.lacking, c.receiver.held[keyOf(name)] = m.lacking[1:], item
-	data := item[len(namespace.VariableHead(item)):]
-	field := protocol.Field{Name: name, Unit: namespace.UnitNames(name, item), Size: len(data)}
+	key := keyOf(name)
+	item, large := m.items[key], m.large[key]
+	parts, size := []chunk.Chunk{{Bytes: item}}, len(item)
+	if large != nil {
+		if err := c.fetchField(key); err != nil {
+			return err
+		}
+		parts, size = large.Chunks(), large.Size()
+	}
+	m.lacking = m.lacking[1:]
+	c.receiver.held[key], c.receiver.heldLarge[key] = item, large
+	skip := len(namespace.VariableHead(item))
+	field := protocol.Field{Name: name, Unit: namespace.UnitNames(name, item), Size: size - skip}
 	if err := c.link.Reply(protocol.FrameReply, field.Append(nil), nil); err != nil {
 		return err
 	}
-	_, err := c.link.Write(data)
-	return err
+	for _, part := range parts {
+		if _, err := c.link.Write(part.Bytes[skip:]); err != nil {
+			return err
+		}
+		skip = 0
+	}
+	return nil
+}
+
+// fetchField fetches a large variable unless the worker has it. The time does not count towards the timeout.
+func (c *exchange) fetchField(key string) error {
+	began := time.Now()
+	stop := func() bool { return c.ctx.Err() != nil }
+	if !c.Agent.FetchItem(c.ctx, c.request.Method.Namespace, key, c.method.large[key], stop) {
+		return os.ErrDeadlineExceeded // as from a link that is interrupted
+	}
+	c.link.Extend(time.Since(began))
+	return nil
+}
+
+// patchField returns a patched item and its size. Of a large item it returns only the first chunk.
+func (c *exchange) patchField(key string, edits changes.Patch) (item []byte, size int, err error) {
+	m := c.method
+	if m.large[key] == nil {
+		if !edits.Fits(len(m.items[key])) {
+			return nil, 0, frame.ErrInvalid
+		}
+		item = edits.Apply(m.items[key])
+		return item, len(item), nil
+	}
+	if err := c.fetchField(key); err != nil { // the worker may have loaded the namespace again
+		return nil, 0, err
+	}
+	large := m.large[key].Patch(edits)
+	if large == nil {
+		return nil, 0, frame.ErrInvalid
+	}
+	if m.patched == nil {
+		m.patched = largeItems{}
+	}
+	m.patched[key] = large
+	return large.Chunks()[0].Bytes, large.Size(), nil
 }
 
 // takeChange handles protocol.FrameStore.
@@ -138,14 +185,18 @@ func (c *exchange) takeChange(body []byte) error {
 	heads := namespace.UnitHeads(change.Unit, r.binding.Types)
 	key := keyOf(change.Unit[0])
 	item := append(heads[0], change.Data...)
+	size := len(item)
 	if len(change.Patch) > 0 {
 		if change.Patch[0].From < 0 || !slices.Equal(m.unitOf(change.Unit[0]), change.Unit) {
 			return frame.ErrInvalid
 		}
 		change.Patch.Shift(len(namespace.VariableHead(m.items[key])))
-		item, heads = r.chunker.Patch(key, m.items[key], change.Patch), heads[:1]
+		if item, size, err = c.patchField(key, change.Patch); err != nil {
+			return err
+		}
+		heads = heads[:1]
 	}
-	if len(item) <= len(heads[0]) || len(item) > len(heads[0])+c.cfg.Limits.ValueBytes {
+	if size <= len(heads[0]) || size > len(heads[0])+c.cfg.Limits.ValueBytes {
 		return frame.ErrInvalid
 	}
 	if m.changed == nil {
@@ -155,7 +206,7 @@ func (c *exchange) takeChange(body []byte) error {
 	for i := 1; i < len(heads); i++ {
 		m.changed[keyOf(change.Unit[i])] = heads[i]
 	}
-	m.changedBytes += int64(len(item))
+	m.changedBytes += int64(size)
 	if limit := c.cfg.Limits.DeltaBytes; m.changedBytes > limit {
 		return &refusal{failure: &outcome.Failure{Kind: outcome.Limit, Message: fmt.Sprintf("changes to the namespace: %d bytes is over the limit of %d", m.changedBytes, limit)}}
 	}
@@ -175,14 +226,14 @@ func (f *fields) mayChange(r *receiver, unit []string) bool {
 
 // addChanges adds the changed fields and their declarations to a report.
 func (f *fields) addChanges(report *attempts.Report, r *receiver) {
-	maps.Copy(r.held, f.changed)
-	put := heldItems{}
-	maps.Copy(put, r.binding.Put)
-	maps.Copy(put, f.changed)
-	for _, key := range slices.Sorted(maps.Keys(put)) {
-		report.Put = append(report.Put, &api.Item{Key: key, Value: put[key]})
+	d := attempts.ItemDelta{Put: heldItems{}, Delete: r.binding.Delete}
+	maps.Copy(d.Put, r.binding.Put)
+	maps.Copy(d.Put, f.changed)
+	for key, large := range f.patched {
+		d.PutLarge(key, large)
 	}
-	report.Delete = r.binding.Delete
-	report.Changes = attempts.ItemDelta{Put: put, Delete: r.binding.Delete}
-	report.Chunks = append(report.Chunks, r.chunker.Chunk(report.Put, f.smallBytes)...)
+	report.SetChanges(d, f.smallBytes)
+	for key := range f.changed {
+		r.held[key], r.heldLarge[key] = report.Changes.Put[key], report.Changes.Large[key]
+	}
 }

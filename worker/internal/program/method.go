@@ -28,8 +28,6 @@ type Namespaces interface {
 	Bind(ctx context.Context, items map[string][]byte, description []byte) ([]byte, error)
 	// AttachArguments moves the arguments of large messages into chunks.
 	AttachArguments(in *api.Assign, subtasks []*api.Submit) ([]chunk.Chunk, *outcome.Failure)
-	// NewChunker returns the Chunker for one process.
-	NewChunker() Chunker
 }
 
 const (
@@ -61,16 +59,17 @@ type receiver struct {
 	room      int64
 	binding   schema.Binding
 	held      heldItems
+	heldLarge largeItems
 	// bound reports whether the namespace with this hash of declarations has all that the binding declares.
 	bound        bool
 	declarations uint64
-	chunker      Chunker
 }
 
 // beginMethod makes the execution a call of a method. The caller must hold the lock.
 func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
 	x.method = &methodCall{declarations: ns.DeclarationsHash, room: roomPerByte * ns.ItemBytes / roomStep * roomStep}
 	x.method.items, x.method.smallBytes = maps.Clone(ns.Items), ns.SmallBytes
+	x.method.large = maps.Clone(ns.Large)
 	x.memory += x.method.room
 	x.identity.namespace, x.identity.receiver = ns.Name, kinds.ReceiverOf(x.request.Call)
 	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes}
@@ -108,6 +107,7 @@ func (x *execution) fetchArguments() error {
 func (c *exchange) beginCall() {
 	m, r := c.method, c.receiver
 	m.binds, m.succeeded, m.changed, m.changedBytes = 0, false, nil, 0
+	m.patched = nil
 	m.findLacking(r)
 	c.request.Method.Current = r.bound && r.declarations == m.declarations && len(m.lacking) == 0
 }
