@@ -122,7 +122,11 @@ func (f *fakeFarm) answer(c *api.Call) *api.Reply {
 		}
 		return &api.Reply{Result: &api.Reply_Worker{Worker: w}}
 	case *api.Call_Submit:
+		isNew := f.tasks[op.Submit.Id] == nil
 		t := f.run(op.Submit)
+		if isNew && !op.Submit.Wait && t.Id == op.Submit.Id { // like a node
+			return taskReply(&api.Task{Id: t.Id, Namespace: t.Namespace, Job: t.Job, State: "queued", Order: t.Order})
+		}
 		if op.Submit.Wait && t.State == "running" {
 			return nil
 		}
