@@ -59,8 +59,10 @@ func TestMethodsDuringAnUpgrade(t *testing.T) {
 	}
 	token, _, err := u.CreateToken(u.ctx, tasks.TokenOptions{Role: tasks.RoleWorker})
 	u.ok(err)
-	worker := exec.Command(old, append([]string{"worker", "--join", strings.Join(nodes.Addrs(), ","), "--label", "side=old"}, allowAll(t)...)...)
-	worker.Env = append(os.Environ(), "FARM_TOKEN="+token)
+	worker := exec.CommandContext(u.ctx, old, append([]string{"worker", "--join", strings.Join(nodes.Addrs(), ","), "--label", "side=old"}, allowAll(t)...)...)
+	tokenFile := filepath.Join(t.TempDir(), "worker.token")
+	u.ok(os.WriteFile(tokenFile, []byte(token), 0o600))
+	worker.Args = append(worker.Args, "--token-file", tokenFile)
 	defer startWorker(t, worker)()
 	onOld := map[string]string{"side": "old"}
 	run := func(task tasks.Task) *tasks.Info {

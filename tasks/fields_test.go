@@ -21,8 +21,8 @@ import (
 // notFromFields has the fields of the messages that no field of a Task or Map fills, each with its origin.
 var notFromFields = map[string]string{
 	"Work.set":                "Namespace.Set",
-	"Work.is_message":         "tasks that send messages",
-	"Work.encoded":            "tasks that send messages",
+	"Work.is_message":         "Program.Method, and tasks that send messages",
+	"Work.encoded":            "Program.Method, and tasks that send messages",
 	"Work.read_at":            "snapshots",
 	"Work.divided_after":      "the farm",
 	"Work.fold_part":          "the farm",

@@ -1,6 +1,7 @@
 package gobuild
 
 import (
+	"bytes"
 	"fmt"
 	"go/ast"
 	"go/token"
@@ -31,13 +32,20 @@ func (s *Source) findMethods() (methods, types []string) {
 			types = append(types, name)
 		}
 		for _, m := range x.methods[name] {
-			if isStruct && token.IsExported(m.names[0]) {
+			if isStruct && token.IsExported(m.names[0]) && !m.isGenericMethod() {
 				methods = append(methods, m.title())
 			}
 		}
 	}
 	slices.Sort(methods)
 	return methods, types
+}
+
+// isGenericMethod reports whether a method has type parameters of its own. It reads the text, because the parser of
+// Go 1.26 drops them.
+func (d *decl) isGenericMethod() bool {
+	afterName := d.file.Text[d.function().Name.End()-d.file.Syntax.FileStart:]
+	return bytes.HasPrefix(bytes.TrimSpace(afterName), []byte("["))
 }
 
 // appendMethods appends the statements that register the methods. farm is the local name of the runtime.
