@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"farm/api"
@@ -27,6 +28,7 @@ import (
 	"farm/internal/dev/seeds"
 	"farm/internal/sys/failpoint"
 	"farm/scheduler"
+	"farm/tasks"
 )
 
 // The tests of this file check that chunks in files survive the loss of any minority of disks.
@@ -372,6 +374,29 @@ func TestLostChunkIsNamed(t *testing.T) {
 		c.dropLarge(1)
 		_, _, err := fetchBackup(t, c.nodes[0])
 		noError(t, err)
+	})
+}
+
+// A worker of an earlier release would repeat its request for ever after an error.
+func TestLostChunkIsMissingForEarlierWorkers(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		c := startWithoutWork(newFakeCluster(t))
+		c.must(c.admin.Namespace("n").Set(t.Context(), "x", largeJSON(1)))
+		lost := c.committed()[0]
+		c.damage(0, lost)
+		machine, parts := c.token(tasks.TokenOptions{Role: tasks.RoleWorker}), api.NewPartsClient(c.channel(0, &c.secret))
+		download := func(name string, level uint64) error {
+			s, err := c.link(name, machine, level).Dial(t.Context())
+			c.must(err)
+			c.must(s.Send(&api.FromWorker{Hello: &api.Hello{Worker: name, Incarnation: 1, Slots: 1}}))
+			time.Sleep(time.Second)
+			ctx := metadata.AppendToOutgoingContext(t.Context(), api.WorkerKey, name)
+			return transfer.Download(ctx, parts, []chunk.Hash{lost}, func(chunk.Hash, []byte) { t.Error("the chunk has arrived") })
+		}
+		c.must(download("old", scheduler.ChunkFiles))
+		if err := download("new", scheduler.NewestLevel); !transfer.IsLost(err) {
+			t.Errorf("a new worker gets %v", err)
+		}
 	})
 }
 

@@ -1,10 +1,12 @@
 package copies
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"farm/api"
@@ -34,23 +36,28 @@ var ErrUnreachable = errors.New("the nodes that answer lack a chunk")
 // Read returns a chunk that is stored in a file, from another node if necessary. It returns nil if no member has it. The
 // error is ErrUnreachable. Read implements fsm.ChunkKeeper.
 func (k *Keeper) Read(ctx context.Context, h chunk.Hash) ([]byte, error) {
-	if b := k.readOwn(h); b != nil {
+	b, shortage := k.readOwn(h)
+	if b != nil {
 		return b, nil
 	}
 	found, _, err := k.fetch(ctx, []chunk.Hash{h})
 	if len(found) == 0 {
-		return nil, err
+		return nil, cmp.Or(shortage, err)
 	}
 	return found[0].Bytes, nil
 }
 
 // readOwn returns a chunk from the file of this node. If that fails, it notes the chunk for the inventory and returns nil.
-func (k *Keeper) readOwn(h chunk.Hash) []byte {
+// The error is ErrUnreachable if the node is short of file descriptors or memory, because the file can then be intact.
+func (k *Keeper) readOwn(h chunk.Hash) ([]byte, error) {
 	b, err := k.readFile(h)
+	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM) {
+		return nil, fmt.Errorf("%w, or cannot read it now: %w", ErrUnreachable, err)
+	}
 	if err != nil {
 		k.inventory.note(true, h)
 	}
-	return b
+	return b, nil
 }
 
 // readFile reads the file of a chunk, and marks it if it is damaged. A local farm lives for only one command, so the inventory

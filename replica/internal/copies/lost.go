@@ -46,7 +46,8 @@ func (k *Keeper) holds(h chunk.Hash, wanted uint64, distrust bool) bool {
 	if size, _ := k.dir.Size(h); size == wanted && !known.damaged && !distrust {
 		return true
 	}
-	return k.readOwn(h) != nil || (k.unwritable.Load() && !known.sought)
+	b, _ := k.readOwn(h) // a chunk that is sent needlessly does no harm
+	return b != nil || (k.unwritable.Load() && !known.sought)
 }
 
 func (k *Keeper) hasRecentDamage() bool {

@@ -74,7 +74,10 @@ func (s server) Fetch(_ context.Context, q *api.GetParts) (*api.PartsFound, erro
 	}
 	found := &api.PartsFound{}
 	for size := 0; len(found.Parts) < len(hashes) && size < transfer.MessageBytes; {
-		b := s.k.readOwn(hashes[len(found.Parts)])
+		b, err := s.k.readOwn(hashes[len(found.Parts)])
+		if err != nil {
+			return nil, status.Error(codes.Unavailable, err.Error())
+		}
 		found.Parts = append(found.Parts, b)
 		size += len(b)
 	}

@@ -4,14 +4,41 @@ import (
 	"context"
 	"slices"
 
+	"google.golang.org/grpc/metadata"
+
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/work/kinds"
 	"farm/replica/internal/errs"
+	"farm/scheduler"
 )
+
+// lossLevel is the feature level from which workers know the code DATA_LOST.
+const lossLevel = 6
 
 // Get implements api.PartsServer. Any node returns the chunks that it has. Only a leader reports a chunk
 // as missing, after a barrier.
 func (n *Router) Get(ctx context.Context, q *api.GetParts) (*api.PartsFound, error) {
+	found, err := n.getChunks(ctx, q)
+	if found.GetError().GetCode() == api.Code_DATA_LOST && n.isEarlierWorker(ctx) {
+		return &api.PartsFound{Parts: [][]byte{nil}}, nil // the error is always about the first chunk
+	}
+	return found, err
+}
+
+// isEarlierWorker reports whether the caller is a worker machine below lossLevel. Such a worker repeats a request for ever
+// after any error, but gives up on a missing chunk.
+func (n *Router) isEarlierWorker(ctx context.Context) (earlier bool) {
+	n.store.FSM.View(func(s *scheduler.State) {
+		earlier = slices.ContainsFunc(metadata.ValueFromIncomingContext(ctx, api.WorkerKey), func(name string) bool {
+			w := s.Worker(name)
+			return w != nil && !slices.Contains(w.Has, kinds.LevelCapability(lossLevel))
+		})
+	})
+	return earlier
+}
+
+func (n *Router) getChunks(ctx context.Context, q *api.GetParts) (*api.PartsFound, error) {
 	hashes, fault := parseHashes(q.GetHashes())
 	if fault != nil {
 		return &api.PartsFound{Error: fault}, nil
