@@ -236,11 +236,15 @@ bench-engines: ## compare the speed of the engines with compiled Go and CPython:
 	$(GO) test -run XXX -bench Engines -benchtime $(ROUNDS)x ./engine/bench
 
 .PHONY: bench-all
-bench-all: build ## measure all figures of docs/performance.md, in about 22 minutes; needs python3 and parallel
+bench-all: build ## measure all figures of docs/performance.md, in about half an hour; needs the tools of bench-peers
 	bin/farm bench
 	for open in false true false true false true; do bin/farm bench --only handler,set --in-flight 256 --runs 1 --open=$$open || exit; done
 	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 $(PEERS)"
 	$(GO) test ./bench -run XXX -bench 'Submit|Programs|LargeValue|Reuse|Restart|BesideTransfer' -benchtime 3x -timeout 30m
+	$(GO) test ./bench -run XXX -bench ContextSteps -benchtime 15x
+	$(GO) test ./bench -run XXX -bench ContextResume -benchtime 3x
+	$(GO) test ./bench -run XXX -bench Methods -benchtime 3s
+	$(GO) test ./bench -run XXX -bench Customers -benchtime 1x -v
 	$(GO) test ./bench -run XXX -bench WakeUp -benchtime 300x
 	$(GO) test ./bench -run XXX -bench 'Stragglers|UnevenInputs' -benchtime 1x
 	bin/farm bench --only workers --runs 1
