@@ -129,12 +129,45 @@ func testGrowthUnderCode(u goUser) {
 const (
 	priceSource = "type Line struct{ UnitPrice int }\nfunc Price(l Line) int { return l.UnitPrice }\n"
 	priceInput  = `{"unit_price":5}`
+	spawnSource = `package main
+import "farm"
+func First(l []*Line) int { return l[0].UnitPrice }
+func Spawn() { farm.Submit(farm.Task{ID: "spawned", Call: "First", Inputs: []string{farm.Input([]map[string]int{{"unit_price": 5}})}}) }
+`
 )
+
+// testInputsWithMethods checks that no conversion hands a value to a type that would refuse it.
+func testInputsWithMethods(u goUser) {
+	const source = `import "errors"
+type Level int
+type Money int
+func (*Level) UnmarshalText([]byte) error { return errors.New("refused") }
+func (*Money) UnmarshalJSON([]byte) error { return errors.New("refused") }
+type Line struct{ UnitPrice int; LogLevel Level; OldPrices []Money }
+func F(l Line) int { return l.UnitPrice + int(l.LogLevel) }`
+	for _, c := range []struct{ engine, input, warning string }{
+		{"vm", `{"unit_price":5,"log_level":"x"}`, "LogLevel stays zero"},
+		{"vm", `{"unit_price":5,"old_prices":[1]}`, "OldPrices stays zero"},
+		{"yaegi", `{"LogLevel":5}`, ""},
+	} {
+		inputs := []json.RawMessage{[]byte(c.input)}
+		info, err := u.Run(u.ctx, tasks.Task{Source: source, Engine: c.engine, Call: "F", Inputs: inputs})
+		if err != nil || string(info.Results[0]) != "5" || !strings.Contains(info.Stderr, c.warning) || info.Notice != "" {
+			u.t.Errorf("%s: %+v, %v", c.input, info, err)
+		}
+		run := u.Map(tasks.Map{Source: source, Engine: c.engine, Call: "F"}, tasks.Values(inputs))
+		for result, err := range run.Results(u.ctx) {
+			u.ok(err)
+			u.equal(string(result), "5")
+		}
+		u.equal(strings.Contains(fmt.Sprint(run.Doubts()), c.warning), true)
+	}
+}
 
 // testProgramInputs checks that a compiled function gets a fitted input, and that the user sees the original.
 func testProgramInputs(u goUser) {
 	dir, inputs := u.t.TempDir(), []json.RawMessage{[]byte(priceInput)}
-	u.ok(os.WriteFile(filepath.Join(dir, "main.go"), []byte("package main\n"+priceSource), 0o600))
+	u.ok(os.WriteFile(filepath.Join(dir, "main.go"), []byte(spawnSource+priceSource), 0o600))
 	program, err := u.Build(u.ctx, dir, tasks.BuildOptions{})
 	if err != nil {
 		u.t.Fatal(err)
@@ -147,6 +180,18 @@ func testProgramInputs(u goUser) {
 	shown, err := u.TaskInput(u.ctx, info.ID)
 	u.ok(err)
 	u.equal(shown.Inputs, inputs)
+	u.equal(info.Stderr, "")
+
+	_, err = u.Run(u.ctx, tasks.Task{Program: program, Call: "Spawn"})
+	u.ok(err)
+	_, err = u.Run(u.ctx, tasks.Task{ID: "unfit", Program: program, Call: "Price", Inputs: []json.RawMessage{[]byte(`{"unit_price":"x"}`)}})
+	u.ok(err)
+	for _, id := range []string{"spawned", "unfit"} {
+		info, err := u.Wait(u.ctx, id)
+		if err != nil || !strings.Contains(info.Stderr, "UnitPrice, which stays zero; the tag `json:\"unit_price\"`") {
+			u.t.Errorf("%s: %+v, %v", id, info, err)
+		}
+	}
 
 	noFiles := func(input json.RawMessage) ([]string, error) {
 		u.equal(string(input), priceInput)

@@ -112,7 +112,8 @@ func TestGoValues(t *testing.T) {
 	for name, test := range map[string]func(goUser){"released types": testReleasedTypes, "beyond JSON": testBeyondJSON, "losses": testLosses,
 		"late declaration": testLateDeclaration, "grown receiver": testGrownReceiver,
 		"two forms": testTwoForms, "growth under code": testGrowthUnderCode, "program inputs": testProgramInputs, "memory": testReadMemory,
-		"declared": testDeclared, "growth": testGrowth, "scatter": testFailedScatter, "messages": testMessageValues, "large": testParameterServer} {
+		"inputs with methods": testInputsWithMethods,
+		"declared":            testDeclared, "growth": testGrowth, "scatter": testFailedScatter, "messages": testMessageValues, "large": testParameterServer} {
 		t.Run(name, func(t *testing.T) { test(goUser{c, t, t.Context()}) })
 	}
 }
@@ -447,6 +448,11 @@ func TestGoValuesDuringAnUpgrade(t *testing.T) {
 	}
 	u.ok(points.Set(u.ctx, u.Namespace("a"), []point{{1, 2}}))
 	onOld("a", "points[0].y", "2")
+	for source, warns := range map[string]bool{priceSource: true, strings.Replace(priceSource, "int }", "int `json:\"unit_price\"` }", 1): false} {
+		info, err := u.Run(u.ctx, tasks.Task{Source: source, Call: "Price", Inputs: []json.RawMessage{[]byte(priceInput)}, Labels: map[string]string{"side": "old"}})
+		m.must(err)
+		u.equal(strings.Contains(info.Notice, `the key "unit_price"`), warns)
+	}
 	onOld("w0", takeWeights, "") // the old worker now holds the namespace
 	testParameterServer(u)
 	m.compare()

@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -297,6 +298,8 @@ type Session struct {
 	offer *sessionOffer // nil if the state is known to have it
 	host  uint64        // see api.Hello.Host
 
+	unconverted sync.Map // by task, for Commands: see noteUnconverted
+
 	sessionPatience
 }
 
@@ -341,8 +344,7 @@ func (x *Session) recordBegun(attempts []*api.AttemptRef) {
 
 // Commands returns the commands for a message of the worker. They must be proposed in this
 // order. If the result of a Complete is Stale, the caller must call RefuseReport, and if it is
-// Missing, RequestChunks. Commands does not use changeable fields of the session, so it is safe for
-// concurrent use.
+// Missing, RequestChunks. Commands is safe for concurrent use.
 func (x *Session) Commands(m *api.FromWorker) ([]scheduler.Command, error) {
 	out := make([]scheduler.Command, 0, len(m.Completes))
 	for _, c := range m.Completes {
@@ -380,6 +382,7 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	if err != nil {
 		return nil, err
 	}
+	outcome = x.withInputNotice(c.Task, outcome)
 	if c.Ending == api.Ending_BLOCKED || c.Ending == api.Ending_INCOMPLETE {
 		outcome = nil
 	}
@@ -494,6 +497,7 @@ func (x *Session) forgetAttempt(task string, attempt uint32) {
 	if x.assigned[task] == attempt {
 		delete(x.assigned, task)
 		delete(x.began, task)
+		x.unconverted.Delete(task)
 	}
 }
 
@@ -523,6 +527,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		}
 		a.Resources, a.Duration = apiconv.Required(t.Options.Requires)
 	}
+	x.noteUnconverted(s, a)
 	if d := t.Deadline(); d > 0 {
 		a.Left = max(d-s.Clock, 1)
 	}

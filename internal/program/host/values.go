@@ -37,6 +37,8 @@ type caller struct {
 	options  value.ReadOptions
 	forFold  bool
 
+	checksKeys bool // see warnOfMissedKey
+
 	encodeResult  func(reflect.Value) protocol.Result // can be nil
 	directArgs    *directjson.Arguments               // can be nil
 	directResults *directjson.Results                 // can be nil
@@ -52,7 +54,7 @@ func newCaller(req *protocol.Request) (*caller, error) {
 
 // callerOf returns the caller of a function whose first arguments are given.
 func callerOf(function reflect.Value, given []reflect.Value, req *protocol.Request) (*caller, error) {
-	c := &caller{function: function, options: value.ReadOptions{Strict: req.Strict}, forFold: req.ForFold}
+	c := &caller{function: function, options: value.ReadOptions{Strict: req.Strict}, forFold: req.ForFold, checksKeys: !isBatchOfMap(req)}
 	t := c.function.Type()
 	for in := range t.Ins() {
 		c.all = append(c.all, reflect.New(in).Elem())
@@ -223,6 +225,7 @@ func (c *caller) setArg(i int, j []byte) (err error) {
 	if err != nil {
 		return fmt.Errorf("argument %d: %w", i, err)
 	}
+	c.warnOfMissedKey(c.args[i].Type(), j)
 	return nil
 }
 

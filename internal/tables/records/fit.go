@@ -137,7 +137,7 @@ type fitter struct {
 	strict, areInputs bool   // as in ReaderOptions
 	hasPositions      bool   // Record.Line is the position of an input, from 0
 	skipsUnfitKeys    bool   // a key that has only the words of a field stays unread if its value does not fit
-	isUnfitKey        bool   // the current key is such a key
+	skipNote          string // if the current key is such a key: the format of its note
 	hasUnreadKey      bool   // some key has filled no field
 	failure           string // the note about the first record that its function cannot read
 

@@ -51,6 +51,22 @@ func (t *Type) readsEncoded(value []byte) bool {
 	return json.Valid(value) && t.reads(value)
 }
 
+// The notes about a key that stays unread. They get its place and the name of its field.
+const (
+	unfitKeyNote     = "has a value%s that does not fit the field %s, which stays zero"
+	uncheckedKeyNote = "has a value%s, but the field %s stays zero, because its type reads JSON by itself and may refuse the value; give the field a json tag with this key"
+)
+
+// mayRefuse reports whether only a method of the type can tell if a value fits.
+func (t *Type) mayRefuse(value []byte) bool {
+	if isNull(value) {
+		return t.method == ownMethod && !t.Pointer
+	}
+	return t.method == ownMethod || t.method == textMethod
+}
+
+func (t *Type) isImported() bool { return strings.Contains(t.Name, ".") }
+
 // maySkipKey reports whether the current part of the record is below a key that can stay unread.
 func (f *fitter) maySkipKey() bool {
 	return f.skipsUnfitKeys && slices.ContainsFunc(f.path, func(s step) bool { return s.similar != nil })
@@ -59,11 +75,10 @@ func (f *fitter) maySkipKey() bool {
 // noteUnreadable reports the current part of the record, which has neither the form of its type nor a conversion.
 func (f *fitter) noteUnreadable(value []byte, t *Type) {
 	if f.maySkipKey() {
-		f.isUnfitKey = true
+		f.skipNote = unfitKeyNote
 		return
 	}
-	isImported := strings.Contains(t.Name, ".")
-	mayHaveOwnForm := isImported && (t.Kind == Struct || t.Kind == String)
+	mayHaveOwnForm := t.isImported() && (t.Kind == Struct || t.Kind == String)
 	if !mayHaveOwnForm {
 		f.noteFailure("has %s%s, which does not fit %s", value, t)
 	}

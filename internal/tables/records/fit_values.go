@@ -28,6 +28,11 @@ func (f *fitter) fit(value []byte, t *Type) []byte {
 	}
 	t = t.complete()
 	switch {
+	case t.mayRefuse(value) && f.maySkipKey():
+		f.skipNote = uncheckedKeyNote
+		return nil
+	case f.hasPositions && t.method == textMethod && !t.isImported(): // yaegi ignores the method, and reads the underlying type
+		return nil
 	case t.Kind == Any, t.Kind == Other, t.takesJSON():
 		return nil
 	case isNull(value):
@@ -37,7 +42,7 @@ func (f *fitter) fit(value []byte, t *Type) []byte {
 		return nil
 	case t.Kind == Bytes, t.Quoted:
 		if f.maySkipKey() && !t.readsEncoded(value) {
-			f.isUnfitKey = true
+			f.skipNote = unfitKeyNote
 		}
 		return nil
 	case value[0] == '{', value[0] == '[':
@@ -117,14 +122,14 @@ func (f *fitter) fitMember(value []byte, t *Type, similar *Field) (converted []b
 	if similar == nil {
 		return f.fit(value, t), true
 	}
-	defer func(outer bool) { f.isUnfitKey = outer }(f.isUnfitKey)
-	f.isUnfitKey = false
+	defer func(outer string) { f.skipNote = outer }(f.skipNote)
+	f.skipNote = ""
 	converted = f.fit(value, t)
-	if !f.isUnfitKey {
+	if f.skipNote == "" {
 		return converted, true
 	}
 	f.hasUnreadKey = true
-	f.noteAt("has a value%s that does not fit the field %s, which stays zero", similar.Name)
+	f.noteAt(f.skipNote, similar.Name)
 	return nil, false
 }
 

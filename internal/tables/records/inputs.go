@@ -14,6 +14,7 @@ import (
 // Inputs converts and checks the inputs of a job that come from a program or a request. It uses the code with which
 // a Reader converts a JSON file, so both give the same records and the same notes. The exception is a key such as
 // created_at whose value does not fit the field CreatedAt: it fails a record of a file, but here it only gets a note.
+// The same holds if a method of the field's type may refuse the value.
 type Inputs struct{ fitter *fitter }
 
 // NewInputs returns the converter for the inputs that next returns. Each must be valid JSON, and an error follows

@@ -57,13 +57,14 @@ var anyType = &Type{Kind: Any}
 type jsonMethod uint8
 
 const (
-	noMethod  jsonMethod = iota
-	ownMethod            // it has a method UnmarshalJSON
-	rawMethod            // it is json.RawMessage
+	noMethod   jsonMethod = iota
+	ownMethod             // it has a method UnmarshalJSON
+	rawMethod             // it is json.RawMessage
+	textMethod            // it has only a method UnmarshalText
 )
 
 // takesJSON reports whether a type of the kind String may accept other JSON than strings.
-func (t *Type) takesJSON() bool { return t.method != noMethod }
+func (t *Type) takesJSON() bool { return t.method == ownMethod || t.method == rawMethod }
 
 // isText reports whether the type accepts any text.
 func (t *Type) isText() bool { return t.Kind == Any || t.Kind == String || t.Kind == Bytes }
@@ -156,7 +157,7 @@ func describe(t types.Type, depth int) *Type {
 		out.Kind, out.method = String, ownMethod
 		return out
 	case hasMethod(t, "UnmarshalText"):
-		out.Kind = String
+		out.Kind, out.method = String, textMethod
 		return out
 	}
 	switch u := t.Underlying().(type) {
