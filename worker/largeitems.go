@@ -89,7 +89,7 @@ func (c *connection) respond(resp *response) error {
 func (p *process) receive(resp *response) result {
 	err := p.readFollowing(resp)
 	if err == nil {
-		return result{response: resp, interruption: p.link.End()}
+		return result{response: resp, answered: true, interruption: p.link.End()}
 	}
 	p.responseMemory.Release(resp.reservedBytes)
 	if errors.Is(err, os.ErrDeadlineExceeded) {

@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"farm/internal/agent/attempts"
+	"farm/internal/chunk/transfer"
 	"farm/namespace"
+	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
 )
 
@@ -40,7 +42,12 @@ func (e *cellExecutor) supplyValues(p *process, cr *childRequest, exchange func(
 			if item == nil || supplied[name.Key] {
 				return result{response: brokenChild(fmt.Errorf("the cell's process has made an invalid request for %.64q", name.Key))}
 			}
-			if !e.Agent.FetchItem(e.runContext, req.namespace, name.Key, item, interrupted) {
+			err := e.Agent.FetchItem(e.runContext, req.namespace, name.Key, item, interrupted)
+			if transfer.IsLost(err) {
+				res.response = &response{failure: outcome.FailureOf(outcome.Internal, err, true)}
+				return res
+			}
+			if err != nil {
 				return result{interruption: p.link.End()}
 			}
 			req.large = putItem(req.large, name.Key, item)

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
 	"farm/namespace"
 	"farm/namespace/live"
 )
@@ -62,7 +64,7 @@ func TestOmittedVariablesArrive(t *testing.T) {
 	}
 }
 
-// The farm has lost the end of one variable. Only a cell that can reach that variable waits, and it can be stopped.
+// The farm does not deliver the end of one variable. Only a cell that can reach that variable waits, and it can be stopped.
 func TestOnlyReachableVariablesAreFetched(t *testing.T) {
 	s := newMemoryParts()
 	load := storedBy(t, s, "kept, lost := make([]byte, 1<<20), make([]byte, 1<<20); lost[len(lost)-1] = 9")
@@ -78,6 +80,73 @@ func TestOnlyReachableVariablesAreFetched(t *testing.T) {
 	}
 	if o := l.report("c", 1).Outcome; string(o.Value) != "1" {
 		t.Errorf("the next cell: %v", o)
+	}
+}
+
+// lossyParts reports each chunk that it lacks as lost.
+type lossyParts struct{ *memoryParts }
+
+func (s lossyParts) Get(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	found := map[chunk.Hash][]byte{}
+	if err := s.memoryParts.Get(ctx, hashes, func(h chunk.Hash, b []byte) { found[h] = b }); err != nil {
+		return err
+	}
+	for _, h := range hashes {
+		if found[h] == nil {
+			return transfer.Lost(h)
+		}
+		have(h, found[h])
+	}
+	return nil
+}
+
+func TestLostVariableFailsOnlyItsCells(t *testing.T) {
+	s := newMemoryParts()
+	load := storedBy(t, s, "kept, lost := make([]byte, 1<<20), make([]byte, 1<<20); kept[5], lost[len(lost)-1] = 7, 9")
+	maps.DeleteFunc(s.chunks, func(_ chunk.Hash, b []byte) bool { return b[len(b)-1] == 9 })
+	l := start(t, func(c *Setup) {
+		withRealChildren(c)
+		c.Parts = lossyParts{s}
+	})
+	l.onReport = settleReport
+	l.send(l.inNamespace("s", 1, "a", "kept[5] + lost[5]", load), l.inNamespace("s", 1, "b", "kept[5]", nil))
+	if o := l.report("a", 1).Outcome; !strings.Contains(o.Error.GetMessage(), "v/lost of namespace s") {
+		t.Errorf("the cell with the lost variable: %v", o)
+	}
+	if o := l.report("b", 1).Outcome; string(o.Value) != "7" {
+		t.Errorf("the next cell: %v", o)
+	}
+}
+
+// The first attempt in a namespace ends while the worker fetches its input. Its child still has another namespace.
+func TestUnsentRequestLoadsNoNamespace(t *testing.T) {
+	for _, ending := range []string{"stopped", "lost"} {
+		t.Run(ending, func(t *testing.T) {
+			s := newMemoryParts()
+			l := startLarge(t, s, func(c *Setup) {
+				withRealChildren(c)
+				if ending == "lost" {
+					c.Parts = lossyParts{s}
+				}
+			})
+			l.onReport = settleReport
+			l.send(l.inNamespace("other", 1, "a", "n", storedBy(t, s, "n := 1")))
+			l.report("a", 1)
+			absent, _ := chunk.Split([]byte("absent"))
+			in := l.inNamespace("s", 1, "b", "n", storedBy(t, s, "n := 2"))
+			in.GetAssign().Attached = &api.Attachments{Input: transfer.EncodeManifest(&absent)}
+			l.send(in, l.inNamespace("s", 1, "c", "n", nil))
+			if ending == "stopped" {
+				l.awaitStats("the second cell to start", func(s Stats) bool { return s.Restored == 2 })
+				l.send(&api.Instruction{Do: &api.Instruction_Stop{Stop: &api.AttemptRef{Task: "b", Attempt: 1}}})
+			}
+			if r := l.report("b", 1); r.Ending == api.Ending_SUCCESS {
+				t.Errorf("the cell without its input: %v", r)
+			}
+			if o := l.report("c", 1).Outcome; string(o.Value) != "2" {
+				t.Errorf("the next cell: %v", o)
+			}
+		})
 	}
 }
 

@@ -150,6 +150,7 @@ type result struct {
 	response     *response
 	death        *subprocess.Death
 	unsent       bool
+	answered     bool  // the child has responded, so it has loaded the namespace of the request
 	exceeded     bool  // the attempt has used too much memory
 	room         int64 // as in its allotment
 	interruption subprocess.Interruption

@@ -76,7 +76,7 @@ func (e *cellExecutor) report(c *child, a *runner.Attempt, r attempts.Report, re
 	if a.State == attempts.Removed || succeededInChild(res) && !succeeded {
 		c.namespace = nil // the child holds changes that the namespace does not get
 	}
-	if res.response == nil {
+	if !res.answered {
 		c.namespace = nil // the request with the namespace may not have reached the child
 	}
 	a.End(r)

@@ -105,8 +105,8 @@ const fetchBatch = 256
 var errStopped = errors.New("the attempt has ended")
 
 // FetchItem fetches the rest of a large variable for a running attempt. It repeats failed transfers until ctx ends or
-// stop returns true, and then reports false. The caller must not hold the lock.
-func (g *Agent) FetchItem(ctx context.Context, namespace, key string, x *attempts.LargeItem, stop func() bool) bool {
+// stop returns true. It returns an error only then, or at once for a lost chunk. The caller must not hold the lock.
+func (g *Agent) FetchItem(ctx context.Context, namespace, key string, x *attempts.LargeItem, stop func() bool) error {
 	get := func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		for batch := range slices.Chunk(hashes, fetchBatch) {
 			if stop() {
@@ -120,12 +120,15 @@ func (g *Agent) FetchItem(ctx context.Context, namespace, key string, x *attempt
 	}
 	for delay := TransferDelayMin; ; {
 		err := x.Fetch(get)
+		if transfer.IsLost(err) {
+			return fmt.Errorf("cannot fetch %s of namespace %s: %w", key, namespace, err)
+		}
 		if err == nil || stop() {
-			return err == nil
+			return err
 		}
 		g.cfg.Log.Warn("cannot fetch a large value of a namespace; retrying", "namespace", namespace, "item", key, "error", err, "retry_in", delay)
 		if !WaitAndDouble(ctx, &delay) {
-			return false
+			return ctx.Err()
 		}
 	}
 }

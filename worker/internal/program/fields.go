@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
 	"farm/internal/program/protocol"
 	"farm/internal/wire/changes"
 	"farm/internal/wire/frame"
@@ -144,7 +145,11 @@ func (c *exchange) sendField() error {
 func (c *exchange) fetchField(key string) error {
 	began := time.Now()
 	stop := func() bool { return c.ctx.Err() != nil }
-	if !c.Agent.FetchItem(c.ctx, c.request.Method.Namespace, key, c.method.large[key], stop) {
+	err := c.Agent.FetchItem(c.ctx, c.request.Method.Namespace, key, c.method.large[key], stop)
+	if transfer.IsLost(err) {
+		return &refusal{failure: outcome.FailureOf(outcome.Internal, err, true)}
+	}
+	if err != nil {
 		return os.ErrDeadlineExceeded // as from a link that is interrupted
 	}
 	c.link.Extend(time.Since(began))
