@@ -42,9 +42,10 @@ type Process struct {
 	plain     bool
 	reader    *procfs.Reader // closed at its end
 	done      chan struct{}
+	killed    sync.Once
 
 	mu       sync.Mutex
-	ended    bool  // its ID may belong to another process
+	ended    bool  // it has survived SIGKILL, or its ID may belong to another process
 	peak     int64 // as last seen
 	caught   Signals
 	exceeded error
@@ -122,10 +123,12 @@ func (p *Process) live(started chan<- error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.ended { // awaitKill has given up
+		_ = p.cmd.Wait()
+		return
+	}
 	defer close(p.done)
-	p.caught |= Signals(p.reader.Status().Caught)
-	p.reader.Close()
-	p.ended, p.exit = true, Exit{Code: -1}
+	p.end(Exit{Code: -1})
 	_ = p.cmd.Wait()
 	if p.cmd.ProcessState == nil {
 		return
@@ -135,6 +138,32 @@ func (p *Process) live(started chan<- error) {
 	p.exit = exitOf(status)
 	p.exit.Exceeded, p.exit.CPU = p.exceeded, processorTime(used)
 	p.exit.Peak = cmp.Or(inherited.FinalPeak(used), p.peak)
+}
+
+// end stops the measurements of the process. The caller must hold the lock, and then close done.
+func (p *Process) end(exit Exit) {
+	p.caught |= Signals(p.reader.Status().Caught)
+	p.reader.Close()
+	p.ended, p.exit = true, exit
+}
+
+// awaitKill lets a process count as ended if it survives SIGKILL. Such a process waits in the kernel, and never runs its code again.
+func (p *Process) awaitKill(patience time.Duration) {
+	select {
+	case <-p.done:
+		return
+	case <-time.After(patience):
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ended {
+		return
+	}
+	if p.plain {
+		_ = unix.Kill(-p.Pid(), unix.SIGKILL) // its children, which may have ended
+	}
+	p.end(Exit{Code: -1, Signal: unix.SIGKILL, Exceeded: p.exceeded, Usage: Usage{CPU: p.reader.CPU(), Peak: p.peak}})
+	close(p.done)
 }
 
 // launch takes the launcher through its steps.
@@ -285,8 +314,11 @@ func (p *Process) ForgetCaught() {
 // Signal sends a signal, unless the process has ended.
 func (p *Process) Signal(s os.Signal) { _ = p.cmd.Process.Signal(s) }
 
-// Kill ends the process without waiting.
-func (p *Process) Kill() { p.Signal(os.Kill) }
+// Kill ends the process without waiting. Done follows within KillPatience.
+func (p *Process) Kill() {
+	p.Signal(os.Kill)
+	p.killed.Do(func() { go p.awaitKill(killPatience) })
+}
 
 // Done returns a channel that is closed when the process has ended.
 func (p *Process) Done() <-chan struct{} { return p.done }

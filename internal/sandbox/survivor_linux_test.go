@@ -43,3 +43,37 @@ func TestSurvivorInTheSandbox(t *testing.T) {
 		t.Errorf("%v, %v", exit, exit.Exceeded)
 	}
 }
+
+func TestProgramThatSurvivesSIGKILL(t *testing.T) {
+	killPatience = time.Millisecond
+	defer func() { killPatience = KillPatience }()
+	out := newOutput(t)
+	p := start(t, newMachine(t).program(out, "wait"))
+	out.pid(t)
+	// This process is the parent, and would see the end of a traced first thread. So it traces another thread.
+	thread := 0
+	for _, entry := range must(os.ReadDir("/proc/" + strconv.Itoa(p.Pid()) + "/task")) {
+		if id := must(strconv.Atoi(entry.Name())); id != p.Pid() {
+			thread = id
+		}
+	}
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	if err := unix.PtraceSeize(thread); err != nil {
+		t.Skipf("this system forbids tracing: %v", err)
+	}
+	p.Kill()
+	select {
+	case <-p.Done():
+	case <-time.After(time.Minute):
+		t.Error("the program does not end")
+	}
+	if err := unix.Kill(p.Pid(), 0); err != nil {
+		t.Errorf("the program has not survived: %v", err)
+	}
+	must(unix.Wait4(thread, nil, unix.WALL, nil))
+	eventually(t, "the survivor is reaped", func() bool { return unix.Kill(p.Pid(), 0) != nil })
+	if exit := p.Wait(); exit.Signal != unix.SIGKILL {
+		t.Error(exit)
+	}
+}
