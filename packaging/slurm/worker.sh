@@ -5,12 +5,14 @@
 #   sbatch --array=1-20 --time=8:00:00 worker.sh --join 10.0.0.1:7401 --token-file ~/worker.token
 #
 # The machines need farm in their PATH, or its path in the variable FARM.
+# Ask for memory with --mem-per-cpu. Slurm refuses --mem and --mem-per-gpu unless you delete that line below.
 #
 #SBATCH --job-name=farm-worker
 #SBATCH --output=farm-worker-%j.log
 #SBATCH --nodes=1
 #SBATCH --ntasks=1
 #SBATCH --cpus-per-task=4
+#SBATCH --mem-per-cpu=2G
 #SBATCH --time=4:00:00
 set -eu
 
