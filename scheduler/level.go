@@ -220,6 +220,8 @@ const (
 	separateBodies = 6
 	// SickMachines is the level from which failures and stragglers count against all workers of a machine. See worker_host.go.
 	SickMachines = 6
+	// allocationLabels is the level from which the label of a job in Slurm has its own rules, see task_allocation.go.
+	allocationLabels = 6
 	// LargeMessages is the level from which a cell can have an attached input: the arguments of a message.
 	LargeMessages = 6
 	// stayingNamespaces is the level from which the tasks of a large namespace wait for its holder. See namespace_holder.go.

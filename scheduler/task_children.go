@@ -88,6 +88,7 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 			return nil, refuse(Limit, "the tasks that the task submits have %d bytes, the limit is %d", size, MaxSubmitBytes)
 		}
 		c = s.withProgram(b.resolveAfter(c), t)
+		c = s.withAllocationLabel(c, t)
 		r := s.childAllowed(t, c, b)
 		if r.Code == OK {
 			r = b.add(c)

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"farm/internal/chunk"
 	"farm/internal/wire"
@@ -127,13 +126,13 @@ func (c *Submit) CanReuse() bool {
 }
 
 // withWholeFingerprint returns a submission whose fingerprint covers all of its work. j is its open job, or nil.
-func (c *Submit) withWholeFingerprint(j *Job, by string) *Submit {
+func (c *Submit) withWholeFingerprint(j *Job, by string, level uint64) *Submit {
 	x, o, f := *c, *c.Options, *c.Options.Fingerprint
 	x.Options, o.Fingerprint = &o, &f
 	b := wire.AppendString(wire.AppendString(f.Sum[:len(f.Sum):len(f.Sum)], by), o.Work)
 	b = c.attachmentsIn(j).append(b)
 	b = appendStrings(b, kinds.GrantsIn(o.Needs))
-	b = appendStrings(b, slices.DeleteFunc(slices.Clone(o.Needs), func(need string) bool { return !strings.HasPrefix(need, NeedLabel) }))
+	b = appendStrings(b, slices.DeleteFunc(slices.Clone(o.Needs), func(need string) bool { return !isLabel(need) || isAllocationLabel(need, level) }))
 	f.Sum = chunk.HashOf(o.Requires.visible().append(b))
 	return &x
 }
@@ -179,7 +178,7 @@ func (s *State) WouldReuse(c *Submit, by string) *TaskRecord {
 	if c.Options.fingerprint() == nil {
 		return nil
 	}
-	return s.reusableFor(s.withProgram(c, nil).withWholeFingerprint(s.jobs[c.Job], by))
+	return s.reusableFor(s.withProgram(c, nil).withWholeFingerprint(s.jobs[c.Job], by, s.Level))
 }
 
 // Superseded reports whether a later task with the same work has ended the reuse of a successful one.

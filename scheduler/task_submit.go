@@ -18,7 +18,7 @@ func (s *State) submit(c *Submit, by string) Result {
 	}
 	c = s.withProgram(c, nil)
 	if c.Options.fingerprint() != nil && c.fingerprintAllowed(s.Level).Code == OK {
-		c = c.withWholeFingerprint(s.jobs[c.Job], by)
+		c = c.withWholeFingerprint(s.jobs[c.Job], by, s.Level)
 		if earlier := s.reusableFor(c); earlier != nil {
 			return s.submitReusing(c, earlier, by)
 		}

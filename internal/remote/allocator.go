@@ -23,10 +23,13 @@ const (
 	repeatAfter = time.Hour
 )
 
-// The label of the workers in allocations.
+// The labels of the workers in allocations.
 const (
 	ViaLabel = "via"
 	ViaSlurm = "slurm"
+	// OptionsLabel has the hash of the options. It keeps a job out of the allocations of a job with other options.
+	// The scheduler knows this name, see its file task_allocation.go.
+	OptionsLabel = "slurm-options"
 )
 
 // SlurmConfig describes the allocations of a Fleet.
@@ -255,7 +258,7 @@ func (x *allocator) judge(a *allocation) {
 		x.policy.Stop(a.err)
 	case a.Node() == "" && a.excludes && len(x.live) == 0:
 		x.policy.AvoidNone()
-	case a.Node() == "":
+	case a.Node() == "", errors.Is(a.err, slurm.ErrUnclaimed):
 		x.noteRefusal(a.err)
 	case a.yield.Outlasting != "":
 		x.policy.Stop(fmt.Errorf("task %s outlasts every allocation: give Slurm a longer --time, or let the task save checkpoints", a.yield.Outlasting))

@@ -160,9 +160,20 @@ func testEndings(u user) {
 		u.awaitEmptyQueue()
 		u.sh("rm mark")
 	}
-	if got := u.sh("touch go; " + job); got != "1\n2\n3\n4\n" {
+	if got := u.sh("touch go; " + strings.Replace(job, "-c 1", "-c 1 -t 10", 1)); got != "1\n2\n3\n4\n" {
 		u.Errorf("the continued job prints %q", got)
 	}
+}
+
+// The allocation of the first job has a free slot, which a job with other options must not use.
+func testNeighbours(u user) {
+	u.dev()
+	first := u.start(`exec farm run --slurm "-J $JOB -c 2" --here -- sh -c 'echo "$FARM_WORKER" >mark; until [ -e go ]; do sleep 1; done'`)
+	u.awaitText(u.folder+"/mark", "\n")
+	if worker := u.sh(`farm run --slurm "-J $JOB -c 1" -- printenv FARM_WORKER && touch go`); worker == read(u.folder+"/mark") {
+		u.Errorf("both jobs have run on %s", worker)
+	}
+	u.output(first)
 }
 
 func testMistakes(u user) {
@@ -226,11 +237,28 @@ func testFold(u user) {
 	}
 }
 
+// The nodes of this farm have workers, which must not get the subtasks.
+func testSubtasks(u user) {
+	const source = `import "farm"
+func Down(n int) int {
+	for range n {
+		farm.Submit(farm.Task{InJob: true, Inputs: []string{farm.Input(0)}})
+	}
+	return n
+}`
+	u.must(os.WriteFile(u.folder+"/down.go", []byte(source), 0o644))
+	u.sh(`echo 5 | farm map --id down --slurm "-J $JOB -c 1" --allocations 1 --call Down down.go`)
+	list := u.sh(`farm task list --job down --json`)
+	if len(regexp.MustCompile(`"worker": ?"[a-z]+-\d+"`).FindAllString(list, -1)) != 6 {
+		u.Errorf("want six tasks in allocations:\n%s", list)
+	}
+}
+
 // testFleets runs the tests of --slurm side by side, because they mostly wait.
 func testFleets(c cluster) {
 	for name, test := range map[string]func(user){
 		"generations": testGenerations, "endings": testEndings, "mistakes": testMistakes, "long": testLongInput, "offer": testOffer,
-		"fold": testFold, "cells": testCells, "kmeans": testKMeans,
+		"fold": testFold, "cells": testCells, "kmeans": testKMeans, "neighbours": testNeighbours, "subtasks": testSubtasks,
 	} {
 		c.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -24,8 +24,11 @@ const (
 	maxWords = 12
 
 	grantWord = "farm-granted"
-	// holder is the script that salloc runs on this machine. The allocation ends with its input, and so with farm.
-	holder = `echo ` + grantWord + ` "$SLURM_JOB_ID" "$SLURM_JOB_NUM_NODES" "$SLURM_JOB_NODELIST"; read -r line; exit 0`
+	// holder is the script that salloc runs on this machine. The allocation ends with its input, and so with farm. It also
+	// ends unless farm claims it with a line within $0 seconds: a suspended farm would leave it idle until its time limit.
+	holder = `echo ` + grantWord + ` "$SLURM_JOB_ID" "$SLURM_JOB_NUM_NODES" "$SLURM_JOB_NODELIST"; ` +
+		`timeout "$0" /bin/sh -c 'read -r line'; [ $? = 124 ] || while read -r line; do :; done; exit 0`
+	claimSeconds = "300"
 	// guard is the script that ends a salloc that still waits in the queue when farm dies.
 	guard = `read -r line; kill "$0"`
 )
@@ -39,10 +42,13 @@ var revoked = regexp.MustCompile(`Job allocation \d+ has been revoked`)
 // ErrSeveralNodes is the error for an allocation of which a worker could use only a part.
 var ErrSeveralNodes = errors.New("the options give several nodes: " + oneMachine)
 
+// ErrUnclaimed is the error for an allocation that has ended between its grant and its use. Its machine is not to blame.
+var ErrUnclaimed = errors.New("the allocation has ended before farm could use it")
+
 // Allocation is one job of Slurm. Create it with Submit, and end it with Release.
 type Allocation struct {
 	salloc, guard *exec.Cmd
-	input         io.Closer
+	input         io.WriteCloser
 	granted       chan struct{}
 	exited        chan struct{}
 
@@ -56,7 +62,7 @@ type Allocation struct {
 func Submit(o Options, avoided []string) (*Allocation, error) {
 	a := &Allocation{granted: make(chan struct{}), exited: make(chan struct{})}
 	// An option that lacks its value takes --no-bell instead of the command.
-	args := slices.Concat([]string{"--job-name=farm", "--nodes=1"}, o.excluding(avoided), []string{"--no-bell", "/bin/sh", "-c", holder})
+	args := slices.Concat([]string{"--job-name=farm", "--nodes=1"}, o.excluding(avoided), []string{"--no-bell", "/bin/sh", "-c", holder, claimSeconds})
 	a.salloc = command(context.Background(), "salloc", args...)
 	output, err := a.salloc.StdoutPipe()
 	if err != nil {
@@ -125,7 +131,7 @@ func (a *Allocation) Revoked() bool {
 	return slices.ContainsFunc(a.words, revoked.MatchString)
 }
 
-// Await waits for the grant, however long that takes. If salloc ends first, the error has its words.
+// Await waits for the grant, however long that takes. If salloc ends without a grant, the error has its words.
 func (a *Allocation) Await(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -134,8 +140,13 @@ func (a *Allocation) Await(ctx context.Context) error {
 		if a.several {
 			return ErrSeveralNodes
 		}
-		return nil
+		if _, err := io.WriteString(a.input, "\n"); err == nil {
+			return nil
+		}
 	case <-a.exited:
+	}
+	if a.Node() != "" {
+		return ErrUnclaimed
 	}
 	if len(a.words) == 0 {
 		return fmt.Errorf("salloc has ended (%v)", a.salloc.ProcessState)

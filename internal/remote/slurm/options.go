@@ -7,6 +7,7 @@ package slurm
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strconv"
 	"strings"
@@ -100,6 +101,11 @@ func (o Options) value(long, short string) (value string, has bool) {
 		next = word
 	}
 	return "", false
+}
+
+// Hash returns a short text that tells different options apart.
+func (o Options) Hash() string {
+	return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(strings.Join(o, "\x00"))))
 }
 
 // LeastCPUs returns a number of CPUs that each allocation has at least.

@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"context"
 	"errors"
 	"math/rand/v2"
 	"os/exec"
@@ -163,5 +164,19 @@ func TestFit(t *testing.T) {
 		if got != c.workers {
 			t.Errorf("case %d: %d workers, want %d; it lacks %q", i, got, c.workers, s.lacks(info))
 		}
+	}
+}
+
+// A suspended farm keeps the input of the holder open, and writes nothing.
+func TestUnclaimedAllocationEnds(t *testing.T) {
+	if _, err := exec.LookPath("timeout"); err != nil {
+		t.Skip("this system lacks the command timeout")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cmd := command(ctx, "/bin/sh", "-c", holder, "0.01")
+	_, err := cmd.StdinPipe()
+	if err := errors.Join(err, cmd.Run()); err != nil {
+		t.Error(err)
 	}
 }

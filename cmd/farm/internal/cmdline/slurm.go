@@ -55,6 +55,11 @@ func (s *Slurm) FleetFlag() string {
 	return "--ssh"
 }
 
+// Labels returns the labels that the workers have by default.
+func (s *Slurm) Labels() map[string]string {
+	return map[string]string{remote.ViaLabel: remote.ViaSlurm, remote.OptionsLabel: s.options.Hash()}
+}
+
 // Config returns the settings for workers with some labels.
 func (s *Slurm) Config(labels map[string]string) *remote.SlurmConfig {
 	return &remote.SlurmConfig{Options: s.options, Max: cmp.Or(s.allocations, slurm.DefaultAllocations), Labels: labels}

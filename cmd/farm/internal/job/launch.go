@@ -60,6 +60,9 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 			return err
 		}
 	}
+	if err := o.continueInSlurm(ctx, conn); err != nil {
+		return err
+	}
 	run, err := o.prepare(ctx, conn, a.checkVariables(conn, o, in.Lines), in.Total)
 	if err != nil {
 		return err

@@ -16,14 +16,14 @@ import (
 // jobIdleExit is the time without a task after which a job gives an allocation back.
 const jobIdleExit = "1m"
 
-// requireSlurm lets a job with --slurm require the label of its workers, so that the login machine runs no input.
+// requireSlurm lets a job with --slurm require the labels of its workers, so that the login machine runs no input.
 func (o *jobOptions) requireSlurm() error {
 	if err := o.slurm.Check(o.verb, o.hosts); err != nil || !o.slurm.Used {
 		return err
 	}
-	labels := map[string]string{remote.ViaLabel: remote.ViaSlurm}
+	labels := o.slurm.Labels()
 	maps.Copy(labels, o.Labels)
-	if len(labels) > 1 || labels[remote.ViaLabel] != remote.ViaSlurm || len(o.Grants) > 0 {
+	if !maps.Equal(labels, o.slurm.Labels()) || len(o.Grants) > 0 {
 		return cmdline.UsageErrorf(`%s: the workers of --slurm have no grants and no further labels; "farm worker --slurm" can have both`, o.verb)
 	}
 	o.Labels = labels
@@ -33,10 +33,7 @@ func (o *jobOptions) requireSlurm() error {
 // startAllocations lets Slurm start workers for a job with a total number of inputs, and waits until Slurm has accepted the
 // options. The returned context ends when no further worker will come. The caller must close a.fleet.
 func (a *actions) startAllocations(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, total int64) (context.Context, error) {
-	if err := checkContinued(ctx, conn, o); err != nil {
-		return nil, err
-	}
-	cfg := a.fleetConfig(o, label.Format(o.Labels)[0])
+	cfg := a.fleetConfig(o, label.Format(o.Labels)...)
 	cfg.Flags = append(cfg.Flags, "--idle-exit="+jobIdleExit)
 	cfg.Slurm = o.slurm.Config(o.Labels)
 	cfg.Slurm.Job, cfg.Slurm.Inputs = job, total
@@ -60,13 +57,20 @@ func (a *actions) startAllocations(ctx context.Context, conn *connect.Connection
 	return ctx, nil
 }
 
-// checkContinued refuses a job that began without --slurm, if the nodes of the farm would run its inputs.
-func checkContinued(ctx context.Context, conn *connect.Connection, o *jobOptions) error {
-	if o.ID == "" {
+// continueInSlurm takes the label of the options from an existing job. It refuses a job that began without --slurm, if the nodes of
+// the farm would run its inputs.
+func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connection) error {
+	if o.ID == "" || !o.slurm.Used {
 		return nil
 	}
 	first, _ := conn.MapOptions(ctx, o.ID) // the job need not exist
-	if first == nil || first.Labels[remote.ViaLabel] == remote.ViaSlurm {
+	if first == nil {
+		return nil
+	}
+	if hash, has := first.Labels[remote.OptionsLabel]; has {
+		o.Labels[remote.OptionsLabel] = hash
+	}
+	if first.Labels[remote.ViaLabel] == remote.ViaSlurm {
 		return nil
 	}
 	s, err := conn.Status(ctx)

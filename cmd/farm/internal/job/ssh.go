@@ -28,9 +28,12 @@ func sshFlag(hosts *[]string) cli.Flag {
 // hasFleet reports whether the command starts workers on other machines.
 func (o *jobOptions) hasFleet() bool { return len(o.hosts) > 0 || o.slurm.Used }
 
-// fleetConfig describes the workers that a job starts, which get a label.
-func (a *actions) fleetConfig(o *jobOptions, label string) remote.Config {
-	flags := []string{"--label=" + label, "--log-level=warn"}
+// fleetConfig describes the workers that a job starts, which get some labels.
+func (a *actions) fleetConfig(o *jobOptions, labels ...string) remote.Config {
+	flags := []string{"--log-level=warn"}
+	for _, label := range labels {
+		flags = append(flags, "--label="+label)
+	}
 	if kind := o.kind(); kind != kinds.Cell {
 		flags = append(flags, "--allow="+kind.Plural())
 	}

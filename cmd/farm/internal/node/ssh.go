@@ -100,11 +100,13 @@ const slurmIdleExit = 5 * time.Minute
 
 // addSlurm lets a fleet use allocations.
 func (o *workerOptions) addSlurm(c *cli.Context, cfg *remote.Config) {
-	labels := map[string]string{remote.ViaLabel: remote.ViaSlurm}
-	maps.Copy(labels, o.labels)
-	if _, has := o.labels[remote.ViaLabel]; !has {
-		cfg.Flags = append(cfg.Flags, "--label="+remote.ViaLabel+"="+remote.ViaSlurm)
+	labels := o.slurm.Labels()
+	for name, value := range labels {
+		if _, has := o.labels[name]; !has {
+			cfg.Flags = append(cfg.Flags, "--label="+name+"="+value)
+		}
 	}
+	maps.Copy(labels, o.labels)
 	if !c.IsSet("idle-exit") {
 		cfg.Flags = append(cfg.Flags, "--idle-exit="+slurmIdleExit.String())
 	}
