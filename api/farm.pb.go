@@ -14821,7 +14821,9 @@ type ReadVariables struct {
 	Pin bool `protobuf:"varint,3,opt,name=pin,proto3" json:"pin,omitempty"`
 	// Pinned log index at which to read if unchanged is outdated. The answer is CONFLICT if the node no
 	// longer has it.
-	At            uint64 `protobuf:"varint,4,opt,name=at,proto3" json:"at,omitempty"`
+	At uint64 `protobuf:"varint,4,opt,name=at,proto3" json:"at,omitempty"`
+	// Task whose handler reads. If its token does not apply to a namespace, the key gets its stamp and the error DENIED.
+	Task          string `protobuf:"bytes,1674,opt,name=task,proto3" json:"task,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14882,6 +14884,13 @@ func (x *ReadVariables) GetAt() uint64 {
 		return x.At
 	}
 	return 0
+}
+
+func (x *ReadVariables) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
 }
 
 // VariableList is the answer to ReadVariables.
@@ -17718,12 +17727,13 @@ const file_farm_proto_rawDesc = "" +
 	"\x06Commit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12'\n" +
 	"\x06access\x18\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\x12\x18\n" +
-	"\areserve\x18\x03 \x03(\tR\areserve\"\x84\x01\n" +
+	"\areserve\x18\x03 \x03(\tR\areserve\"\x99\x01\n" +
 	"\rReadVariables\x12#\n" +
 	"\x04keys\x18\x01 \x03(\v2\x0f.farm.v1.GetKeyR\x04keys\x12,\n" +
 	"\tunchanged\x18\x02 \x03(\v2\x0e.farm.v1.StampR\tunchanged\x12\x10\n" +
 	"\x03pin\x18\x03 \x01(\bR\x03pin\x12\x0e\n" +
-	"\x02at\x18\x04 \x01(\x04R\x02at\"\x96\x01\n" +
+	"\x02at\x18\x04 \x01(\x04R\x02at\x12\x13\n" +
+	"\x04task\x18\x8a\r \x01(\tR\x04task\"\x96\x01\n" +
 	"\fVariableList\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12&\n" +
 	"\x06stamps\x18\x02 \x03(\v2\x0e.farm.v1.StampR\x06stamps\x120\n" +

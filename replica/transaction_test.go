@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -84,7 +85,7 @@ func TestTransactions(t *testing.T) {
 	for name, test := range map[string]func(teller){
 		"skew": testWriteSkew, "wait": testWaiting, "messages": testMessages, "large": testLargeImports, "fold": testImportingFold,
 		"schedule": testImportingSchedule, "update": testUpdate, "mistakes": testUpdateMistakes, "handler": testHandlerTx,
-		"snapshot": testSnapshots, "rights": testImportRights,
+		"snapshot": testSnapshots, "rights": testImportRights, "submitter": testSubmitterRights,
 	} {
 		t.Run(name, func(t *testing.T) { test(teller{c.admin, t, testContext(t), c}) })
 	}
@@ -331,6 +332,35 @@ func testImportRights(x teller) {
 		x.t.Error("the list has a result from another namespace")
 	}
 	x.expect("n", []int{5}, "secret")
+}
+
+// A handler whose result the farm would refuse stops at its read, before it charges anybody.
+func testSubmitterRights(x teller) {
+	x.must(x.View("ann", "bob").Push(x.ctx, "n", 0))
+	login := func(role tasks.Role, namespaces ...string) *tasks.Client {
+		return x.cluster.login(x.cluster.token(tasks.TokenOptions{Role: role, Namespaces: namespaces, Handlers: []string{"charge"}}))
+	}
+	var charges atomic.Int32
+	mux := tasks.NewMux()
+	tasks.HandleFunc(mux, "charge", func(ctx context.Context, customer string) error {
+		home := tasks.FromContext(ctx).Tx(ctx).Namespace(customer)
+		if err := home.Get("n", new(int)); err != nil && !errors.Is(err, tasks.ErrNotFound) {
+			return err
+		}
+		return home.Set("n", int(charges.Add(1)))
+	})
+	user, worker := login(tasks.RoleRun, "ann"), login(tasks.RoleWork, "*")
+	served := make(chan error, 1)
+	go func() { served <- worker.Serve(x.ctx, mux, tasks.WorkerOptions{}) }()
+	x.t.Cleanup(func() { <-served })
+
+	for _, customer := range []string{"bob", "absent"} {
+		_, err := tasks.Call[any](x.ctx, user, "charge", customer, tasks.Task{Retries: 25})
+		x.fails(err, tasks.ErrDenied, "--role run --handler 'charge' --ns 'ann' --ns '"+customer+"'")
+	}
+	_, err := tasks.Call[any](x.ctx, user, "charge", "ann", tasks.Task{})
+	x.must(err)
+	x.expect("n", []int{1, 0}, "ann", "bob")
 }
 
 func TestCommitIsRepeatable(t *testing.T) {

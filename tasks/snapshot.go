@@ -24,6 +24,8 @@ type variableName struct{ namespace, key string }
 // that it has pinned for the snapshot; without one, the snapshot is outdated.
 type snapshot struct {
 	c        *Client
+	task     string // ID of the task whose handler reads, or empty
+	denied   bool   // the token of that task does not apply to a namespace in stamps
 	stale    bool
 	mayHold  bool // the reader can hold the namespaces
 	pin      bool // ask the node to keep the index; that costs more, so first tries do not
@@ -51,7 +53,7 @@ func (s *snapshot) load(ctx context.Context, key string, namespaces []string) er
 	for len(keys) > 0 {
 		batch := keys[:min(len(keys), api.MaxReadVariables)]
 		unchanged, advances := s.conditions(batch)
-		r, err := s.request(ctx, &api.ReadVariables{Keys: batch, Unchanged: unchanged, Pin: s.pin && advances})
+		r, err := s.request(ctx, &api.ReadVariables{Keys: batch, Unchanged: unchanged, Pin: s.pin && advances, Task: s.task})
 		if err != nil {
 			return err
 		}
@@ -68,6 +70,9 @@ func (s *snapshot) load(ctx context.Context, key string, namespaces []string) er
 			}
 		}
 		for i, v := range list.Values {
+			if v.Error.GetCode() == api.Code_DENIED && s.stamps[batch[i].Namespace] != nil {
+				s.denied = true
+			}
 			s.values[variableName{batch[i].Namespace, key}] = &api.Reply{Age: r.Age, Error: v.Error, Result: &api.Reply_Variable{Variable: v.Variable}}
 		}
 		keys = keys[len(list.Values):]

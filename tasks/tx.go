@@ -243,7 +243,7 @@ func setBytes(q *api.SetKey) int { return len(q.GetNamespace()) + len(q.GetKey()
 
 // Tx returns the transaction of the attempt. Its writes commit in the same log entry as the handler's
 // result, and not at all if the handler fails or snoozes. ctx of the first call applies to its reads.
-// The tokens of the worker and of the task must both apply to its namespaces.
+// The tokens of the worker and of the task must both apply to its namespaces, or a read returns ErrDenied.
 //
 // If another task gets in between, the handler runs again without using a retry. It then holds the
 // namespaces, so it must not wait for other tasks or calls of Namespace.Set in them. Outside a
@@ -257,7 +257,7 @@ func (a *Attempt) Tx(ctx context.Context) *Tx {
 	defer l.mu.Unlock()
 	if l.tx == nil {
 		l.tx = newTx(ctx, l.client)
-		l.tx.attempt = l
+		l.tx.attempt, l.tx.snapshot.task = l, a.Task
 		l.tx.closed, l.tx.snapshot.mayHold, l.tx.snapshot.pin = l.over, true, a.Number > 1
 	}
 	return l.tx
@@ -297,5 +297,7 @@ func (l *liveAttempt) addAccess(c *api.Complete) {
 		c.Ending, c.Access, c.Submits, c.Outcome = api.Ending_INCOMPLETE, a, nil, &api.Outcome{}
 	case c.Ending == api.Ending_SUCCESS && len(a.Reads)+len(a.Sets) > 0, c.Ending == api.Ending_BLOCKED:
 		c.Access = a
+	case tx.snapshot.denied && (c.Ending == api.Ending_FAILURE || c.Ending == api.Ending_PERMANENT):
+		c.Access = &api.Access{Reads: a.Reads} // the leader checks them, and fails the task with ErrDenied
 	}
 }

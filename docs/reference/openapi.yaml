@@ -660,6 +660,7 @@ components:
         input_bytes: {type: integer, format: int64, description: "size of the files of --files and --attach"}
         keep_files: {type: boolean, description: "whether farm keeps the files that it creates"}
         duplicate: {type: boolean, description: "in the answer to a submission: whether this is an existing task with the same unique key"}
+        existing: {type: string, description: "in the answer to a submission over HTTP: state of the task, if its ID existed before"}
         duplicate_subtasks: {type: object, additionalProperties: {type: string}, description: "its submissions that created no task, each with the task that held the unique key"}
     TaskPage:
       type: object

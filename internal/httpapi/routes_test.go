@@ -43,6 +43,11 @@ func testTasks(t *testing.T, u user) {
 	u.send("GET tasks/late?wait=50ms", "", 200, `"state":"queued"`)
 	u.send("POST tasks/late/cancel", "", 200, `"state":"cancelled"`)
 	u.send("GET tasks/late?wait=2m", "", 200, `"state":"cancelled"`)
+	renewal := cell("1", `"id":"renewal","delay":"1h"`)
+	u.send("POST tasks", renewal, 201)
+	u.send("POST tasks", renewal, 201, `"existing":"queued"`)
+	u.send("POST tasks/renewal/cancel", "", 200)
+	u.send("POST tasks", renewal, 201, `"existing":"cancelled"`)
 	u.send("POST tasks", cell("1", `"not_before":"2000-01-02T03:04:05Z","deadline":"tomorrow"`), 400, `deadline: \"tomorrow\" is no date`)
 	for _, request := range []string{"GET tasks/none", "GET tasks/none?wait=2m", "POST tasks/none/cancel", "GET tasks/none/log", "GET jobs/none", "GET jobs/none/results"} {
 		u.send(request, "", 404, `"kind":"not-found"`)

@@ -104,10 +104,12 @@ func (c *call) submit(t tasks.Task) error {
 		return err
 	}
 	info.Duplicate = h.Duplicate
+	answer := view.Task(info)
+	answer.Existing = string(h.Existing)
 	if h.Duplicate {
-		return writeJSON(c.w, http.StatusOK, view.Task(info))
+		return writeJSON(c.w, http.StatusOK, answer)
 	}
-	return writeJSON(c.w, http.StatusCreated, view.Task(info))
+	return writeJSON(c.w, http.StatusCreated, answer)
 }
 
 // MaxTaskBytes is the size of the code, the inputs and the arguments of a task. The farm has the same limit.

@@ -113,6 +113,35 @@ func TestChangeBeforeTheWaitIsNotLost(t *testing.T) {
 	}
 }
 
+func TestEachKindOfChangeEndsAWait(t *testing.T) {
+	ctx := t.Context()
+	type change = func(*tasks.Namespace) error
+	set := func(n *tasks.Namespace) error { return counter.Set(ctx, n, 1) }
+	remove := func(n *tasks.Namespace) error { return n.Delete(ctx, counter.Name()) }
+	drop := func(n *tasks.Namespace) error { return n.Drop(ctx) }
+	restore := func(n *tasks.Namespace) error { return n.Restore(ctx, 1) }
+	for name, c := range map[string]struct{ before, during change }{
+		"new variable": {remove, set}, "new namespace": {drop, set}, "delete": {set, remove}, "drop": {set, drop}, "restore": {set, restore},
+	} {
+		s := openShop(t, func(ctx context.Context, a *tasks.Attempt, home tasks.Scope, _ int) (string, error) {
+			if _, err := counter.Get(ctx, home); err != nil && !errors.Is(err, tasks.ErrNotFound) {
+				return "", err
+			}
+			if a.Number == 1 {
+				return "", tasks.WaitForChange(time.Time{})
+			}
+			return "", nil
+		})
+		s.must(c.before(s.c.Namespace("n")))
+		waiting := s.after(time.Hour, step.Task(0))
+		s.must(c.during(s.c.Namespace("n")))
+		s.Advance(0)
+		if i, err := s.c.Get(ctx, waiting.ID); err != nil || !waiting.Blocked || i.State != tasks.Succeeded {
+			t.Errorf("%s: %+v, then %+v, %v", name, waiting, i, err)
+		}
+	}
+}
+
 func TestMistakenWaitsFail(t *testing.T) {
 	mistakes := []string{"would discard the attempt's writes", "would discard the attempt's subtasks", "has read nothing", "that time has passed"}
 	soon := time.Now().Add(time.Hour)

@@ -68,6 +68,7 @@ type TaskJSON struct {
 	ProcessJSON           // only in task show
 
 	Duplicate         bool              `json:"duplicate,omitempty" about:"in the answer to a submission: whether this is an existing task with the same unique key"`
+	Existing          string            `json:"existing,omitempty" about:"in the answer to a submission over HTTP: state of the task, if its ID existed before"`
 	DuplicateSubtasks map[string]string `json:"duplicate_subtasks,omitempty" about:"its submissions that created no task, each with the task that held the unique key"`
 }
 

@@ -49,6 +49,9 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 			return
 		}
 		addVariables(out, s, q.GetKeys(), func(name string) *api.Error { return values.CheckNamespace(now, name, c.By) })
+		if submitter := submitterOf(now, q.GetTask(), c.By); submitter != "" {
+			withholdValues(out, now, submitter)
+		}
 	})
 	switch {
 	case errors.Is(err, values.ErrChanged):
@@ -57,6 +60,35 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 		n.router.Retry(c, err)
 	default:
 		n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Variables{Variables: out}})
+	}
+}
+
+// submitterOf returns the token of a live task that the caller may serve. It returns "" for other tasks.
+func submitterOf(s *scheduler.State, task, caller string) string {
+	if !s.IsLive(task) {
+		return ""
+	}
+	t, worker := s.Task(task), s.Token(caller)
+	if worker == nil { // nothing limits the caller
+		return t.By
+	}
+	if worker.May(scheduler.MayWork).Code != scheduler.OK || worker.CoversTask(t).Code != scheduler.OK {
+		return ""
+	}
+	return t.By
+}
+
+// withholdValues replaces the values to which the token of a task does not apply with errors. The farm would refuse the
+// result of the task, and its handler must learn that before it calls other systems.
+func withholdValues(out *api.VariableList, s *scheduler.State, token string) {
+	for i := range out.Values {
+		name := out.Stamps[i].Namespace
+		if name == "" { // the caller cannot read it either
+			continue
+		}
+		if e := values.CheckNamespace(s, name, token); e != nil {
+			out.Values[i] = &api.VariableOrError{Error: e}
+		}
 	}
 }
 
