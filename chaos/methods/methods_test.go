@@ -159,6 +159,26 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
+func TestPointersToPackageLevelDataAreRefused(t *testing.T) {
+	u := newUser(t)
+	u.call("", "Keeper.Hold", "ordinary")
+	u.fails("package-level variable errEmpty", u.task("Keeper.Hold", "wrapped"))
+	u.fails("package-level variable errSold", u.task("Keeper.Hold", "computed"))
+	u.fails("package-level model.Order", u.task("Keeper.Hold", "address"))
+	u.fails("package-level errors.errorString", u.task("Keeper.Hold", "foreign"))
+}
+
+func TestJSONInputFitsOrFails(t *testing.T) {
+	u := newUser(t)
+	total := func(input string) tasks.Task {
+		return tasks.Task{Namespace: u.ns.Name(), Program: u.program, Call: "Keeper.Total", Inputs: []json.RawMessage{[]byte(input)}}
+	}
+	if got := u.run(total(`[{"unit_price":3},2]`)).Value; string(got) != "6" {
+		t.Errorf("the total is %s, want 6", got)
+	}
+	u.fails(`no field "price"`, total(`[{"price":3},2]`))
+}
+
 func TestMessages(t *testing.T) {
 	from, to := newUser(t), newUser(t)
 	to.cell("", "var Got []int; func note(list []float64) { Got = append(Got, -len(list)) }")

@@ -265,6 +265,11 @@ func (g *graph) walkPointer(pl *plan, q unsafe.Pointer) error {
 		g.joinGroups(r.owner, g.current.owner)
 		return nil
 	}
+	if program, ok := g.engine.(*programTypes); ok {
+		if reason := program.globals.describe(pl.elem, q); reason != "" {
+			return g.refuse("%s", reason)
+		}
+	}
 	g.addRegion(k, &region{addr: q, plan: pl.elem, count: 1})
 	return nil
 }

@@ -29,6 +29,7 @@ type programTypes struct {
 	declared   map[string]*plan // by their names in the namespace
 	used       map[*plan]bool
 	decls      []schema.Decl // of the used types
+	globals    globals
 }
 
 // isLeftOut reports whether a field has no part in the stored state.

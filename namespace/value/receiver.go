@@ -24,7 +24,7 @@ type Receiver struct {
 // NewReceiver returns a zero struct. Its interfaces can hold the other types. importable lists the packages of cells. The
 // error is an *UnserializableError for a field whose type no namespace can keep.
 func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, lim CodecLimits) (*Receiver, error) {
-	t := &programTypes{importable: importable, plans: map[reflect.Type]*plan{}, declared: map[string]*plan{}, used: map[*plan]bool{}}
+	t := &programTypes{importable: importable, plans: map[reflect.Type]*plan{}, declared: map[string]*plan{}, used: map[*plan]bool{}, globals: globals{}}
 	kept := slices.DeleteFunc(storedFields(rt), isLeftOut)
 	for _, f := range kept {
 		t.reserved = append(t.reserved, f.Name)

@@ -138,6 +138,9 @@ func InternalRegisterMethod(name string, method any) { host.RegisterMethod(name,
 // InternalRegisterType is for the code that farm adds to a program. It lets interfaces in stored fields hold a type.
 func InternalRegisterType(sample any) { host.RegisterType(sample) }
 
+// InternalRegisterVariable is for the code that farm adds to a program. It keeps the pointer in a variable out of stored fields.
+func InternalRegisterVariable(name string, address any) { host.RegisterVariable(name, address) }
+
 // InternalOnlyComputes is for the code that farm adds to a program. It states that no call can change a file.
 func InternalOnlyComputes() { host.OnlyComputes() }
 

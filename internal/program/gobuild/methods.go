@@ -61,6 +61,13 @@ func (s *Source) appendMethods(code []byte, farm string) []byte {
 	for _, name := range types {
 		code = fmt.Appendf(code, "\t%s.InternalRegisterType([]*%s{})\n", farm, name)
 	}
+	for _, d := range newIndex(s).all {
+		for _, name := range d.names {
+			if d.is(token.VAR) && name != "_" {
+				code = fmt.Appendf(code, "\t%s.InternalRegisterVariable(%q, &%[2]s)\n", farm, name)
+			}
+		}
+	}
 	return code
 }
 

@@ -7,6 +7,7 @@ import (
 	"go/token"
 	"go/types"
 	"slices"
+	"strings"
 
 	"farm/internal/work/jsonfit"
 )
@@ -22,11 +23,36 @@ func (p *Package) Signature(ctx context.Context, name string) (*types.Signature,
 	if err != nil {
 		return nil, err
 	}
+	sig = withoutContext(sig)
+	return sig, p.checkSignature(name, sig)
+}
+
+// MethodSignature is like Signature for a method such as Shard.Assign, but does not check its types.
+func (p *Package) MethodSignature(ctx context.Context, name string) (*types.Signature, error) {
+	receiver, method, _ := strings.Cut(name, ".")
+	own := newOutline(p.Source)
+	o := &outliner{p: p, outlines: map[string]*outline{p.Path: own}}
+	if i := slices.IndexFunc(own.all, func(d *decl) bool { return d.title() == name }); i >= 0 {
+		if err := o.keep(ctx, own, own.all[i]); err != nil {
+			return nil, err
+		}
+	}
+	pkg, _ := o.Import(p.Path) // never fails
+	if t := pkg.Scope().Lookup(receiver); t != nil {
+		found, _, _ := types.LookupFieldOrMethod(t.Type(), true, pkg, method)
+		if fn, ok := found.(*types.Func); ok {
+			return withoutContext(fn.Signature()), nil
+		}
+	}
+	return nil, fmt.Errorf("farm cannot read the declaration of %s in %s", name, p.Dir)
+}
+
+func withoutContext(sig *types.Signature) *types.Signature {
 	if jsonfit.TakesContext(sig) {
 		inputs := slices.Collect(sig.Params().Variables())[1:]
 		sig = types.NewSignatureType(nil, nil, nil, types.NewTuple(inputs...), sig.Results(), sig.Variadic())
 	}
-	return sig, p.checkSignature(name, sig)
+	return sig
 }
 
 // declaredSignature is Signature with all parameters, and without its checks of the types.

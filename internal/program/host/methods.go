@@ -21,8 +21,9 @@ const (
 )
 
 var (
-	methods  = map[string]any{} // by names such as Shard.Assign; the first parameter points to the receiver
-	ownTypes []reflect.Type     // that the interfaces in a receiver can hold
+	methods  = map[string]any{}           // by names such as Shard.Assign; the first parameter points to the receiver
+	ownTypes []reflect.Type               // that the interfaces in a receiver can hold
+	globals  = map[string]reflect.Value{} // the first pointers in the package-level variables, by their names
 	// answerMethod is nil in a program without methods, so that the linker leaves out their runtime.
 	answerMethod func(*server, *protocol.Request, *protocol.Response)
 )
@@ -35,6 +36,17 @@ func RegisterMethod(name string, method any) {
 
 // RegisterType makes the type T of the user's package known, given a []*T. Only init functions can call it.
 func RegisterType(sample any) { ownTypes = append(ownTypes, reflect.TypeOf(sample).Elem().Elem()) }
+
+// RegisterVariable notes the pointer in a variable of the user's package, if it has one. Only init functions can call it.
+func RegisterVariable(name string, address any) {
+	v := reflect.ValueOf(address).Elem()
+	if v.Kind() == reflect.Interface {
+		v = v.Elem()
+	}
+	if v.Kind() == reflect.Pointer && !v.IsNil() {
+		globals[name] = v.Elem().Addr()
+	}
+}
 
 // callMethod answers a request with a namespace.
 func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
@@ -88,6 +100,7 @@ func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
 	if c.values > 1 {
 		return nil, fmt.Errorf("%s returns %d values, but a method can return one value and an error: return a struct", req.Call, c.values)
 	}
+	c.options.Strict = true // a misspelled key would otherwise store a zero for good
 	if req.Method.Exact {
 		c.encodeResult = encodeExactly
 	}

@@ -33,6 +33,9 @@ func newState(receiver reflect.Type, valueBytes int) (*state, error) {
 	if err != nil {
 		return nil, explainField(receiver, err)
 	}
+	for name, pointer := range globals {
+		r.RefuseGlobal(name, pointer)
+	}
 	return &state{Receiver: r, units: map[string]value.Unit{}}, nil
 }
 

@@ -51,7 +51,11 @@ func (s loadedSource) inputType(ctx context.Context, function string) *records.T
 	if known, ok := s.inputTypes.Load(function); ok {
 		return known.(*records.Type)
 	}
-	sig, err := s.Signature(ctx, function)
+	signature := s.Signature
+	if s.CheckMethod(function) == nil {
+		signature = s.MethodSignature
+	}
+	sig, err := signature(ctx, function)
 	if err != nil { // CheckCall or the tasks report a function that cannot be called
 		return nil
 	}
