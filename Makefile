@@ -228,7 +228,7 @@ bench: build ## measure farm on this machine: BENCH="--seconds 5 --json"
 	bin/farm bench $(BENCH)
 
 .PHONY: bench-peers
-bench-peers: build ## compare farm with NATS, Python and GNU parallel; needs python3 and parallel: PEERS="-only map" ROUNDS=3
+bench-peers: build ## compare farm with NATS, Python, ipyparallel and GNU parallel; needs the last three and NumPy: PEERS="-only map" ROUNDS=3
 	$(GO) -C bench/peers run . -farm "$(CURDIR)/bin/farm" -rounds $(ROUNDS) $(PEERS)
 
 .PHONY: bench-engines
