@@ -1,10 +1,10 @@
 package httpapi
 
 import (
-	"iter"
 	"context"
 	"encoding/json"
 	"fmt"
+	"iter"
 	"net/http"
 	"os"
 	"path/filepath"
