@@ -205,12 +205,8 @@ func (s *State) Step(c Command) Result {
 		r = Result{Code: OK}
 	case *FoundCluster:
 		r = s.foundCluster(c)
-	case *Upload:
-		r = s.blobs.upload(c, &s.workers, s.Clock, s.Level)
-	case *EndUploads:
-		r = s.blobs.chunks.endUploads(s.Level)
-	case *FenceUploads:
-		r = s.blobs.chunks.raiseFence(c, s.Level)
+	case *Upload, *EndUploads, *FenceUploads:
+		r = s.stepUpload(c)
 	case *SetQueue:
 		r = s.queues.setQueue(c, s.access.actor)
 	case *Retry:
@@ -246,6 +242,19 @@ func (s *State) Step(c Command) Result {
 	}
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()
+	return r
+}
+
+// stepUpload applies a command about the upload of chunks.
+func (s *State) stepUpload(c Command) (r Result) {
+	switch c := c.(type) {
+	case *Upload:
+		r = s.blobs.upload(c, &s.workers, s.Clock, s.Level)
+	case *EndUploads:
+		r = s.blobs.chunks.endUploads(s.Level)
+	case *FenceUploads:
+		r = s.blobs.chunks.raiseFence(c, s.Level)
+	}
 	return r
 }
 

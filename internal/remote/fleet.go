@@ -103,7 +103,7 @@ func Start(ctx context.Context, client *tasks.Client, cfg Config) (*Fleet, error
 	f.ending, f.end = context.WithCancel(context.WithoutCancel(ctx))
 	f.draining, f.drain = context.WithCancel(f.ending)
 	go f.token.keep(f.ending, func(err error) {
-		f.notify(Notice{Level: slog.LevelWarn, Text: fmt.Sprintf("the workers of --%s end within %v, unless this passes: %v", cfg.way(), tasks.RenewedTokenLifetime, err)})
+		f.notify(Notice{Level: slog.LevelWarn, Text: fmt.Sprintf("the workers of --%s lose their access within %v, unless this passes: %v", cfg.way(), tasks.RenewedTokenLifetime, err)})
 	})
 	if cfg.Slurm != nil {
 		f.startAllocations()

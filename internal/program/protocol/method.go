@@ -25,18 +25,21 @@ type Method struct {
 }
 
 // append encodes a method, which can be nil.
+// methodMark begins the method of a request. A request without a method has no bytes for it.
+const methodMark = 1
+
 func (m *Method) append(b []byte) []byte {
-	b = wire.AppendBool(b, m != nil)
 	if m == nil {
 		return b
 	}
+	b = append(b, methodMark)
 	b = wire.AppendBool(wire.AppendString(b, m.Namespace), m.Current)
 	b = wire.AppendBool(wire.AppendUint(b, uint64(m.ValueBytes)), m.Exact)
 	return frame.AppendBlobs(b, m.Arguments)
 }
 
 func readMethod(in *wire.Reader) *Method {
-	if len(in.Rest()) == 0 || !in.Bool() {
+	if len(in.Rest()) == 0 || in.Byte() != methodMark {
 		return nil
 	}
 	return &Method{Namespace: in.String(), Current: in.Bool(), ValueBytes: int(in.Uint()), Exact: in.Bool(), Arguments: frame.ReadBlobs(in)}

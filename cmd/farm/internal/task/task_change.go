@@ -37,6 +37,8 @@ func (a *actions) taskRetryCommand() *cli.Command {
 }
 
 // retryTask retries a task, and tells the user if the task still waits for its start time.
+//
+//nolint:revive // bulkVerb.changeOne has the signature of a method expression, with the receiver first
 func (a *actions) retryTask(conn *connect.Connection, ctx context.Context, id string) (*tasks.Info, error) {
 	i, err := conn.Retry(ctx, id)
 	if err == nil && i.State == tasks.Queued && i.Attempt == 0 && i.NotBefore.After(time.Now()) {
