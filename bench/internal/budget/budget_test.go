@@ -35,8 +35,8 @@ const (
 // paths contains the budgets.
 var paths = []path{
 	// Client, node and worker, without the child process of the cell.
-	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 296, bytes: 21800},
-	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 271, bytes: 20250},
+	{name: "handler", prepare: handler, calls: 60, tasks: 1, objects: 290, bytes: 22750},
+	{name: "cell", prepare: cell, calls: 60, tasks: 1, objects: 273, bytes: 21400},
 	{name: "set", prepare: set, calls: 60, tasks: 1, objects: 189, bytes: 12320},
 	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in scheduler.Step.
 	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 3900},

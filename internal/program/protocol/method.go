@@ -24,10 +24,10 @@ type Method struct {
 	Arguments [][]byte
 }
 
-// append encodes a method, which can be nil.
 // methodMark begins the method of a request. A request without a method has no bytes for it.
 const methodMark = 1
 
+// append encodes a method, which can be nil.
 func (m *Method) append(b []byte) []byte {
 	if m == nil {
 		return b
