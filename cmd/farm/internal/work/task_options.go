@@ -70,7 +70,7 @@ func (o *TaskOptions) Flags() []cli.Flag {
 		FileFlag(&o.files),
 		&cli.StringFlag{Name: "handler", Usage: "call the handler `NAME` instead of running code", Destination: &t.Handler},
 		&cli.StringFlag{Name: "call", Usage: "call the method `TYPE.METHOD` of a program. The namespace of --ns keeps the fields of its receiver", Destination: &t.Call},
-		&cli.StringFlag{Name: "json-input", Usage: "pass `JSON` to the handler or method; - reads it from standard input", Destination: &o.input},
+		&cli.StringFlag{Name: "json-input", Usage: "pass `JSON` to the handler; - reads it from standard input. With --call, the method gets it", Destination: &o.input},
 		&cli.StringFlag{Name: "unique", Usage: "if another task holds the unique `KEY`, follow that task instead of creating a new one", Destination: &t.Unique.Key},
 		uniqueWhileFlag(&t.Unique),
 		UseFlag(&t.Grants),
