@@ -241,7 +241,7 @@ bench-all: build ## measure all figures of docs/performance.md, in about half an
 	for open in false true false true false true; do bin/farm bench --only handler,set --in-flight 256 --runs 1 --open=$$open || exit; done
 	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 $(PEERS)"
 	$(GO) test ./bench -run XXX -bench 'Submit|Programs|LargeValue|Reuse|Restart|BesideTransfer' -benchtime 3x -timeout 30m
-	$(GO) test ./bench -run XXX -bench ContextSteps -benchtime 15x
+	$(GO) test ./bench -run XXX -bench ContextSteps -benchtime 9x
 	$(GO) test ./bench -run XXX -bench ContextResume -benchtime 3x
 	$(GO) test ./bench -run XXX -bench Methods -benchtime 3s
 	$(GO) test ./bench -run XXX -bench Customers -benchtime 1x -v
