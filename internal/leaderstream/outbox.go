@@ -18,7 +18,7 @@ const (
 	maxOutputBytes = 1 << 20
 	elementBytes   = 128                  // estimated bytes of the small fields of an element
 	sendDelay      = 8 * time.Millisecond // time that messages without urgency wait for others
-	// While further reports keep coming, messages wait for up to maxDelays times sendDelay. That is less than the work
+	// A message with reports waits for up to maxDelays times sendDelay. That is less than the work
 	// which a worker gets in advance. Otherwise each short command would cost a log entry.
 	maxDelays = 4
 	// Less output than delayedOutputBytes is not urgent. Its message would take the waiting reports along.
@@ -30,18 +30,17 @@ const (
 // stream ends, the outbox drops its content: the worker still knows it and sends it again
 // on the next stream. The methods are safe for concurrent use.
 type Outbox struct {
-	mu             sync.Mutex
-	open           bool            // a stream exists
-	helloPending   bool            // the Hello of the next stream was created, but the leader has not confirmed it
-	next           *api.FromWorker // the next message
-	reports        []*api.Complete // reports for the next messages
-	outputBytes    int             // bytes of output in next
-	wake           chan struct{}   // contains a token if there is something to send
-	delayed        bool            // something waits for sendDelay
-	timer          *time.Timer     // for sendDelay; see timerRunning
-	timerRunning   bool
-	delays         int // times that sendDelay has passed for the next message
-	earlierReports int // number of reports when it last passed
+	mu           sync.Mutex
+	open         bool            // a stream exists
+	helloPending bool            // the Hello of the next stream was created, but the leader has not confirmed it
+	next         *api.FromWorker // the next message
+	reports      []*api.Complete // reports for the next messages
+	outputBytes  int             // bytes of output in next
+	wake         chan struct{}   // contains a token if there is something to send
+	delayed      bool            // something waits for sendDelay
+	timer        *time.Timer     // for sendDelay; see timerRunning
+	timerRunning bool
+	delays       int // times that sendDelay has passed for the next message
 
 	checkpoints []*api.CheckpointRequest // requests for the next messages
 }
@@ -79,7 +78,7 @@ func (o *Outbox) reset() {
 	defer o.mu.Unlock()
 	o.open, o.helloPending, o.next, o.reports, o.outputBytes, o.delayed = false, false, &api.FromWorker{}, nil, 0, false
 	o.checkpoints = nil
-	o.delays, o.earlierReports = 0, 0
+	o.delays = 0
 	select {
 	case <-o.wake:
 	default:
@@ -160,8 +159,7 @@ func (o *Outbox) delayOver() {
 		return
 	}
 	o.delays++
-	if len(o.reports) > o.earlierReports && o.delays < maxDelays {
-		o.earlierReports = len(o.reports)
+	if len(o.reports) > 0 && o.delays < maxDelays {
 		o.signalSoon()
 		return
 	}
@@ -252,7 +250,7 @@ func (o *Outbox) take() (m *api.FromWorker, more bool) {
 	defer o.mu.Unlock()
 	m = o.next
 	o.next, o.outputBytes, o.delayed = &api.FromWorker{}, 0, false
-	o.delays, o.earlierReports = 0, 0
+	o.delays = 0
 	o.removeFinished(m)
 	n, size := 0, 0
 	for n < len(o.reports) && size < batchBytes {

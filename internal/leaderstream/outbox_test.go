@@ -102,9 +102,8 @@ func TestOnlyLittleOutputWaits(t *testing.T) {
 // TestSteadyReportsShareMessages checks the budget for short commands, and that no report waits for long.
 func TestSteadyReportsShareMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const gap, perMessage = 5 * time.Millisecond, 7
 		o := opened()
-		for range 3 {
+		for gap, perMessage := range map[time.Duration]int{5 * time.Millisecond: 7, 13 * time.Millisecond: 3, 19 * time.Millisecond: 2} {
 			for !o.due() {
 				o.Output(&api.Output{Task: "a", Data: []byte("a line\n")})
 				o.ReportSoon(report("a"))
@@ -112,13 +111,13 @@ func TestSteadyReportsShareMessages(t *testing.T) {
 			}
 			<-o.wake
 			if m, _ := o.take(); len(m.Completes) != perMessage {
-				t.Errorf("a message has %d reports, want %d", len(m.Completes), perMessage)
+				t.Errorf("with gaps of %v a message has %d reports, want %d", gap, len(m.Completes), perMessage)
 			}
 		}
 		o.ReportSoon(report("last"))
-		<-time.After(2*sendDelay + 1)
+		<-time.After(maxDelays*sendDelay + 1)
 		if !o.due() {
-			t.Error("a report waits although no others follow")
+			t.Error("the last report waits beyond the limit")
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/chunk"
 )
 
 // messages records how many reports each urgent one takes with it.
@@ -46,5 +47,39 @@ func TestReportsWaitWhileWorkIsAhead(t *testing.T) {
 		if !slices.Equal(out.sizes, c.want) {
 			t.Errorf("%+v: the messages have %v reports", c, out.sizes)
 		}
+	}
+}
+
+// The next attempt starts before an upload ends, and still counts as work that is ahead.
+func TestReportsWithUploadsShareMessages(t *testing.T) {
+	out := &messages{}
+	tr := New(out, 1)
+	for i := range 3 {
+		tr.Handle(assign(&api.Assign{Task: fmt.Sprint("t", i)}), time.Time{})
+	}
+	for a := tr.Next(); a != nil; {
+		tr.Start(a, nil, time.Time{})
+		done := &api.Complete{Task: a.Task, Attempt: a.Number, Ending: api.Ending_SUCCESS}
+		tr.Finish(a, Report{Complete: done, Chunks: []chunk.Chunk{{}}}, time.Time{})
+		next := tr.Next()
+		tr.Uploaded(a, nil)
+		a = next
+	}
+	if want := []int{2, 1}; !slices.Equal(out.sizes, want) {
+		t.Errorf("the messages have %v reports, want %v", out.sizes, want)
+	}
+}
+
+// After an upload, the rest of a series starts only when the leader has answered.
+func TestReportThatBlocksASeriesDoesNotWait(t *testing.T) {
+	s, out := newSeries(t, "one", "two", "three"), &messages{}
+	a := s.start("one" + untouched)
+	s.Tracker.out = out
+	r := reportOf(a, api.Ending_SUCCESS)
+	r.Chunks = []chunk.Chunk{{}}
+	s.Finish(a, r, time.Time{})
+	s.Uploaded(a, nil)
+	if !slices.Equal(out.sizes, []int{1}) {
+		t.Errorf("the messages have %v reports, and %d reports wait", out.sizes, out.waiting)
 	}
 }

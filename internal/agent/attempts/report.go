@@ -83,13 +83,19 @@ func (t *Tracker) sendReport(a *Attempt) {
 // wait for each other while more attempts are ahead. These keep the worker busy until the leader answers.
 func (t *Tracker) send(a *Attempt) bool {
 	r := &a.report
+	backlog := minBacklog + t.held
+	if a.uploaded {
+		backlog-- // the next attempt has left the queue during the upload
+	}
+	blocksSeries := a.waitsForCommit && a.follower != nil
+	mayWait := !a.urgent && !blocksSeries
 	switch {
 	case a.sent:
 		return true
 	case r.hasUpload() && !a.uploaded:
 		t.queueUpload(a)
 		return false
-	case !a.urgent && (t.queue.len() >= minBacklog+t.held || a.hasBacklog(minBacklog+t.held)):
+	case mayWait && (t.queue.len() >= backlog || a.hasBacklog(backlog)):
 		t.held++
 		t.out.ReportSoon(r.Complete)
 	default:
