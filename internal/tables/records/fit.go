@@ -141,11 +141,10 @@ type fitter struct {
 	hasUnreadKey      bool   // some key has filled no field
 	failure           string // the note about the first record that its function cannot read
 
-	held    []Record  // records that the scanner has returned before their turn
-	spare   [1]Record // the room of held, unless the fitter looks ahead
-	heldErr error     // the error that follows them
-	record  Record    // the current one
-	path    []step    // to the current part of it
+	held    []Record // records that the scanner has returned before their turn
+	heldErr error    // the error that follows them
+	record  Record   // the current one
+	path    []step   // to the current part of it
 
 	original json.RawMessage // see Reader.Original
 
@@ -191,19 +190,29 @@ func (f *fitter) hold() bool {
 	return true
 }
 
+// take returns the first held record, or else the next one of the scanner.
+func (f *fitter) take() (rec Record, err error) {
+	if len(f.held) > 0 {
+		rec, f.held = f.held[0], f.held[1:]
+		return rec, nil
+	}
+	if f.heldErr == nil {
+		rec, f.heldErr = f.scanner.next()
+	}
+	return rec, f.heldErr
+}
+
 func (f *fitter) next() (Record, error) {
-	if len(f.held) == 0 && !f.hold() {
+	rec, err := f.take()
+	if err != nil {
 		if f.unfits > 1 {
 			f.r.note("%d records have no key that fits a field", f.unfits)
 			f.unfits = 0
 		}
-		return Record{}, f.heldErr
+		return Record{}, err
 	}
-	rec, t := f.held[0], f.typ
-	f.record, f.held = rec, f.held[1:]
-	if len(f.held) == 0 {
-		f.held = f.spare[:0]
-	}
+	f.record = rec
+	t := f.typ
 	if rec.JSON[0] == '[' || isNull(rec.JSON) {
 		t = f.whole
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 
 	"farm/internal/text/plainjson"
@@ -24,6 +25,27 @@ type jsonReader struct {
 	records int
 	array   bool // the last record was an array
 	python  bool // a record had one of pythonWords
+
+	block []byte // its spare capacity is the room for the next short records
+}
+
+// Records of up to shortRecord bytes share blocks of memory, because an allocation costs as much as reading a number.
+const (
+	shortRecord = 32
+	recordBlock = 1 << 10
+)
+
+// clone returns a copy of a record.
+func (j *jsonReader) clone(record []byte) []byte {
+	if len(record) > shortRecord {
+		return bytes.Clone(record)
+	}
+	if cap(j.block)-len(j.block) < len(record) {
+		j.block = make([]byte, 0, recordBlock)
+	}
+	start := len(j.block)
+	j.block = append(j.block, record...)
+	return slices.Clip(j.block[start:])
 }
 
 func (j *jsonReader) next() (Record, error) {
@@ -138,8 +160,8 @@ func (j *jsonReader) followed(n int) bool {
 func (j *jsonReader) value() (Record, error) {
 	line, n, err := j.t.peekLine()
 	if err == nil && plainjson.Valid(line) {
-		rec := Record{bytes.Clone(trimBlank(line)), j.t.line}
-		j.t.skip(n)
+		rec := Record{j.clone(trimBlank(line)), j.t.line}
+		j.t.skipLine(n)
 		j.records++
 		j.array = rec.JSON[0] == '['
 		return rec, nil

@@ -42,6 +42,16 @@ func (t *textBuffer) skip(n int) {
 	t.pos += n
 }
 
+// skipLine is a faster skip for the length that peekLine has returned.
+func (t *textBuffer) skipLine(n int) {
+	t.pos += n
+	t.col += n
+	if t.buf[t.pos-1] == '\n' {
+		t.line++
+		t.col = 0
+	}
+}
+
 var newline = []byte{'\n'}
 
 // blank is the white space of JSON.
@@ -132,7 +142,10 @@ func (t *textBuffer) peekLine() (line []byte, n int, err error) {
 			if n-1 > t.max {
 				return nil, 0, t.tooLong(t.line)
 			}
-			return bytes.TrimSuffix(b[:n-1], []byte{'\r'}), n, nil
+			if n > 1 && b[n-2] == '\r' {
+				return b[:n-2], n, nil
+			}
+			return b[:n-1], n, nil
 		}
 		from = len(b)
 		if t.readMore() {
