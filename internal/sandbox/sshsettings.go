@@ -52,6 +52,9 @@ func (c *Commands) rootsSSHSettings(cmd Command) []settingsFile {
 
 // valuesOfOption returns the values of a short option in arguments, scripts and variables.
 func valuesOfOption(texts []string, option string) (values []string) {
+	if !slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, option) }) {
+		return nil
+	}
 	words := wordsOf(strings.Join(texts, " "))
 	for i, word := range words {
 		switch value, ok := strings.CutPrefix(word, option); {
@@ -104,7 +107,7 @@ func (s *settingsSearch) follow(path, folder string, isChecked bool) {
 }
 
 var (
-	includeLine = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?im)^[ \t]*include[ \t=]+(.*)`) })
+	includeLine = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)^[ \t]*include[ \t=]+(.*)`) })
 	includeWord = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`"[^"]*"|\S+`) })
 )
 
@@ -115,8 +118,15 @@ func includedBy(path string, bytes int64) (patterns []string) {
 		return nil
 	}
 	defer f.Close()
-	content, _ := io.ReadAll(io.LimitReader(f, bytes)) // ssh reports a file that it cannot read
-	for _, line := range includeLine().FindAllStringSubmatch(string(content), maxSettingsFiles) {
+	content := make([]byte, bytes)
+	n, _ := io.ReadFull(f, content) // ssh reports a file that it cannot read
+	directives := 0
+	for text := range strings.Lines(string(content[:n])) { // several times faster than one search in the whole content
+		line := includeLine().FindStringSubmatch(text)
+		if line == nil || directives == maxSettingsFiles {
+			continue
+		}
+		directives++
 		for _, word := range includeWord().FindAllString(line[1], maxSettingsFiles) {
 			patterns = append(patterns, strings.Trim(word, `"`))
 		}

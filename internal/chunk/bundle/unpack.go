@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"syscall"
 )
 
 // Create creates the file or folder of an entry below root, with its missing parent folders. It fails if the
@@ -22,7 +23,8 @@ func Create(root *os.Root, e Entry, content io.Reader) error {
 	perm = cmp.Or(e.Mode, perm)
 	var f *os.File
 	err := withParents(root, e.Name, func() (err error) {
-		f, err = root.OpenFile(e.Name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+		// Without O_NONBLOCK, package os sets and clears that flag with four system calls.
+		f, err = root.OpenFile(e.Name, os.O_WRONLY|os.O_CREATE|os.O_EXCL|syscall.O_NONBLOCK, perm)
 		return err
 	})
 	if err != nil {

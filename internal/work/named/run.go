@@ -9,6 +9,7 @@ import (
 	"path"
 
 	"farm/api"
+	"farm/internal/sys/stack"
 	"farm/internal/work/shell"
 )
 
@@ -64,6 +65,7 @@ func hostName() string {
 func (r *Run) look(ctx context.Context) ([]sight, error) {
 	done := make(chan []sight, 1)
 	go func() {
+		stack.Grow()
 		sights := make([]sight, len(r.names))
 		for i, name := range r.names {
 			v := r.view

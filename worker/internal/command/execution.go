@@ -15,6 +15,7 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/sandbox"
 	"farm/internal/sandbox/confine"
+	"farm/internal/sys/stack"
 	"farm/internal/work/argv"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
@@ -92,6 +93,7 @@ func (x *execution) Discard() {
 
 // run runs the attempt and reports its end.
 func (x *execution) run() {
+	stack.Grow()
 	defer x.cancel(nil)
 	report, err := x.runInFolder()
 	if err != nil {
@@ -324,7 +326,7 @@ func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Ou
 		}
 	}
 	for i := 0; i < len(ours) && err == nil; i++ {
-		ours[i], theirs[i], err = os.Pipe()
+		ours[i], theirs[i], err = subprocess.OutputPipe()
 	}
 	defer closeAll(theirs)
 	var output *subprocess.Output

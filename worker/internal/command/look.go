@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/sys/stack"
 	"farm/internal/work/named"
 	"farm/worker/internal/outcome"
 )
@@ -46,7 +47,10 @@ func (x *execution) awaitLook(look func() error) error {
 	ctx, cancel := x.lookContext()
 	defer cancel()
 	done := make(chan error, 1)
-	go func() { done <- look() }()
+	go func() {
+		stack.Grow()
+		done <- look()
+	}()
 	select {
 	case err := <-done:
 		return err

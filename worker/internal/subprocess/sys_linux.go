@@ -1,6 +1,7 @@
 package subprocess
 
 import (
+	"os"
 	"syscall"
 	"time"
 	"unsafe"
@@ -45,4 +46,15 @@ func EndsWithin(pid int, within time.Duration) bool {
 			return false
 		}
 	}
+}
+
+// OutputPipe returns a pipe for the output of a child. Only our end joins the runtime's poller, which saves
+// half of the system calls of os.Pipe.
+func OutputPipe() (ours, theirs *os.File, err error) {
+	var ends [2]int
+	if err := unix.Pipe2(ends[:], unix.O_CLOEXEC); err != nil {
+		return nil, nil, os.NewSyscallError("pipe2", err)
+	}
+	_, _ = unix.FcntlInt(uintptr(ends[0]), unix.F_SETFL, unix.O_NONBLOCK) // it cannot fail for a new pipe
+	return os.NewFile(uintptr(ends[0]), "|0"), os.NewFile(uintptr(ends[1]), "|1"), nil
 }

@@ -3,6 +3,7 @@
 package subprocess
 
 import (
+	"os"
 	"syscall"
 	"time"
 
@@ -32,3 +33,6 @@ func EndsWithin(_ int, within time.Duration) bool {
 	time.Sleep(within)
 	return true
 }
+
+// OutputPipe returns a pipe for the output of a child.
+func OutputPipe() (ours, theirs *os.File, err error) { return os.Pipe() }
