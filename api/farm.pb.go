@@ -13318,6 +13318,7 @@ type OfferParts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hashes        []byte                 `protobuf:"bytes,1,opt,name=hashes,proto3" json:"hashes,omitempty"`        // concatenated; at most 8192 hashes
 	Forwarded     bool                   `protobuf:"varint,2,opt,name=forwarded,proto3" json:"forwarded,omitempty"` // a node forwarded this call
+	Local         bool                   `protobuf:"varint,1680,opt,name=local,proto3" json:"local,omitempty"`      // the sender can write to the folder of this local farm
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13366,10 +13367,18 @@ func (x *OfferParts) GetForwarded() bool {
 	return false
 }
 
+func (x *OfferParts) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
+}
+
 type PartsNeeded struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Error         *Error                 `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
 	Hashes        []byte                 `protobuf:"bytes,2,opt,name=hashes,proto3" json:"hashes,omitempty"` // of the chunks that the farm does not have, concatenated
+	Node          string                 `protobuf:"bytes,1680,opt,name=node,proto3" json:"node,omitempty"`  // with local: the sender may stage chunks in the data folder of this node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13418,11 +13427,19 @@ func (x *PartsNeeded) GetHashes() []byte {
 	return nil
 }
 
+func (x *PartsNeeded) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
 type PutParts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"` // worker that sends the chunks; empty: a client
 	Parts         [][]byte               `protobuf:"bytes,2,rep,name=parts,proto3" json:"parts,omitempty"` // each has 1 byte to 512 KiB
 	Forwarded     bool                   `protobuf:"varint,3,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	Staged        []string               `protobuf:"bytes,1680,rep,name=staged,proto3" json:"staged,omitempty"` // names of files with further chunks; see PartsNeeded.node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13478,9 +13495,17 @@ func (x *PutParts) GetForwarded() bool {
 	return false
 }
 
+func (x *PutParts) GetStaged() []string {
+	if x != nil {
+		return x.Staged
+	}
+	return nil
+}
+
 type PartsKept struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Error         *Error                 `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
+	SendBytes     bool                   `protobuf:"varint,1680,opt,name=send_bytes,json=sendBytes,proto3" json:"send_bytes,omitempty"` // with error: the leader cannot use a staged file
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13522,10 +13547,18 @@ func (x *PartsKept) GetError() *Error {
 	return nil
 }
 
+func (x *PartsKept) GetSendBytes() bool {
+	if x != nil {
+		return x.SendBytes
+	}
+	return false
+}
+
 type GetParts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hashes        []byte                 `protobuf:"bytes,1,opt,name=hashes,proto3" json:"hashes,omitempty"` // concatenated; at most 8192 hashes
 	Forwarded     bool                   `protobuf:"varint,2,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	Local         bool                   `protobuf:"varint,1680,opt,name=local,proto3" json:"local,omitempty"` // the caller can read the folder of this local farm
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13574,10 +13607,19 @@ func (x *GetParts) GetForwarded() bool {
 	return false
 }
 
+func (x *GetParts) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
+}
+
 type PartsFound struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Error         *Error                 `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
-	Parts         [][]byte               `protobuf:"bytes,2,rep,name=parts,proto3" json:"parts,omitempty"` // an element is empty if the farm does not have the chunk
+	Parts         [][]byte               `protobuf:"bytes,2,rep,name=parts,proto3" json:"parts,omitempty"`                       // an element is empty if the farm does not have the chunk
+	InFiles       []byte                 `protobuf:"bytes,1680,opt,name=in_files,json=inFiles,proto3" json:"in_files,omitempty"` // with local: concatenated hashes of the chunks that parts skips
+	Node          string                 `protobuf:"bytes,1681,opt,name=node,proto3" json:"node,omitempty"`                      // whose data folder has the files of those chunks
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13624,6 +13666,20 @@ func (x *PartsFound) GetParts() [][]byte {
 		return x.Parts
 	}
 	return nil
+}
+
+func (x *PartsFound) GetInFiles() []byte {
+	if x != nil {
+		return x.InFiles
+	}
+	return nil
+}
+
+func (x *PartsFound) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
 }
 
 // ToWorker is a message from the leader. The worker must follow the instructions in their order.
@@ -17604,27 +17660,35 @@ const file_farm_proto_rawDesc = "" +
 	"\n" +
 	"Executable\x12\x12\n" +
 	"\x04arch\x18\x01 \x01(\tR\x04arch\x12+\n" +
-	"\acontent\x18\x02 \x01(\v2\x11.farm.v1.ManifestR\acontent\"B\n" +
+	"\acontent\x18\x02 \x01(\v2\x11.farm.v1.ManifestR\acontent\"Y\n" +
 	"\n" +
 	"OfferParts\x12\x16\n" +
 	"\x06hashes\x18\x01 \x01(\fR\x06hashes\x12\x1c\n" +
-	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"K\n" +
+	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x15\n" +
+	"\x05local\x18\x90\r \x01(\bR\x05local\"`\n" +
 	"\vPartsNeeded\x12$\n" +
 	"\x05error\x18\x01 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x16\n" +
-	"\x06hashes\x18\x02 \x01(\fR\x06hashes\"T\n" +
+	"\x06hashes\x18\x02 \x01(\fR\x06hashes\x12\x13\n" +
+	"\x04node\x18\x90\r \x01(\tR\x04node\"m\n" +
 	"\bPutParts\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x14\n" +
 	"\x05parts\x18\x02 \x03(\fR\x05parts\x12\x1c\n" +
-	"\tforwarded\x18\x03 \x01(\bR\tforwarded\"1\n" +
+	"\tforwarded\x18\x03 \x01(\bR\tforwarded\x12\x17\n" +
+	"\x06staged\x18\x90\r \x03(\tR\x06staged\"Q\n" +
 	"\tPartsKept\x12$\n" +
-	"\x05error\x18\x01 \x01(\v2\x0e.farm.v1.ErrorR\x05error\"@\n" +
+	"\x05error\x18\x01 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x1e\n" +
+	"\n" +
+	"send_bytes\x18\x90\r \x01(\bR\tsendBytes\"W\n" +
 	"\bGetParts\x12\x16\n" +
 	"\x06hashes\x18\x01 \x01(\fR\x06hashes\x12\x1c\n" +
-	"\tforwarded\x18\x02 \x01(\bR\tforwarded\"H\n" +
+	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x15\n" +
+	"\x05local\x18\x90\r \x01(\bR\x05local\"y\n" +
 	"\n" +
 	"PartsFound\x12$\n" +
 	"\x05error\x18\x01 \x01(\v2\x0e.farm.v1.ErrorR\x05error\x12\x14\n" +
-	"\x05parts\x18\x02 \x03(\fR\x05parts\"D\n" +
+	"\x05parts\x18\x02 \x03(\fR\x05parts\x12\x1a\n" +
+	"\bin_files\x18\x90\r \x01(\fR\ainFiles\x12\x13\n" +
+	"\x04node\x18\x91\r \x01(\tR\x04node\"D\n" +
 	"\bToWorker\x128\n" +
 	"\finstructions\x18\x01 \x03(\v2\x14.farm.v1.InstructionR\finstructions\"\xc7\x03\n" +
 	"\vInstruction\x12,\n" +

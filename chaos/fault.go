@@ -90,6 +90,7 @@ var faults = map[string]fault{
 	"no-room-for-chunks":       {"make the writes of chunks fail on a node, as if its disk were full", withLargeFiles(noRoomForChunks)},
 	"wipe-all-in-turn":         {"delete the data of all nodes, one after the other, during jobs with large files", withLargeFiles(wipeAllInTurn)},
 	"back-up-removal":          {"remove a job with large files during a backup, and restore that backup", withLargeFiles(backUpRemoval)},
+	"crash-staged":             {"kill a command that has staged chunks for its local farm, and damage the chunks of that farm", crashStaged},
 	"kill-command":             {"kill farm map during a job, and repeat it", killCommand},
 	"kill-library":             {"kill a Go program during its map, and start it again", killLibrary},
 	"kill-http-client":         {"kill an HTTP client and its node during a job, and repeat the request", killHTTPClient},

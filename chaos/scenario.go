@@ -85,7 +85,7 @@ func Scenarios() []Scenario {
 			Faults: []string{"program-job", "command-job"}, Traffic: Traffic{Clients: 6, Mix: map[string]int{opAdd: 10, opRead: 10}, Pause: 30 * time.Millisecond},
 			machines: 3, files: true},
 		{Name: "chunks", About: "nodes die, lose their disks or have damaged or full ones, while the farm stores large files",
-			Faults:  []string{"crash-stored", "wipe-holder", "damage-chunks", "no-room-for-chunks", "wipe-all-in-turn", "back-up-removal"},
+			Faults:  []string{"crash-stored", "wipe-holder", "damage-chunks", "no-room-for-chunks", "wipe-all-in-turn", "back-up-removal", "crash-staged"},
 			Traffic: Traffic{Clients: 4, Mix: map[string]int{opAdd: 10, opRead: 10}, Pause: 30 * time.Millisecond}, machines: 1, files: true},
 		{Name: "clients", About: "the command, a Go program, an HTTP client and a Jupyter kernel die during their jobs, and continue them",
 			Faults: []string{"kill-command", "kill-library", "kill-http-client", "kill-kernel"}, Traffic: Traffic{Clients: 2, Mix: map[string]int{opAdd: 2, opRead: 10}, Pause: 50 * time.Millisecond},

@@ -71,7 +71,7 @@ func (n *Node) createParts() {
 		return live
 	})
 	n.dispatch = dispatch.New(n.store, n.guard, vals, n.hub, n.observer.Tracer, n.cfg.Heartbeat, n.life, n.log)
-	n.router = route.New(n.store, n.guard, n.peers, vals, n.life)
+	n.router = route.New(n.store, n.guard, n.peers, vals, n.copies, n.life)
 	n.service = service.New(n.store, n.router, vals, n.hub, n.members, n.dispatch, n.observer.Tracer != nil, n.life, n.log)
 	n.service.CheckCodeWith(n.codeChecker())
 	n.backups = service.NewBackups(n.store, n.folder, n.peers, n.copies, n.cfg.Version, n.log)

@@ -565,9 +565,7 @@ func TestChunksMoveToFilesFromLevel5(t *testing.T) {
 
 func TestLocalFarmSharesItsFiles(t *testing.T) {
 	faketime.Test(t, func(t *testing.T) {
-		c := newFakeCluster(t)
-		noError(t, os.WriteFile(filepath.Join(filepath.Dir(c.cfg[0].Data), "nodes.json"), nil, 0o600))
-		c.startAll()
+		c, _ := startLocalCluster(t)
 		away := c.followers()[0]
 		c.setLarge(1)
 		c.stop(away)

@@ -47,6 +47,9 @@ func HashOf(b []byte) Hash { return sha256.Sum256(b) }
 type Chunk struct {
 	Hash  Hash
 	Bytes []byte
+
+	Seal   Seal   // zero if the chunk has none
+	Staged string // name of a file in the leader's folder of chunks that already has the bytes, or empty
 }
 
 // Manifest lists the chunks of a value.
@@ -63,7 +66,7 @@ func Split(value []byte) (Manifest, []Chunk) {
 	m := Manifest{Size: uint64(len(value))}
 	var chunks []Chunk
 	for b := range Cut(value) {
-		p := Chunk{HashOf(b), b}
+		p := New(b)
 		m.Chunks, chunks = append(m.Chunks, p.Hash), append(chunks, p)
 	}
 	return m, chunks

@@ -1,48 +1,43 @@
 package chunk
 
-// Splitter splits a value that is written to it into the same chunks as Split. It holds at most
-// MaxBytes of the value. Create it with NewSplitter.
-type Splitter struct {
-	emit     func(Chunk) error
-	rest     []byte // the bytes after the last chunk
-	manifest Manifest
+// Cutter cuts a value that is written to it into the same pieces as Cut. It holds at most
+// MaxBytes of the value. Create it with NewCutter.
+type Cutter struct {
+	emit   func([]byte) error
+	rest   []byte // the bytes after the last chunk
+	offset uint64 // of rest in the value
 }
 
-// NewSplitter returns a Splitter that calls emit for each chunk. The bytes of the chunk are valid
-// only during that call. emit can be nil.
-func NewSplitter(emit func(Chunk) error) *Splitter { return &Splitter{emit: emit} }
+// NewCutter returns a Cutter that calls emit with the bytes of each chunk. They are valid only during that call.
+func NewCutter(emit func([]byte) error) *Cutter { return &Cutter{emit: emit} }
 
 // Write adds bytes to the value. Its errors are those of emit.
-func (s *Splitter) Write(p []byte) (written int, err error) {
+func (c *Cutter) Write(p []byte) (written int, err error) {
 	for written < len(p) && err == nil {
-		n := min(len(p)-written, MaxBytes-len(s.rest))
-		s.rest = append(s.rest, p[written:written+n]...)
+		n := min(len(p)-written, MaxBytes-len(c.rest))
+		c.rest = append(c.rest, p[written:written+n]...)
 		written += n
-		if len(s.rest) == MaxBytes { // later bytes cannot move the end of this chunk
-			err = s.cut()
+		if len(c.rest) == MaxBytes { // later bytes cannot move the end of this chunk
+			err = c.cut()
 		}
 	}
 	return written, err
 }
 
-// Finish ends the value and returns its manifest.
-func (s *Splitter) Finish() (Manifest, error) {
-	for len(s.rest) > 0 {
-		if err := s.cut(); err != nil {
-			return Manifest{}, err
+// Finish ends the value.
+func (c *Cutter) Finish() error {
+	for len(c.rest) > 0 {
+		if err := c.cut(); err != nil {
+			return err
 		}
 	}
-	return s.manifest, nil
+	return nil
 }
 
-func (s *Splitter) cut() (err error) {
-	n := chunkLength(s.rest, s.manifest.Size)
-	c := Chunk{HashOf(s.rest[:n]), s.rest[:n:n]}
-	s.manifest.Chunks = append(s.manifest.Chunks, c.Hash)
-	s.manifest.Size += uint64(n)
-	if s.emit != nil {
-		err = s.emit(c)
-	}
-	s.rest = s.rest[:copy(s.rest, s.rest[n:])]
+func (c *Cutter) cut() error {
+	n := chunkLength(c.rest, c.offset)
+	c.offset += uint64(n)
+	err := c.emit(c.rest[:n:n])
+	c.rest = c.rest[:copy(c.rest, c.rest[n:])]
 	return err
 }

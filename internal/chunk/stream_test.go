@@ -9,14 +9,16 @@ import (
 	"testing"
 )
 
-func TestSplitterGivesTheChunksOfSplit(t *testing.T) {
+func TestCutterGivesTheChunksOfSplit(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, n := range []int{0, 1, MinBytes, MinBytes + 1, MaxBytes - 1, MaxBytes, MaxBytes + 1, 2 * MaxBytes, 3<<20 + 17} {
 		for _, value := range [][]byte{make([]byte, n), random(n, uint64(n))} {
 			for _, step := range []int{100, MaxBytes, 4 << 20} {
 				var joined []byte
-				s := NewSplitter(func(c Chunk) error {
-					joined = append(joined, c.Bytes...)
+				var got Manifest
+				s := NewCutter(func(b []byte) error {
+					joined = append(joined, b...)
+					got = Manifest{uint64(len(joined)), append(got.Chunks, HashOf(b))}
 					return nil
 				})
 				for rest := value; len(rest) > 0; {
@@ -26,7 +28,7 @@ func TestSplitterGivesTheChunksOfSplit(t *testing.T) {
 					}
 					rest = rest[k:]
 				}
-				got, err := s.Finish()
+				err := s.Finish()
 				if want, _ := Split(value); err != nil || !reflect.DeepEqual(got, want) || !bytes.Equal(joined, value) {
 					t.Fatalf("%d bytes in steps of up to %d: %d chunks, want %d; %v", n, step, len(got.Chunks), len(want.Chunks), err)
 				}
@@ -35,9 +37,9 @@ func TestSplitterGivesTheChunksOfSplit(t *testing.T) {
 	}
 }
 
-func TestSplitterStopsAtAnError(t *testing.T) {
+func TestCutterStopsAtAnError(t *testing.T) {
 	broken := errors.New("broken")
-	if n, err := NewSplitter(func(Chunk) error { return broken }).Write(make([]byte, 3*MaxBytes)); !errors.Is(err, broken) || n != MaxBytes {
+	if n, err := NewCutter(func([]byte) error { return broken }).Write(make([]byte, 3*MaxBytes)); !errors.Is(err, broken) || n != MaxBytes {
 		t.Errorf("%d, %v", n, err)
 	}
 }
@@ -64,17 +66,17 @@ func documentedLengths(value []byte, offset uint64) (lengths []int) {
 // splitFrom returns the chunks of the part of a value that follows an offset.
 func splitFrom(t *testing.T, offset uint64, part []byte) (lengths []int, hashes []Hash) {
 	t.Helper()
-	s := NewSplitter(func(c Chunk) error {
-		lengths = append(lengths, len(c.Bytes))
+	s := NewCutter(func(b []byte) error {
+		lengths = append(lengths, len(b))
+		hashes = append(hashes, HashOf(b))
 		return nil
 	})
-	s.manifest.Size = offset
+	s.offset = offset
 	_, writeErr := s.Write(part)
-	m, err := s.Finish()
-	if err := errors.Join(writeErr, err); err != nil {
+	if err := errors.Join(writeErr, s.Finish()); err != nil {
 		t.Fatal(err)
 	}
-	return lengths, m.Chunks
+	return lengths, hashes
 }
 
 func TestChunksEndAsDocumented(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -93,6 +94,18 @@ func findStored(addrs []string) (*Token, error) {
 		}
 	}
 	return findLogin(addrs)
+}
+
+// LocalFolder returns the folder of this user's local farm that runs at one of the addresses. It returns "" unless that
+// farm belongs to the working directory or to a folder above it.
+func LocalFolder(addrs []string) string {
+	for _, dir := range runningFolders() {
+		announced := func(addr string) bool { return readRunning(filepath.Join(dir, runningFolder, fileName(addr))) != nil }
+		if datafolder.OfLocalFarm(dir) && slices.ContainsFunc(addrs, announced) {
+			return dir
+		}
+	}
+	return ""
 }
 
 // FromEnvironment returns the token that the environment names, or nil.

@@ -72,13 +72,14 @@ func (n *Node) startParts() *route.Router {
 	silent, keys := slog.New(slog.DiscardHandler), security.EmptyKeyring()
 	n.peers = peers.NewPool(n.store.Cluster, keys.Handshake)
 	guard := security.NewGuard(keys, n.store, n.peers, silent)
-	vals := values.New(n.life.Ctx, n.store, copies.WithoutFiles(n.store))
+	files := copies.WithoutFiles(n.store)
+	vals := values.New(n.life.Ctx, n.store, files)
 	hub := watch.NewHub(func(id string) (live bool) {
 		n.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live
 	})
 	n.dispatch = dispatch.New(n.store, guard, vals, hub, nil, 0, n.life, silent)
-	router := route.New(n.store, guard, n.peers, vals, n.life)
+	router := route.New(n.store, guard, n.peers, vals, files, n.life)
 	n.service = service.New(n.store, router, vals, hub, alone{n.store.APIAddr}, n.dispatch, false, n.life, silent)
 	n.service.CheckCodeWith(skipCodeCheck)
 

@@ -46,7 +46,7 @@ func StoredItem(m chunk.Manifest, first []byte) *LargeItem {
 
 // SplitItem returns an item that shares the memory of its bytes.
 func SplitItem(item []byte) *LargeItem {
-	_, chunks := chunk.Split(item)
+	_, chunks := transfer.Split(item)
 	return itemOf(chunks)
 }
 
@@ -172,7 +172,7 @@ func (c *cutter) cut() {
 }
 
 func (c *cutter) add(b []byte) {
-	c.chunks = append(c.chunks, chunk.Chunk{Hash: chunk.HashOf(b), Bytes: bytes.Clone(b)})
+	c.chunks = append(c.chunks, chunk.New(bytes.Clone(b)))
 	c.old = append(c.old, false)
 }
 
@@ -254,7 +254,7 @@ func ChunkItems(items []*api.Item, smallBytes int64) (chunks []chunk.Chunk) {
 	}
 	for i, large := range chunk.SelectChunked(sizes, uint64(max(smallBytes, 0))) {
 		if large {
-			m, parts := chunk.Split(items[i].Value)
+			m, parts := transfer.Split(items[i].Value)
 			items[i].Value, items[i].Parts = nil, transfer.EncodeManifest(&m)
 			chunks = append(chunks, parts...)
 		}

@@ -57,7 +57,8 @@ func (d *Dir) Path(h chunk.Hash) string { return filepath.Join(d.path, hex.Encod
 
 func (d *Dir) temporaryPath() string { return filepath.Join(d.path, temporaryPrefix+rand.Text()) }
 
-func (d *Dir) create() error {
+// Create creates the folder if it does not exist.
+func (d *Dir) Create() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	err := os.Mkdir(d.path, 0o700)
@@ -80,7 +81,7 @@ func (d *Dir) create() error {
 // Write stores chunks, and replaces their files if those are damaged. If it returns nil, the chunks
 // survive a power failure. The caller must have checked their hashes.
 func (d *Dir) Write(chunks []chunk.Chunk) error {
-	if err := d.create(); err != nil {
+	if err := d.Create(); err != nil {
 		return err
 	}
 	var g errgroup.Group
@@ -95,18 +96,20 @@ func (d *Dir) Write(chunks []chunk.Chunk) error {
 }
 
 func (d *Dir) write(c chunk.Chunk) error {
-	if present, err := d.content(c.Hash); err == nil && bytes.Equal(present, c.Bytes) {
+	if present, err := readFile(d.Path(c.Hash)); err == nil && bytes.Equal(present.Bytes, c.Bytes) {
 		return nil
 	}
 	if err := failpoint.Err("chunk.write"); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(d.temporaryPath(), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if c.Staged != "" && d.adopt(c) == nil {
+		return nil
+	}
+	f, err := createFile(d.temporaryPath())
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(c.Bytes)
-	err = errors.Join(err, owner.Of(d.data).GiveFile(f), f.Sync(), f.Close())
+	err = errors.Join(d.fill(f, c), f.Sync(), f.Close())
 	if err == nil {
 		err = os.Rename(f.Name(), d.Path(c.Hash))
 	}
@@ -116,10 +119,21 @@ func (d *Dir) write(c chunk.Chunk) error {
 	return nil
 }
 
+func createFile(path string) (*os.File, error) {
+	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+}
+
+// fill gives a new file its content, seal and owner.
+func (d *Dir) fill(f *os.File, c chunk.Chunk) error {
+	writeSeal(f, c.Seal)
+	_, err := f.Write(c.Bytes)
+	return errors.Join(err, owner.Of(d.data).GiveFile(f))
+}
+
 // Link is like Write, but shares the files of another folder on the same file system. The caller must
 // have checked those files.
 func (d *Dir) Link(from *Dir, hashes []chunk.Hash) error {
-	if err := d.create(); err != nil {
+	if err := d.Create(); err != nil {
 		return err
 	}
 	for _, h := range hashes {
@@ -146,40 +160,62 @@ func (d *Dir) relink(from *Dir, h chunk.Hash) error {
 
 // Sync makes the chunks that Size or Read have found survive a power failure.
 func (d *Dir) Sync() error {
-	if err := d.create(); err != nil {
+	if err := d.Create(); err != nil {
 		return err
 	}
 	return durable.SyncFolder(d.path)
 }
 
-// Read returns a chunk. The error can be fs.ErrNotExist or ErrDamaged.
+// Read returns a chunk, and checks its hash. The error can be fs.ErrNotExist or ErrDamaged.
 func (d *Dir) Read(h chunk.Hash) ([]byte, error) {
-	b, err := d.content(h)
+	c, err := readFile(d.Path(h))
 	if err != nil {
 		return nil, err
 	}
-	if chunk.HashOf(b) != h {
+	if chunk.HashOf(c.Bytes) != h {
 		return nil, fmt.Errorf("%s: %w", d.Path(h), ErrDamaged)
 	}
-	return b, nil
+	return c.Bytes, nil
 }
 
-// content reads a file, but no more of it than a chunk can have and one byte.
-func (d *Dir) content(h chunk.Hash) ([]byte, error) {
-	f, err := os.Open(d.Path(h))
+// ReadSealed is like Read, but does not hash a file whose seal is right.
+func (d *Dir) ReadSealed(h chunk.Hash) ([]byte, error) {
+	c, err := readIntact(d.Path(h), h)
+	return c.Bytes, err
+}
+
+func readIntact(path string, h chunk.Hash) (chunk.Chunk, error) {
+	c, err := readFile(path)
 	if err != nil {
-		return nil, err
+		return chunk.Chunk{}, err
+	}
+	c.Hash = h
+	if !c.Intact() {
+		return chunk.Chunk{}, fmt.Errorf("%s: %w", path, ErrDamaged)
+	}
+	return c, nil
+}
+
+// readFile returns the bytes of a file, but no more than a chunk can have and one byte. It adds the seal, unless the file
+// is marked as damaged.
+func readFile(path string) (c chunk.Chunk, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return c, err
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return nil, err
+		return c, err
 	}
-	b := make([]byte, min(info.Size(), chunk.MaxBytes+1))
-	if _, err := io.ReadFull(f, b); err != nil {
-		return nil, fmt.Errorf("%s: %w", f.Name(), err)
+	c.Bytes = make([]byte, min(info.Size(), chunk.MaxBytes+1))
+	if _, err := io.ReadFull(f, c.Bytes); err != nil {
+		return c, fmt.Errorf("%s: %w", path, err)
 	}
-	return b, nil
+	if info.Mode().Perm() != damagedMode {
+		c.Seal = readSeal(f)
+	}
+	return c, nil
 }
 
 // Size returns the size of a chunk's file, and whether the file exists. It does not read the content. The size of a file
@@ -225,12 +261,14 @@ func (d *Dir) List(visit func([]chunk.Hash) error) error {
 	})
 }
 
-// RemoveUnfinished removes the files that a crash has left without their name. Nothing may write meanwhile.
+// RemoveUnfinished removes the files that a crash has left without their name. The node must not write meanwhile.
 func (d *Dir) RemoveUnfinished() error {
 	return d.eachName(func(names []string) (err error) {
 		for _, name := range names {
 			if strings.HasPrefix(name, temporaryPrefix) {
 				err = errors.Join(err, os.Remove(filepath.Join(d.path, name)))
+			} else if strings.HasPrefix(name, stagedPrefix) {
+				d.Unstage(name)
 			}
 		}
 		return err

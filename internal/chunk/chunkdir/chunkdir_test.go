@@ -7,7 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"farm/internal/chunk"
 	"farm/internal/dev/diskreplay"
@@ -21,6 +23,7 @@ func chunkOf(text string) chunk.Chunk {
 // After a crash at any moment, a folder has each acknowledged chunk, and no file with wrong content.
 func TestChunksSurviveEveryCrash(t *testing.T) {
 	a, b, c, removed := chunkOf("a"), chunkOf("b"), chunkOf("c"), chunkOf("removed")
+	staged := chunkOf("staged")
 	steps := []struct {
 		node   string
 		chunks []chunk.Chunk
@@ -31,6 +34,8 @@ func TestChunksSurviveEveryCrash(t *testing.T) {
 		{"n1", []chunk.Chunk{b, c}, false},
 		{"n2", []chunk.Chunk{b}, false},
 		{"n2", []chunk.Chunk{a, b, c}, true},
+		{"n1", []chunk.Chunk{staged}, false},
+		{"n2", []chunk.Chunk{staged}, true},
 	}
 	prepare := func(dir string) error {
 		return errors.Join(os.Mkdir(filepath.Join(dir, "n1"), 0o700), os.Mkdir(filepath.Join(dir, "n2"), 0o700))
@@ -39,8 +44,11 @@ func TestChunksSurviveEveryCrash(t *testing.T) {
 		nodes := map[string]*Dir{"n1": In(filepath.Join(dir, "n1")), "n2": In(filepath.Join(dir, "n2"))}
 		for _, s := range steps {
 			var hashes []chunk.Hash
-			for _, p := range s.chunks {
+			for i, p := range s.chunks {
 				hashes = append(hashes, p.Hash)
+				if p.Hash == staged.Hash && !s.link {
+					s.chunks[i] = stage(t, nodes[s.node], p)
+				}
 			}
 			if s.link {
 				err = errors.Join(err, nodes[s.node].Link(nodes["n1"], hashes))
@@ -113,5 +121,56 @@ func TestDamagedFilesAreFoundAndReplaced(t *testing.T) {
 				t.Errorf("%s was not replaced: %v", name, err)
 			}
 		}
+	}
+}
+
+// stage returns a chunk as a node gets it from a staged file.
+func stage(t *testing.T, d *Dir, c chunk.Chunk) chunk.Chunk {
+	t.Helper()
+	createErr := d.Create()
+	name, stageErr := d.Stage(c)
+	c, err := d.ReadStaged(name)
+	if err := errors.Join(createErr, stageErr, err); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func TestWriteTakesAStagedFile(t *testing.T) {
+	d := In(t.TempDir())
+	kept, gone := stage(t, d, chunkOf("a")), stage(t, d, chunkOf("b"))
+	d.Unstage(gone.Staged)
+	before, err := os.Stat(filepath.Join(d.path, kept.Staged))
+	if err := errors.Join(err, d.RemoveStaged(time.Hour), d.Write([]chunk.Chunk{kept, gone}), d.RemoveStaged(0)); err != nil {
+		t.Fatal(err)
+	}
+	if after, err := os.Stat(d.Path(kept.Hash)); err != nil || !os.SameFile(before, after) {
+		t.Errorf("the staged file was not taken: %v", err)
+	}
+	if _, err := d.Read(gone.Hash); err != nil {
+		t.Error(err)
+	}
+	stored := filepath.Base(d.Path(kept.Hash))
+	for _, name := range []string{"", stored, "staged-00-A", kept.Staged + "/../" + stored} {
+		if _, err := d.ReadStaged(name); err == nil || !strings.Contains(err.Error(), "not the name") {
+			t.Errorf("%q: %v", name, err)
+		}
+	}
+}
+
+func TestSealedFilesAreChecked(t *testing.T) {
+	d := In(t.TempDir())
+	p := chunk.New(bytes.Repeat([]byte("a"), chunk.MinBytes))
+	name := stage(t, d, p).Staged
+	other := make([]byte, len(p.Bytes))
+	err := errors.Join(d.Write([]chunk.Chunk{p}), os.WriteFile(d.Path(p.Hash), other, 0o600), os.WriteFile(filepath.Join(d.path, name), other, 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := d.ReadSealed(p.Hash); !errors.Is(err, ErrDamaged) {
+		t.Errorf("a stored file: %v", err)
+	}
+	if _, err := d.ReadStaged(name); !errors.Is(err, ErrDamaged) {
+		t.Errorf("a staged file: %v", err)
 	}
 }

@@ -17,7 +17,7 @@ func CutOutcome(o *api.Outcome) (*api.Manifest, []chunk.Chunk, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	m, parts := chunk.Split(b)
+	m, parts := Split(b)
 	return EncodeManifest(&m), parts, nil
 }
 

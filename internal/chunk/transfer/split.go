@@ -1,30 +1,86 @@
 package transfer
 
 import (
+	"io"
 	"runtime"
+	"slices"
 
-	"golang.org/x/sync/errgroup"
-
+	"farm/api"
 	"farm/internal/chunk"
 )
 
+// maxHashing limits the chunks of one value that are being hashed, and so their memory.
+const maxHashing = 32
+
+// hasher hashes the chunks of a value on all processors, and passes them on in their order.
+type hasher struct {
+	emit    func(chunk.Chunk) error
+	pending []chan chunk.Chunk
+}
+
+// add starts to hash a chunk, whose bytes must not change. It returns the error of emit.
+func (h *hasher) add(b []byte) error {
+	if len(b) < chunk.MinBytes && len(h.pending) == 0 { // a small value needs no goroutine
+		return h.emit(chunk.New(b))
+	}
+	hashed := make(chan chunk.Chunk, 1)
+	go func() { hashed <- chunk.New(b) }()
+	h.pending = append(h.pending, hashed)
+	return h.drain(min(2*runtime.GOMAXPROCS(0), maxHashing))
+}
+
+// drain passes chunks on until only the given number is pending.
+func (h *hasher) drain(left int) error {
+	for len(h.pending) > left {
+		c := <-h.pending[0]
+		h.pending = h.pending[1:]
+		if err := h.emit(c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hashAll returns a chunk for each piece.
+func hashAll(pieces func(yield func([]byte) bool)) (chunks []chunk.Chunk) {
+	h := hasher{emit: func(c chunk.Chunk) error {
+		chunks = append(chunks, c)
+		return nil
+	}}
+	for b := range pieces {
+		_ = h.add(b) // emit never fails
+	}
+	_ = h.drain(0) // emit never fails
+	return chunks
+}
+
 // Split returns the same as chunk.Split, but hashes the chunks on all processors.
 func Split(value []byte) (chunk.Manifest, []chunk.Chunk) {
-	chunks := make([]chunk.Chunk, 0, len(value)/chunk.MinBytes+1) // never grows
-	var hashing errgroup.Group
-	hashing.SetLimit(runtime.GOMAXPROCS(0))
-	for b := range chunk.Cut(value) {
-		chunks = append(chunks, chunk.Chunk{Bytes: b})
-		c := &chunks[len(chunks)-1]
-		hashing.Go(func() error {
-			c.Hash = chunk.HashOf(b)
-			return nil
-		})
-	}
-	_ = hashing.Wait() // always nil
+	chunks := hashAll(chunk.Cut(value))
 	m := chunk.Manifest{Size: uint64(len(value))}
 	for _, c := range chunks {
 		m.Chunks = append(m.Chunks, c.Hash)
 	}
 	return m, chunks
+}
+
+// splitStream is Split for the value that content writes. It calls emit with each chunk.
+func splitStream(content io.WriterTo, emit func(...chunk.Chunk) error) (*api.Manifest, error) {
+	var m chunk.Manifest
+	h := hasher{emit: func(c chunk.Chunk) error {
+		m.Chunks = append(m.Chunks, c.Hash)
+		m.Size += uint64(len(c.Bytes))
+		return emit(c)
+	}}
+	cutter := chunk.NewCutter(func(b []byte) error { return h.add(slices.Clone(b)) })
+	if _, err := content.WriteTo(cutter); err != nil {
+		return nil, err
+	}
+	if err := cutter.Finish(); err != nil {
+		return nil, err
+	}
+	if err := h.drain(0); err != nil {
+		return nil, err
+	}
+	return EncodeManifest(&m), nil
 }

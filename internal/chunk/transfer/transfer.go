@@ -1,12 +1,16 @@
 // Package transfer uploads the chunks of large values to a farm and downloads them. It
 // sends only chunks that the farm lacks, limits the messages in flight, and checks each
-// downloaded chunk against its hash.
+// downloaded chunk against its hash. Large chunks reach a local farm through its folder (local.go).
 package transfer
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -16,6 +20,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/chunk/chunkdir"
 	"farm/internal/text"
 	"farm/internal/wire/bulk"
 )
@@ -52,29 +57,46 @@ const renewInterval = time.Minute
 // keeps it longer. owner is the ID of the worker that sends them, or empty for a client. Errors are
 // *RefusedError or errors of the connection. Repeating the call is safe.
 func Upload(ctx context.Context, c api.PartsClient, owner string, chunks []chunk.Chunk) error {
-	byHash := make(map[chunk.Hash][]byte, len(chunks))
+	r := &remote{client: c, owner: owner}
+	if slices.ContainsFunc(chunks, isWorthStaging) {
+		r.folder = folderOf(c)
+	}
+	return UploadTo(ctx, r, chunks)
+}
+
+// Receiver is the leader's side of an upload. Its methods must be safe for concurrent use.
+type Receiver interface {
+	// Offer gets at most MaxHashes hashes, and returns the hashes whose chunks the farm needs.
+	Offer(context.Context, []chunk.Hash) ([]chunk.Hash, error)
+	// Put stores the chunks of one message.
+	Put(context.Context, []chunk.Chunk) error
+}
+
+// UploadTo is Upload for any receiver.
+func UploadTo(ctx context.Context, to Receiver, chunks []chunk.Chunk) error {
+	byHash := make(map[chunk.Hash]chunk.Chunk, len(chunks))
 	var hashes []chunk.Hash
 	for _, p := range chunks {
-		b, known := byHash[p.Hash]
+		earlier, known := byHash[p.Hash]
 		if !known {
 			hashes = append(hashes, p.Hash)
 		}
-		if b == nil {
-			byHash[p.Hash] = p.Bytes
+		if earlier.Bytes == nil {
+			byHash[p.Hash] = p
 		}
 	}
-	needed, err := offer(ctx, c, hashes)
+	needed, err := offer(ctx, to, hashes)
 	if err != nil {
 		return err
 	}
-	var parts [][]byte
+	var parts []chunk.Chunk
 	for _, h := range needed {
-		b, offered := byHash[h]
+		p, offered := byHash[h]
 		if !offered {
 			return fmt.Errorf("%w: the farm requested a chunk that was not offered", chunk.ErrMismatch)
 		}
-		if b != nil {
-			parts = append(parts, b)
+		if p.Bytes != nil {
+			parts = append(parts, p)
 		}
 	}
 	g, each := errgroup.WithContext(ctx)
@@ -83,15 +105,16 @@ func Upload(ctx context.Context, c api.PartsClient, owner string, chunks []chunk
 		if time.Since(renewed) >= renewInterval {
 			renewed = time.Now()
 			g.Go(func() error {
-				_, err := offer(each, c, hashes)
+				_, err := offer(each, to, hashes)
 				return err
 			})
 		}
-		m := &api.PutParts{Owner: owner}
-		for size := 0; len(parts) > 0 && size < MessageBytes && len(m.Parts) < MaxChunks; parts = parts[1:] {
-			m.Parts, size = append(m.Parts, parts[0]), size+len(parts[0])
+		var message []chunk.Chunk
+		for size := 0; len(parts) > 0 && size < MessageBytes && len(message) < MaxChunks; parts = parts[1:] {
+			message = append(message, parts[0])
+			size += len(parts[0].Bytes)
 		}
-		g.Go(func() error { return put(each, c, m) })
+		g.Go(func() error { return to.Put(each, message) })
 	}
 	if err := g.Wait(); err != nil || len(parts) == 0 {
 		return err
@@ -100,66 +123,113 @@ func Upload(ctx context.Context, c api.PartsClient, owner string, chunks []chunk
 }
 
 // offer returns the hashes whose chunks the farm needs.
-func offer(ctx context.Context, c api.PartsClient, hashes []chunk.Hash) ([]chunk.Hash, error) {
-	var needed []byte
+func offer(ctx context.Context, to Receiver, hashes []chunk.Hash) (needed []chunk.Hash, err error) {
 	for some := range slices.Chunk(hashes, MaxHashes) {
-		r, err := c.Offer(ctx, &api.OfferParts{Hashes: chunk.Hashes(some)})
-		if err == nil {
-			err = refusal(r.GetError())
-		}
+		more, err := to.Offer(ctx, some)
 		if err != nil {
 			return nil, err
 		}
-		needed = append(needed, r.Hashes...)
+		needed = append(needed, more...)
 	}
-	return chunk.ParseHashes(needed)
+	return needed, nil
+}
+
+// remote is a Receiver in another process.
+type remote struct {
+	client  api.PartsClient
+	owner   string
+	folder  farmFolder
+	staging atomic.Pointer[chunkdir.Dir] // where the leader accepts staged files, or nil
+}
+
+// Offer implements Receiver.
+func (r *remote) Offer(ctx context.Context, hashes []chunk.Hash) ([]chunk.Hash, error) {
+	needed, err := r.client.Offer(ctx, &api.OfferParts{Hashes: chunk.Hashes(hashes), Local: r.folder != ""})
+	if err := cmp.Or(err, refusal(needed.GetError())); err != nil {
+		return nil, err
+	}
+	r.staging.Store(r.folder.chunksOf(needed.Node))
+	return chunk.ParseHashes(needed.Hashes)
+}
+
+// Put implements Receiver.
+func (r *remote) Put(ctx context.Context, chunks []chunk.Chunk) error {
+	kept, err := r.putStaged(ctx, r.staging.Load(), chunks)
+	if kept.GetSendBytes() {
+		r.staging.Store(nil)
+		kept, err = r.putStaged(ctx, nil, chunks)
+	}
+	return cmp.Or(err, refusal(kept.GetError()))
 }
 
 // WithoutCopies selects the codec of farm, which saves copies of the chunks in a call.
 func WithoutCopies() grpc.CallOption { return grpc.ForceCodecV2(text.NewCodec(text.Repair)) }
 
-func put(ctx context.Context, c api.PartsClient, m *api.PutParts) error {
-	r, err := c.Put(ctx, m, WithoutCopies())
-	if err == nil {
-		err = refusal(r.GetError())
-	}
-	return err
-}
-
 // Download downloads chunks and calls have once for each chunk that exists, in the order of
 // hashes. It returns ErrMismatch if the farm sends wrong chunks, *RefusedError, or an error
 // of the connection.
 func Download(ctx context.Context, c api.PartsClient, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-	return DownloadWith(ctx, c.Get, hashes, have)
+	return download(ctx, c.Get, folderOf(c), hashes, have)
 }
 
-// DownloadWith is Download for any call that works like Get of api.PartsClient.
-func DownloadWith(ctx context.Context, get func(context.Context, *api.GetParts, ...grpc.CallOption) (*api.PartsFound, error),
-	hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+// GetCall is a call that works like Get of api.PartsClient.
+type GetCall func(context.Context, *api.GetParts, ...grpc.CallOption) (*api.PartsFound, error)
+
+// DownloadWith is Download for any GetCall.
+func DownloadWith(ctx context.Context, get GetCall, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	return download(ctx, get, "", hashes, have)
+}
+
+func download(ctx context.Context, get GetCall, folder farmFolder, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 	for len(hashes) > 0 {
-		n := min(len(hashes), MaxHashes)
-		r, err := get(ctx, &api.GetParts{Hashes: chunk.Hashes(hashes[:n])}, WithoutCopies())
-		if err == nil {
-			err = refusal(r.GetError())
-		}
-		if err != nil {
+		asked := hashes[:min(len(hashes), MaxHashes)]
+		found, err := get(ctx, &api.GetParts{Hashes: chunk.Hashes(asked), Local: folder != ""}, WithoutCopies())
+		if err := cmp.Or(err, refusal(found.GetError())); err != nil {
 			return err
 		}
-		if len(r.Parts) == 0 || len(r.Parts) > n {
-			return fmt.Errorf("%w: the farm sent %d chunks for %d hashes", chunk.ErrMismatch, len(r.Parts), n)
+		done, err := deliver(found, folder.chunksOf(found.Node), asked, have)
+		if errors.Is(err, errUnreadable) {
+			folder = "" // the node finds another copy, or reports the loss
+		} else if err != nil {
+			return err
 		}
-		for i, b := range r.Parts {
-			switch {
-			case len(b) == 0:
-			case chunk.HashOf(b) != hashes[i]:
-				return fmt.Errorf("%w: the farm sent a chunk with another hash", chunk.ErrMismatch)
-			default:
-				have(hashes[i], b)
-			}
-		}
-		hashes = hashes[len(r.Parts):]
+		hashes = hashes[done:]
 	}
 	return nil
+}
+
+var errUnreadable = errors.New("the file of a chunk is missing or damaged")
+
+// deliver checks the chunks of an answer and passes them to have. It returns the number of answered hashes. dir can be nil.
+func deliver(found *api.PartsFound, dir *chunkdir.Dir, asked []chunk.Hash, have func(chunk.Hash, []byte)) (done int, err error) {
+	sent := hashAll(slices.Values(found.Parts))
+	inFiles := found.InFiles
+	for _, h := range asked {
+		var c chunk.Chunk
+		if dir != nil && bytes.HasPrefix(inFiles, h[:]) {
+			inFiles = inFiles[len(h):]
+			if c.Bytes, err = dir.ReadSealed(h); err != nil {
+				return done, errUnreadable
+			}
+			c.Hash = h
+		} else if len(sent) > 0 {
+			c, sent = sent[0], sent[1:]
+		} else {
+			break
+		}
+		switch {
+		case len(c.Bytes) == 0:
+		case c.Hash != h:
+			return done, fmt.Errorf("%w: the farm sent a chunk with another hash", chunk.ErrMismatch)
+		default:
+			have(h, c.Bytes)
+		}
+		done++
+	}
+	if done == 0 || len(sent) > 0 {
+		return done, fmt.Errorf("%w: the farm sent %d chunks for %d hashes", chunk.ErrMismatch, len(found.Parts), len(asked))
+	}
+	return done, nil
 }
 
 // DownloadValue downloads a value of at most limit bytes. It returns the errors of
@@ -171,7 +241,7 @@ func DownloadValue(ctx context.Context, c api.PartsClient, m chunk.Manifest, lim
 	}
 	// The chunks arrive in order, so Assemble has copied each one before the next answer overwrites it.
 	return Assemble(m, limit, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-		return DownloadWith(ctx, get, hashes, have)
+		return download(ctx, get, folderOf(c), hashes, have)
 	})
 }
 

@@ -3,7 +3,6 @@ package transfer
 import (
 	"context"
 	"io"
-	"slices"
 	"time"
 
 	"farm/api"
@@ -47,7 +46,7 @@ func NewUploader(ctx context.Context, put Put) *Uploader {
 // Add uploads the value that content writes, and returns its manifest. The farm has all its chunks
 // only after Flush. A *bundle.List, an *os.File and a *bytes.Reader are such contents.
 func (u *Uploader) Add(content io.WriterTo) (*api.Manifest, error) {
-	return split(content, u.addChunk)
+	return splitStream(content, u.AddChunks)
 }
 
 // Keep makes the farm keep a value that it already has, like those that are added.
@@ -58,18 +57,8 @@ func (u *Uploader) Keep(m *api.Manifest) {
 }
 
 // Describe returns the manifest that Add would return, without an upload.
-func Describe(content io.WriterTo) (*api.Manifest, error) { return split(content, nil) }
-
-func split(content io.WriterTo, emit func(chunk.Chunk) error) (*api.Manifest, error) {
-	s := chunk.NewSplitter(emit)
-	if _, err := content.WriteTo(s); err != nil {
-		return nil, err
-	}
-	m, err := s.Finish()
-	if err != nil {
-		return nil, err
-	}
-	return EncodeManifest(&m), nil
+func Describe(content io.WriterTo) (*api.Manifest, error) {
+	return splitStream(content, func(...chunk.Chunk) error { return nil })
 }
 
 // AddChunks uploads chunks that are in memory. Their bytes must not change before Flush.
@@ -81,10 +70,6 @@ func (u *Uploader) AddChunks(chunks ...chunk.Chunk) error {
 		u.send()
 	}
 	return u.err
-}
-
-func (u *Uploader) addChunk(c chunk.Chunk) error {
-	return u.AddChunks(chunk.Chunk{Hash: c.Hash, Bytes: slices.Clone(c.Bytes)})
 }
 
 // Flush returns when the farm has all values that were added. Further values can follow.

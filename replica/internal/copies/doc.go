@@ -7,8 +7,8 @@
 //  2. A node removes a file only if the state lacks the chunk, and if no upload that has counted this copy can still
 //     commit (sweep.go).
 //  3. A change of the voters leaves each chunk on a majority of the new voters (members.go).
-//  4. A node checks the hash of each file that it reads. It fetches the chunks that it lacks or finds damaged from the
-//     other nodes (inventory.go, fetch.go).
+//  4. A node checks the seal or the hash of each file that it reads. It fetches the chunks that it lacks or finds damaged
+//     from the other nodes (inventory.go, fetch.go).
 //  5. A hash in the state is no proof of a file. The leader looks at its disk before it tells a sender that the farm has a
 //     chunk, so sending the same bytes again repairs a loss (lost.go).
 //
@@ -34,5 +34,5 @@
 // Package values chooses between the log and a file, and scheduler/blob_chunkfiles.go has the sizes and the fence. A
 // snapshot has no files, and a backup has them after its snapshot (fsm/backupchunks.go). The nodes of a local farm link
 // each other's files (siblings.go), and localfarm/tidy.go raises the fence before they stop, so that they can remove
-// unused files.
+// unused files. Clients and workers of a local farm write and read the files themselves (local.go).
 package copies

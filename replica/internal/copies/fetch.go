@@ -50,7 +50,7 @@ func (k *Keeper) Read(ctx context.Context, h chunk.Hash) ([]byte, error) {
 // readOwn returns a chunk from the file of this node. If that fails, it notes the chunk for the inventory and returns nil.
 // The error is ErrUnreachable if the node is short of file descriptors or memory, because the file can then be intact.
 func (k *Keeper) readOwn(h chunk.Hash) ([]byte, error) {
-	b, err := k.readFile(h)
+	b, err := k.readFile(h, k.dir.ReadSealed)
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM) {
 		return nil, fmt.Errorf("%w, or cannot read it now: %w", ErrUnreachable, err)
 	}
@@ -62,8 +62,8 @@ func (k *Keeper) readOwn(h chunk.Hash) ([]byte, error) {
 
 // readFile reads the file of a chunk, and marks it if it is damaged. A local farm lives for only one command, so the inventory
 // alone would forget the damage before the user can send the data again.
-func (k *Keeper) readFile(h chunk.Hash) ([]byte, error) {
-	b, err := k.dir.Read(h)
+func (k *Keeper) readFile(h chunk.Hash, read func(chunk.Hash) ([]byte, error)) ([]byte, error) {
+	b, err := read(h)
 	if errors.Is(err, chunkdir.ErrDamaged) {
 		k.dir.MarkDamaged(h)
 	}

@@ -190,7 +190,7 @@ func (k *Keeper) intact(h chunk.Hash, suspect bool) bool {
 	if !suspect && !known {
 		return true
 	}
-	_, err := k.readFile(h)
+	_, err := k.readFile(h, k.dir.Read)
 	if err != nil && !known {
 		k.log.Warn("the file of a chunk is damaged: this node fetches the chunk from another one", "error", err)
 		background.Signal(k.damageFound)

@@ -91,6 +91,7 @@ func (k *Keeper) tend(ctx context.Context) {
 		survey := !begun.Before(nextSurvey)
 		err := k.takeInventory(ctx, survey)
 		if survey {
+			err = errors.Join(err, k.dir.RemoveStaged(stagedTime))
 			nextSurvey = time.Now().Add(max(surveyEvery, surveyRest*time.Since(begun)))
 		}
 		err = errors.Join(err, k.repair(ctx))
@@ -184,6 +185,7 @@ func (k *Keeper) Close() {
 	k.closed = true
 	k.writing.Unlock()
 	k.bulk.Close()
+	_ = k.dir.RemoveStaged(0) // the next start tries again
 	if !k.promises.knowsEarlier() {
 		return
 	}

@@ -49,10 +49,10 @@ func (s server) Store(_ context.Context, q *api.StoreCopies) (*api.CopiesStored,
 	}
 	chunks := make([]chunk.Chunk, len(hashes))
 	for i, b := range q.Parts {
-		if len(b) > chunk.MaxBytes || chunk.HashOf(b) != hashes[i] {
+		chunks[i] = chunk.New(b)
+		if len(b) > chunk.MaxBytes || chunks[i].Hash != hashes[i] {
 			return nil, status.Error(codes.InvalidArgument, "a chunk is too large, or does not match its hash")
 		}
-		chunks[i] = chunk.Chunk{Hash: hashes[i], Bytes: b}
 	}
 	return &api.CopiesStored{}, s.k.keep(q.Ticket, chunks)
 }

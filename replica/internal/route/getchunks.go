@@ -47,6 +47,9 @@ func (n *Router) getChunks(ctx context.Context, q *api.GetParts) (*api.PartsFoun
 	if err != nil {
 		return nil, err
 	}
+	if q.Local && worker == "" && n.copies.LocalFolder() != "" {
+		return n.pointToFiles(ctx, hashes)
+	}
 	own := func() (*api.PartsFound, error) { return n.findChunks(ctx, worker, hashes), nil }
 	if worker != "" || q.Forwarded || n.store.Leads() {
 		return confirmMissing(own, func() error { return n.store.Barrier(ctx) })
@@ -55,6 +58,21 @@ func (n *Router) getChunks(ctx context.Context, q *api.GetParts) (*api.PartsFoun
 		return found, nil
 	}
 	return n.getFromLeader(ctx, q)
+}
+
+// pointToFiles answers a caller that reads the files of this node itself. The answer has only the bytes of the other chunks.
+func (n *Router) pointToFiles(ctx context.Context, hashes []chunk.Hash) (*api.PartsFound, error) {
+	inFiles, others := n.copies.SelectFiles(hashes)
+	found, err := n.getChunks(ctx, &api.GetParts{Hashes: chunk.Hashes(others)})
+	if err != nil {
+		return nil, err
+	}
+	if found.Error != nil { // the chunks before a lost one must still arrive
+		return n.getChunks(ctx, &api.GetParts{Hashes: chunk.Hashes(hashes)})
+	}
+	found.InFiles = chunk.Hashes(inFiles)
+	found.Node = n.store.ID
+	return found, nil
 }
 
 // findChunks returns chunks from the state of this node. If worker is not empty, the chunks that its tasks

@@ -11,6 +11,8 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/leaderstream"
 	"farm/internal/text"
+	"farm/replica/internal/errs"
+	"farm/replica/internal/values"
 	"farm/scheduler"
 )
 
@@ -62,11 +64,30 @@ type WorkerChunks struct{ n *Router }
 
 // Put implements worker.Parts.
 func (p WorkerChunks) Put(ctx context.Context, owner string, parts []chunk.Chunk) error {
+	if p.n.store.Leads() {
+		return transfer.UploadTo(ctx, ownLeader{p.n.values, owner}, parts)
+	}
 	c, fault := p.n.leaderChunks(false)
 	if fault != nil {
 		return &transfer.RefusedError{Err: fault}
 	}
-	return transfer.Upload(ctx, c, owner, parts)
+	return transfer.Upload(ctx, transfer.ThroughFolder(c, p.n.copies.LocalFolder()), owner, parts)
+}
+
+// ownLeader is the transfer.Receiver of a worker in the leader's process.
+type ownLeader struct {
+	*values.Values
+	owner string
+}
+
+// Put implements transfer.Receiver.
+func (l ownLeader) Put(ctx context.Context, parts []chunk.Chunk) error {
+	for _, p := range parts {
+		if !p.Intact() {
+			return errs.Final(api.Code_INVALID, "chunk %x does not match its hash", p.Hash[:6])
+		}
+	}
+	return l.CommitChunks(ctx, l.owner, parts)
 }
 
 // Get implements worker.Parts. It asks the leader only for chunks that this node lacks.

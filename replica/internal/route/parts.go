@@ -4,12 +4,17 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/replica/internal/errs"
 )
+
+// stagingLevel is the feature level from which all nodes know staged files. An earlier node would acknowledge a message
+// without storing them.
+const stagingLevel = 6
 
 // Offer implements api.PartsServer. It returns the offered hashes whose chunks the farm needs. The answer
 // has no barrier, so it asks for an upload, but does not prove that the farm lacks a chunk.
@@ -26,10 +31,14 @@ func (n *Router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded
 		if fault != nil {
 			return &api.PartsNeeded{Error: fault}, nil
 		}
-		return c.Offer(ctx, &api.OfferParts{Hashes: q.Hashes, Forwarded: true})
+		return c.Offer(ctx, &api.OfferParts{Hashes: q.Hashes, Local: q.Local, Forwarded: true})
 	}
 	needed, err := n.values.Offer(ctx, hashes)
-	return &api.PartsNeeded{Hashes: chunk.Hashes(needed), Error: toAPIError(err)}, nil
+	answer := &api.PartsNeeded{Hashes: chunk.Hashes(needed), Error: toAPIError(err)}
+	if q.Local && n.store.Level() >= stagingLevel && n.copies.PrepareStaging() {
+		answer.Node = n.store.ID
+	}
+	return answer, nil
 }
 
 // Put implements api.PartsServer. It commits chunks.
@@ -44,17 +53,20 @@ func (n *Router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, erro
 		if fault != nil {
 			return &api.PartsKept{Error: fault}, nil
 		}
-		return c.Put(ctx, &api.PutParts{Owner: q.Owner, Parts: q.Parts, Forwarded: true})
+		return c.Put(ctx, &api.PutParts{Owner: q.Owner, Parts: q.Parts, Staged: q.Staged, Forwarded: true})
 	}
-	if len(q.Parts) > transfer.MaxChunks {
+	if len(q.Parts)+len(q.Staged) > transfer.MaxChunks {
 		return &api.PartsKept{Error: errs.API(api.Code_LIMIT, "a message can have at most %d chunks", transfer.MaxChunks)}, nil
 	}
-	parts := make([]chunk.Chunk, len(q.Parts))
-	for i, b := range q.Parts {
-		if len(b) == 0 {
-			return &api.PartsKept{Error: errs.API(api.Code_INVALID, "a chunk is empty")}, nil
-		}
-		parts[i] = chunk.Chunk{Hash: chunk.HashOf(b), Bytes: b}
+	parts, err := n.copies.ReadStaged(q.Staged)
+	if err != nil {
+		return &api.PartsKept{Error: toAPIError(err), SendBytes: true}, nil
+	}
+	for _, b := range q.Parts {
+		parts = append(parts, chunk.New(b))
+	}
+	if slices.ContainsFunc(parts, func(c chunk.Chunk) bool { return len(c.Bytes) == 0 }) {
+		return &api.PartsKept{Error: errs.API(api.Code_INVALID, "a chunk is empty")}, nil
 	}
 	return &api.PartsKept{Error: toAPIError(n.values.CommitChunks(ctx, q.Owner, parts))}, nil
 }

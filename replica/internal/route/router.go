@@ -18,6 +18,7 @@ import (
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/copies"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
@@ -59,6 +60,7 @@ type Router struct {
 	guard  *security.Guard
 	peers  *peers.Pool
 	values *values.Values
+	copies *copies.Keeper
 	life   *background.Group
 	local  Local
 
@@ -72,8 +74,8 @@ type Router struct {
 }
 
 // New returns the router of a node.
-func New(st *store.Store, g *security.Guard, others *peers.Pool, vals *values.Values, life *background.Group) *Router {
-	n := &Router{store: st, guard: g, peers: others, values: vals, life: life, budgets: newBudgets()}
+func New(st *store.Store, g *security.Guard, others *peers.Pool, vals *values.Values, files *copies.Keeper, life *background.Group) *Router {
+	n := &Router{store: st, guard: g, peers: others, values: vals, copies: files, life: life, budgets: newBudgets()}
 	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
 	n.again = n.handleAgain
 	return n

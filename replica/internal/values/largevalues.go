@@ -165,7 +165,7 @@ func (n *Values) MoveToChunks(ctx context.Context, ns string, c *scheduler.Delta
 		if !large {
 			continue
 		}
-		m, parts := chunk.Split(c.Put[i].Value)
+		m, parts := transfer.Split(c.Put[i].Value)
 		hashes, _ := n.needed(m.Chunks)
 		needed := slices.DeleteFunc(parts, func(p chunk.Chunk) bool { return !slices.Contains(hashes, p.Hash) })
 		if err := n.CommitChunks(ctx, "", needed); err != nil {

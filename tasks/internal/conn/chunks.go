@@ -22,7 +22,7 @@ func (c *Conn) WithChunkClient(ctx context.Context, do func(ctx context.Context,
 			return err
 		}
 		begun := time.Now()
-		err = do(ctx, api.NewPartsClient(node.Channel))
+		err = do(ctx, transfer.ThroughFolder(api.NewPartsClient(node.Channel), c.localFolder()))
 		var r *transfer.RefusedError
 		switch {
 		case err == nil:

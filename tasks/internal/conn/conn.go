@@ -84,6 +84,7 @@ const (
 type Conn struct {
 	timeout     time.Duration
 	dialer      *Dialer
+	localFolder func() string   // see credential.LocalFolder
 	ctx         context.Context // cancelled by Close
 	cancel      context.CancelFunc
 	stopped     sync.WaitGroup
@@ -136,6 +137,7 @@ func newConn(addrs []string, timeout time.Duration, d *Dialer) *Conn {
 		wake: make(chan struct{}, 1), active: make(chan struct{}, 1), pending: map[uint64]*Call{}, changed: make(chan struct{}),
 		downSince: time.Now(), givenAddrs: slices.Clone(addrs), addrs: slices.Clone(addrs),
 	}
+	c.localFolder = sync.OnceValue(func() string { return credential.LocalFolder(c.givenAddrs) })
 	c.stopped.Go(c.run)
 	c.stopped.Go(c.checkTimeouts)
 	return c

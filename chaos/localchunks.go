@@ -1,0 +1,77 @@
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+
+	"farm/internal/chunk/chunkdir"
+	"farm/internal/sys/datafolder"
+	"farm/internal/sys/failpoint"
+)
+
+// crashStaged kills a command that has staged chunks in the folder of its local farm, and repeats it. Then it damages the
+// chunks of that farm, which must refuse the results until the job has run again.
+func crashStaged(ctx context.Context, x *run, r *rand.Rand) (string, error) {
+	j, err := x.newLargeJob(r)
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 6*healthLimit)
+	defer cancel()
+	killed := x.localCommand(ctx, j.dir, j.localArgs(j.id)...)
+	killed.Env = append(killed.Env, failpoint.Variable+"=upload.staged:1")
+	out, _ := killed.CombinedOutput() // the files prove the crash
+	staged := len(j.localFiles("*", "staged-*"))
+	if staged == 0 {
+		return "", fmt.Errorf("the command has not died with staged files: %s", out)
+	}
+	if err := x.runLocally(ctx, j, j.id); err != nil {
+		return "", err
+	}
+
+	damaged := j.localFiles("n1", "*")
+	for _, path := range damaged {
+		if _, err := flipBit(r)(path); err != nil {
+			return "", err
+		}
+	}
+	out, err = x.localCommand(ctx, j.dir, "job", "results", "--out-dir", "damaged", j.id).CombinedOutput()
+	if err == nil || !bytes.Contains(out, []byte("intact copy")) {
+		x.violate(promiseFiles, "a local farm does not report the damaged files of job %s: %v: %s", j.id, err, out)
+	}
+	if err := x.runLocally(ctx, j, j.id+"-again"); err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("the command died with %d staged files, and %d chunks were damaged", staged, len(damaged)), os.RemoveAll(j.dir)
+}
+
+// runLocally runs a job on the local farm in its folder, and checks its outputs.
+func (x *run) runLocally(ctx context.Context, j *largeJob, id string) error {
+	if out, err := x.localCommand(ctx, j.dir, j.localArgs(id)...).CombinedOutput(); err != nil {
+		return fmt.Errorf("job %s on a local farm: %w: %s", id, err, out)
+	}
+	x.compareOutputs(j, filepath.Join(j.dir, id))
+	if left := j.localFiles("*", "staged-*"); len(left) > 0 {
+		x.violate(promiseFiles, "a stopped local farm keeps the staged files %q", left)
+	}
+	return nil
+}
+
+// localArgs returns the arguments of a command that runs the job under an ID, which also names the folder of its outputs.
+func (j *largeJob) localArgs(id string) []string {
+	args := []string{"run", "--id", id, "--out-dir", id, "--keep-files"}
+	for _, name := range j.inputs {
+		args = append(args, "--files", name)
+	}
+	return append(args, "--", "dd", "if={}", "of={}.out", "bs=65536", "conv=swab")
+}
+
+// localFiles returns the files among the chunks of the job's local farm whose node and name match two patterns.
+func (j *largeJob) localFiles(node, name string) []string {
+	paths, _ := filepath.Glob(filepath.Join(j.dir, datafolder.Local, node, chunkdir.Name, name)) // the patterns are valid
+	return paths
+}

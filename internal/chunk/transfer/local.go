@@ -1,0 +1,61 @@
+package transfer
+
+import (
+	"context"
+	"path/filepath"
+
+	"farm/api"
+	"farm/internal/chunk"
+	"farm/internal/chunk/chunkdir"
+	"farm/internal/sys/failpoint"
+)
+
+// localClient is a client with access to the folder of its farm.
+type localClient struct {
+	api.PartsClient
+	folder farmFolder
+}
+
+// ThroughFolder returns a client with which Upload, Download and DownloadValue pass large chunks through the folder of a
+// local farm. The calls then carry only names, and the nodes still check the caller's rights. If a file cannot be used, its
+// bytes travel in a message. The folder can be empty.
+func ThroughFolder(c api.PartsClient, folder string) api.PartsClient {
+	return localClient{c, farmFolder(folder)}
+}
+
+// farmFolder is the folder of a local farm, or empty.
+type farmFolder string
+
+func folderOf(c api.PartsClient) farmFolder {
+	local, _ := c.(localClient)
+	return local.folder
+}
+
+// chunksOf returns the chunks of the node that an answer names, or nil if this process has no access to them.
+func (f farmFolder) chunksOf(node string) *chunkdir.Dir {
+	if f == "" || !filepath.IsLocal(node) {
+		return nil
+	}
+	return chunkdir.In(filepath.Join(string(f), node))
+}
+
+func isWorthStaging(c chunk.Chunk) bool { return len(c.Bytes) >= chunk.MinBytes }
+
+// putStaged sends one message, and stages its large chunks in a folder unless that is nil.
+func (r *remote) putStaged(ctx context.Context, dir *chunkdir.Dir, chunks []chunk.Chunk) (*api.PartsKept, error) {
+	m := &api.PutParts{Owner: r.owner}
+	for _, c := range chunks {
+		if dir != nil && isWorthStaging(c) {
+			if name, err := dir.Stage(c); err == nil {
+				defer dir.Unstage(name)
+				m.Staged = append(m.Staged, name)
+				continue
+			}
+		}
+		m.Parts = append(m.Parts, c.Bytes)
+	}
+	if len(m.Staged) > 0 {
+		failpoint.Here("upload.staged")
+	}
+	return r.client.Put(ctx, m, WithoutCopies())
+}

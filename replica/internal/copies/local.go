@@ -1,0 +1,62 @@
+package copies
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+	"farm/replica/internal/store"
+)
+
+// stagedTime is the age from which a survey removes a staged file. A sender that is only slow then sends the bytes.
+const stagedTime = 30 * time.Second
+
+// LocalFolder returns the folder of the local farm that has the files of this node, or "".
+func (k *Keeper) LocalFolder() string {
+	if k.dir == nil || !k.inLocalFarm() {
+		return ""
+	}
+	return k.farmFolder()
+}
+
+// PrepareStaging reports whether a sender may stage chunks in the folder of this node now.
+func (k *Keeper) PrepareStaging() bool {
+	return k.LocalFolder() != "" && k.folder.RoomForChunks(store.UploadWindow) == nil && k.dir.Create() == nil
+}
+
+// ReadStaged returns the checked chunks in the staged files of one message.
+func (k *Keeper) ReadStaged(names []string) (chunks []chunk.Chunk, err error) {
+	if len(names) > 0 && k.LocalFolder() == "" {
+		return nil, fmt.Errorf("node %s does not belong to a local farm", k.store.ID)
+	}
+	size := 0
+	for _, name := range names {
+		if size >= transfer.MessageBytes {
+			return nil, fmt.Errorf("the staged files of a message have more than %d bytes", transfer.MessageBytes)
+		}
+		c, err := k.dir.ReadStaged(name)
+		if err != nil {
+			return nil, err
+		}
+		chunks = append(chunks, c)
+		size += len(c.Bytes)
+	}
+	return chunks, nil
+}
+
+// SelectFiles separates the chunks that the state has in files from the others, and keeps their order.
+func (k *Keeper) SelectFiles(hashes []chunk.Hash) (inFiles, others []chunk.Hash) {
+	for some := range slices.Chunk(hashes, hashesPerView) {
+		sizes := k.fileSizes(some) // empty if the node stops
+		for i, h := range some {
+			if i < len(sizes) && sizes[i] > 0 {
+				inFiles = append(inFiles, h)
+			} else {
+				others = append(others, h)
+			}
+		}
+	}
+	return inFiles, others
+}
