@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"farm/api"
 	"farm/fsm"
 	"farm/replica/consensus"
 	"farm/replica/internal/copies"
@@ -18,6 +17,7 @@ import (
 	"farm/replica/internal/security"
 	"farm/replica/internal/service"
 	"farm/replica/internal/store"
+	"farm/replica/internal/streams"
 	"farm/replica/internal/values"
 	"farm/replica/internal/watch"
 	"farm/replica/monitor"
@@ -88,7 +88,7 @@ func (n *Node) startParts() {
 }
 
 // attachWorker serves the stream of a worker, as soon as Config.AdmitWorkers permits that.
-func (n *Node) attachWorker(stream api.Workers_AttachServer) error {
+func (n *Node) attachWorker(stream streams.Worker) error {
 	if n.cfg.AdmitWorkers != nil {
 		select {
 		case <-n.cfg.AdmitWorkers:

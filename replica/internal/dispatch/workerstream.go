@@ -35,7 +35,7 @@ const helloTimeout = 30 * time.Second
 
 // Attach serves the stream of one worker, from its Hello to its end. This node leads, or led a
 // moment ago.
-func (d *Dispatcher) Attach(g api.Workers_AttachServer) error {
+func (d *Dispatcher) Attach(g streams.Worker) error {
 	ctx, cancel := context.WithCancelCause(g.Context())
 	defer cancel(nil)
 	hello, err := receiveHello(ctx, g)
@@ -72,7 +72,7 @@ func (d *Dispatcher) Attach(g api.Workers_AttachServer) error {
 }
 
 // receiveHello returns the first message of a worker, which contains its name.
-func receiveHello(ctx context.Context, g api.Workers_AttachServer) (*api.Hello, error) {
+func receiveHello(ctx context.Context, g streams.Worker) (*api.Hello, error) {
 	type message struct {
 		m   *api.FromWorker
 		err error
@@ -316,7 +316,7 @@ func (d *Dispatcher) streamBroke(x *session) {
 // receiveMessages handles the messages of the worker until the stream ends. Returns get no answer, so a worker
 // that stops waits for the end of its stream. They must be committed by then: the worker can be that of this
 // node, which hands over the leadership next.
-func (x *session) receiveMessages(g api.Workers_AttachServer) error {
+func (x *session) receiveMessages(g streams.Worker) error {
 	for returned := false; ; {
 		m, err := g.Recv()
 		if returned && errors.Is(err, io.EOF) {
@@ -338,7 +338,7 @@ func (x *session) receiveMessages(g api.Workers_AttachServer) error {
 
 // sendInstructions sends instructions until the session ends. If echo is true, it also sends an
 // empty message in each beat of the worker, because the worker leaves a leader that is silent.
-func (x *session) sendInstructions(ctx context.Context, g api.Workers_AttachServer, received <-chan error, echo bool) error {
+func (x *session) sendInstructions(ctx context.Context, g streams.Worker, received <-chan error, echo bool) error {
 	beat := time.NewTicker(streams.BeatTime)
 	beat.Stop() // until the Welcome names the time
 	defer beat.Stop()

@@ -50,6 +50,7 @@ type Peer struct {
 	net.Addr
 	Chain   []*x509.Certificate // the peer has the key of the first one; nil without TLS
 	Refusal error               // error of Settings.Admit
+	Self    bool                // the call comes from this process, without a connection or an address
 }
 
 // Settings configures a Gate.

@@ -12,5 +12,7 @@
 // budget.go limits what all streams together hold. readers.go, meter.go and frames.go do so for the incoming
 // messages of tokens that may only read.
 //
+// ownworker.go serves the worker of this node, and ownpipe.go attaches it without a connection while the node leads.
+//
 // The package never carries out a call.
 package route

@@ -22,6 +22,10 @@ func (n *Router) DialLeader(ctx context.Context) (leaderstream.Stream, error) {
 	if addr == "" {
 		return nil, errors.New("there is no leader")
 	}
+	if addr == n.store.APIAddr && n.store.Leads() {
+		ctx, _ := n.leaderStreams.add(ctx, addr) // it ends together with the caller's context
+		return ownStream{n.attachInProcess(ctx), n}, nil
+	}
 	conn, err := n.peers.Conn(addr)
 	if err != nil {
 		return nil, err

@@ -47,7 +47,7 @@ type CallServer interface {
 type Local struct {
 	Calls  CallServer
 	Backup func(security.Caller, api.Farm_BackupServer) error
-	Attach func(api.Workers_AttachServer) error // only the leader accepts workers
+	Attach func(streams.Worker) error // only the leader accepts workers
 }
 
 // Router receives all requests of clients and workers. It implements api.FarmServer,

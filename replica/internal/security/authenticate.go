@@ -50,6 +50,8 @@ func (n *Guard) identify(p *gate.Peer) (who Caller, err error) {
 	switch {
 	case n.keys.Open():
 		return who, nil
+	case p.Self:
+		return Caller{true, scheduler.NodePrefix + n.store.ID}, nil
 	case p.Chain == nil && (n.keys.Newcomer() || n.keys.Stage() == scheduler.StageSecured):
 		return who, ErrNoToken
 	case p.Chain == nil:

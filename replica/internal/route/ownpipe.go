@@ -1,0 +1,129 @@
+package route
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"sync"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+
+	"farm/api"
+	"farm/internal/leaderstream"
+	"farm/internal/text"
+	"farm/replica/internal/gate"
+)
+
+// pipeMessages is the number of messages that can wait in a pipe.
+const pipeMessages = 8
+
+// attachInProcess opens the stream of the leader's own worker, without a connection. The stream ends with ctx.
+func (n *Router) attachInProcess(ctx context.Context) leaderstream.Stream {
+	up, down := newPipe(api.MaxMessage), newPipe(api.MaxWorkerMessage)
+	served, cancel := context.WithCancel(peer.NewContext(ctx, &peer.Peer{Addr: &gate.Peer{Self: true}}))
+	stop := context.AfterFunc(n.life.Ctx, cancel)
+	n.life.Go(func() {
+		defer stop()
+		defer cancel()
+		down.close(n.local.Attach(leaderEnd{ctx: served, in: up, out: down}))
+		up.close(nil)
+	})
+	return workerEnd{ctx: ctx, in: down, out: up}
+}
+
+// pipe carries the messages of one direction. It encodes them, so that the two sides share no memory, and so that a task
+// meets the same limits and repairs of text on every worker.
+type pipe struct {
+	codec    encoding.CodecV2
+	maxBytes int
+	messages chan mem.BufferSlice
+
+	once   sync.Once
+	closed chan struct{}
+	err    error // follows the last message
+}
+
+func newPipe(maxBytes int) *pipe {
+	return &pipe{codec: text.NewCodec(text.Repair), maxBytes: maxBytes, messages: make(chan mem.BufferSlice, pipeMessages), closed: make(chan struct{})}
+}
+
+func (p *pipe) close(err error) {
+	p.once.Do(func() {
+		p.err = cmp.Or(err, io.EOF)
+		close(p.closed)
+	})
+}
+
+func (p *pipe) send(ctx context.Context, m any) error {
+	data, err := p.codec.Marshal(m)
+	if err == nil && data.Len() > p.maxBytes {
+		err = status.Errorf(codes.ResourceExhausted, "the message has %d bytes, the limit is %d", data.Len(), p.maxBytes)
+	}
+	if err != nil {
+		p.close(err)
+		return err
+	}
+	select {
+	case p.messages <- data:
+		return nil
+	case <-p.closed:
+		return io.EOF
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// receive returns the next message of a pipe. Only one goroutine may receive.
+func receive[M any](ctx context.Context, p *pipe) (*M, error) {
+	var data mem.BufferSlice
+	select {
+	case data = <-p.messages:
+	case <-p.closed:
+		if len(p.messages) == 0 {
+			return nil, p.err
+		}
+		data = <-p.messages
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	defer data.Free()
+	m := new(M)
+	return m, p.codec.Unmarshal(data, m)
+}
+
+// workerEnd is the worker's side of two pipes.
+type workerEnd struct {
+	ctx     context.Context
+	in, out *pipe
+}
+
+// Send implements leaderstream.Stream.
+func (e workerEnd) Send(m *api.FromWorker) error { return e.out.send(e.ctx, m) }
+
+// Recv implements leaderstream.Stream.
+func (e workerEnd) Recv() (*api.ToWorker, error) { return receive[api.ToWorker](e.ctx, e.in) }
+
+// CloseSend implements leaderstream.Stream.
+func (e workerEnd) CloseSend() error {
+	e.out.close(nil)
+	return nil
+}
+
+// leaderEnd is the leader's side of two pipes.
+type leaderEnd struct {
+	ctx     context.Context
+	in, out *pipe
+}
+
+// Context implements streams.Worker.
+func (e leaderEnd) Context() context.Context { return e.ctx }
+
+// Send implements streams.Worker.
+func (e leaderEnd) Send(m *api.ToWorker) error { return e.out.send(e.ctx, m) }
+
+// Recv implements streams.Worker.
+func (e leaderEnd) Recv() (*api.FromWorker, error) { return receive[api.FromWorker](e.ctx, e.in) }

@@ -1,0 +1,14 @@
+package streams
+
+import (
+	"context"
+
+	"farm/api"
+)
+
+// Worker is the leader's side of the stream of a worker.
+type Worker interface {
+	Context() context.Context
+	Send(*api.ToWorker) error
+	Recv() (*api.FromWorker, error)
+}
