@@ -11,11 +11,14 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/dev/faketime"
+	"farm/scheduler"
+	"farm/tasks"
 )
 
 // The tests of this file check the way of chunks through the folder of a local farm.
@@ -165,5 +168,29 @@ func TestLocalChunksOfKilledSendersAreRemoved(t *testing.T) {
 				t.Fatalf("step %d has left %q", step, left)
 			}
 		}
+	})
+}
+
+func TestLocalChunksKeepTheRightsOfTokens(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		nodes := newFakeCluster(t)
+		folder := filepath.Dir(nodes.cfg[0].Data)
+		noError(t, os.WriteFile(filepath.Join(folder, "nodes.json"), nil, 0o600))
+		c := startWithoutWork(nodes)
+		ctx := metadata.AppendToOutgoingContext(testContext(t), api.WorkerKey, "m")
+		foreign := sealedChunk(1)
+		c.must(c.nodes[0].router.OwnChunks().Put(ctx, "", []chunk.Chunk{foreign}))
+
+		token := c.token(tasks.TokenOptions{Role: tasks.RoleWorker})
+		c.must(c.attach("m", token, scheduler.NewestLevel))
+		worker := transfer.ThroughFolder(api.NewPartsClient(c.channel(0, token)), folder)
+		if transfer.Upload(ctx, worker, "", []chunk.Chunk{sealedChunk(2)}) == nil {
+			t.Error("a worker without a task has stored a chunk")
+		}
+		_, err := c.admin.Submit(ctx, tasks.Task{ID: "t", Source: "1"})
+		c.must(err)
+		c.must(transfer.Download(ctx, worker, []chunk.Hash{foreign.Hash}, func(chunk.Hash, []byte) {
+			t.Error("a worker has read a chunk that its task does not need")
+		}))
 	})
 }
