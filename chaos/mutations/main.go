@@ -5,28 +5,29 @@
 //	go run ./chaos/mutations NAME        build farm with one, and run the scenario that must fail
 //	go run ./chaos/mutations all         do the same for all mutations
 //
-// It does not change the checkout, because it passes the changed files to the go command as
-// an overlay. The exit code is 0 if the report named the expected promise.
+// It does not change the checkout. The exit code is 0 if the report named the expected promise.
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+
+	"farm/internal/dev/mutate"
 )
 
 // tries is the maximum number of seeds for a mutation. Some faults cause a violation only
 // sometimes.
 const tries = 4
 
-// maxAtOnce is the number of mutations that are under way together. One compiles while the farm of the other waits.
-const maxAtOnce = 2
+// maxAtOnce is the number of mutations that are under way together. Their farms wait much of the time.
+const maxAtOnce = 3
 
 func main() {
 	if err := run(os.Args[1:]); err != nil {
@@ -46,22 +47,29 @@ func run(args []string) error {
 		}
 		return nil
 	}
-	var chosen []mutation
-	for _, m := range mutations {
-		if args[0] == m.name || args[0] == "all" {
-			chosen = append(chosen, m)
-		}
-	}
-	if len(chosen) == 0 {
+	chosen := func(m mutation) bool { return args[0] == m.name || args[0] == "all" }
+	if !slices.ContainsFunc(mutations, chosen) {
 		return fmt.Errorf("there is no mutation %q", args[0])
 	}
-	errs := make([]error, len(chosen))
+	dir, err := os.MkdirTemp("", "farm-mutations-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	flags, err := mutate.Flags(".", dir, faults())
+	if err != nil {
+		return err
+	}
+	errs := make([]error, len(mutations))
 	places := make(chan struct{}, maxAtOnce)
 	var running sync.WaitGroup
-	for i, m := range chosen {
+	for i, m := range mutations {
+		if !chosen(m) {
+			continue
+		}
 		places <- struct{}{}
 		running.Go(func() {
-			errs[i] = m.try(args[1:])
+			errs[i] = m.try(flags[i], args[1:])
 			<-places
 		})
 	}
@@ -70,14 +78,14 @@ func run(args []string) error {
 }
 
 // try builds farm with the mutation and runs its scenario until the scenario fails.
-func (m mutation) try(args []string) error {
+func (m mutation) try(buildFlags, args []string) error {
 	dir, err := os.MkdirTemp("", "farm-mutation-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
 	if m.test != "" {
-		err := m.build(dir, "test", "-count=1", "-vet=off", "-run", m.test, m.pkg)
+		err := m.runGo("test", buildFlags, "-count=1", "-failfast", "-vet=off", "-run", m.test, m.pkg)
 		if err == nil {
 			return fmt.Errorf("%s: %s did not find the mutation", m.name, m.test)
 		}
@@ -88,7 +96,7 @@ func (m mutation) try(args []string) error {
 		return nil
 	}
 	farm := filepath.Join(dir, "farm")
-	if err := m.build(dir, "build", "-ldflags=-s -w", "-o", farm, "./cmd/farm"); err != nil {
+	if err := m.runGo("build", buildFlags, "-o", farm, "./cmd/farm"); err != nil {
 		return err
 	}
 	if m.minutes > 0 {
@@ -113,55 +121,22 @@ func (m mutation) try(args []string) error {
 	return fmt.Errorf("%s: scenario %s did not find the mutation in %d runs", m.name, m.scenario, tries)
 }
 
-// build runs the go command on the checkout in the current folder, with the mutated files as
-// an overlay.
-func (m mutation) build(dir string, args ...string) error {
-	root, err := os.Getwd()
-	if err != nil {
-		return err
-	}
-	files, err := m.apply(root)
-	if err != nil {
-		return err
-	}
-	replace := map[string]string{}
-	for name, content := range files {
-		path := filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
-		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-			return err
-		}
-		replace[filepath.Join(root, name)] = path
-	}
-	overlay := filepath.Join(dir, "overlay.json")
-	b, err := json.Marshal(map[string]any{"Replace": replace})
-	if err == nil {
-		err = os.WriteFile(overlay, b, 0o600)
-	}
-	if err != nil {
-		return err
-	}
-	cmd := exec.Command("go", append([]string{args[0], "-overlay", overlay}, args[1:]...)...)
+// runGo runs the go command in the current folder.
+func (m mutation) runGo(verb string, flags []string, args ...string) error {
+	cmd := exec.Command("go", slices.Concat([]string{verb}, flags, args)...)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: go %s: %w\n%s", m.name, args[0], err, out)
+		return fmt.Errorf("%s: go %s: %w\n%s", m.name, verb, err, out)
 	}
 	return nil
 }
 
-// apply returns the contents of the mutated files by name.
-func (m mutation) apply(root string) (map[string]string, error) {
-	files := map[string]string{}
-	for _, e := range m.edits {
-		if _, ok := files[e.file]; !ok {
-			b, err := os.ReadFile(filepath.Join(root, e.file))
-			if err != nil {
-				return nil, err
-			}
-			files[e.file] = string(b)
+// faults returns the edits of each mutation.
+func faults() [][]mutate.Edit {
+	all := make([][]mutate.Edit, len(mutations))
+	for i, m := range mutations {
+		for _, e := range m.edits {
+			all[i] = append(all[i], mutate.Edit(e))
 		}
-		if n := strings.Count(files[e.file], e.old); n != 1 {
-			return nil, fmt.Errorf("%s: the text to change occurs %d times in %s:\n%s", m.name, n, e.file, e.old)
-		}
-		files[e.file] = strings.Replace(files[e.file], e.old, e.new, 1)
 	}
-	return files, nil
+	return all
 }

@@ -12,27 +12,28 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 
 	"farm/chaos"
+	"farm/internal/dev/mutate"
 )
 
 // TestMutationsApply checks that every mutation fits the source, and that the changed packages have
 // no type errors with all of them together.
 func TestMutationsApply(t *testing.T) {
 	t.Chdir("../..")
-	all := mutation{name: "all"}
-	for _, m := range mutations {
+	edits := faults()
+	for i, m := range mutations {
 		if _, ok := chaos.Find(m.scenario); !ok && m.test == "" {
 			t.Errorf("%s: there is no scenario %q", m.name, m.scenario)
 		}
-		if _, err := m.apply("."); err != nil {
-			t.Error(err)
+		if _, err := mutate.Apply(".", edits[i]); err != nil {
+			t.Errorf("%s: %v", m.name, err)
 		}
-		all.edits = append(all.edits, m.edits...)
 	}
-	mutated, err := all.apply(".")
+	mutated, err := mutate.Apply(".", slices.Concat(edits...))
 	if err != nil {
 		t.Fatal(err)
 	}

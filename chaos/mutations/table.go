@@ -1,6 +1,10 @@
 package main
 
-import "slices"
+import (
+	"slices"
+
+	"farm/internal/dev/mutate"
+)
 
 // mutation is a deliberate fault in farm.
 type mutation struct {
@@ -14,8 +18,8 @@ type mutation struct {
 	edits    []edit
 }
 
-// edit replaces text that occurs exactly once in a file.
-type edit struct{ file, old, new string }
+// edit is a local type, so that its literals need no field names.
+type edit mutate.Edit
 
 // mutations contains all mutations.
 var mutations = append([]mutation{

@@ -1,16 +1,16 @@
 package sim_test
 
 import (
-	"encoding/json"
 	"errors"
 	"flag"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"farm/internal/dev/mutate"
 )
 
 var allMutations = flag.Bool("mutations", false, "test all mutations, not only those marked quick")
@@ -25,7 +25,7 @@ type mutation struct {
 	begin  string   // seed of the first history, or name of a transcript in testdata
 }
 
-type edit struct{ file, old, new string }
+type edit mutate.Edit
 
 // mutations contains all faults. The tests run only those marked quick, unless -mutations is
 // set.
@@ -571,6 +571,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 
 // TestMutations checks that the simulation finds deliberate faults.
 func TestMutations(t *testing.T) {
+	flags := buildFlags(t)
 	for i := range mutations {
 		m := &mutations[i]
 		t.Run(strings.ReplaceAll(m.name, " ", "-"), func(t *testing.T) {
@@ -578,7 +579,7 @@ func TestMutations(t *testing.T) {
 				t.Skip("only with -mutations")
 			}
 			t.Parallel()
-			out := m.simulate(t)
+			out := m.simulate(t, flags[i])
 			found := regexp.MustCompile(`(?m)^(?:#|[0-9]\S*s) +([a-z]+): .*`).FindAllStringSubmatch(out, -1)
 			last := func(x []string) bool { return slices.Contains(m.checks, x[1]) }
 			if !slices.ContainsFunc(found, last) {
@@ -594,57 +595,30 @@ func TestMutations(t *testing.T) {
 
 // TestMutationsApply checks that every mutation fits the source.
 func TestMutationsApply(t *testing.T) {
-	for i := range mutations {
-		t.Run(strings.ReplaceAll(mutations[i].name, " ", "-"), func(t *testing.T) { mutations[i].apply(t) })
-	}
+	buildFlags(t)
 }
 
-// apply writes the changed source files to a temporary folder. It returns the folder and an
-// overlay file for go build in it.
-func (m *mutation) apply(t *testing.T) (dir, overlayFile string) {
+// buildFlags returns the flags of the go command for each mutation.
+func buildFlags(t *testing.T) [][]string {
 	t.Helper()
-	dir = t.TempDir()
-	root, err := filepath.Abs("../..")
+	faults := make([][]mutate.Edit, len(mutations))
+	for i, m := range mutations {
+		for _, e := range m.edits {
+			faults[i] = append(faults[i], mutate.Edit(e))
+		}
+	}
+	flags, err := mutate.Flags("../..", t.TempDir(), faults)
 	if err != nil {
 		t.Fatal(err)
 	}
-	overlay := struct{ Replace map[string]string }{map[string]string{}}
-	for _, e := range m.edits {
-		path := filepath.Join(root, e.file)
-		from := path
-		if done, ok := overlay.Replace[path]; ok {
-			from = done
-		}
-		b, err := os.ReadFile(from)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if strings.Count(string(b), e.old) != 1 {
-			t.Fatalf("%s must contain this text once:\n%s", e.file, e.old)
-		}
-		overlay.Replace[path] = filepath.Join(dir, filepath.Base(e.file))
-		if err := os.WriteFile(overlay.Replace[path], []byte(strings.Replace(string(b), e.old, e.new, 1)), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	b, err := json.Marshal(overlay)
-	if err != nil {
-		t.Fatal(err)
-	}
-	overlayFile = filepath.Join(dir, "overlay.json")
-	if err := os.WriteFile(overlayFile, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return dir, overlayFile
+	return flags
 }
 
-// simulate builds the simulation with the mutation and runs it.
-func (m *mutation) simulate(t *testing.T) string {
+// simulate builds the simulation with the flags of the mutation, and runs it.
+func (m *mutation) simulate(t *testing.T, flags []string) string {
 	t.Helper()
-	dir, overlayFile := m.apply(t)
-	program := filepath.Join(dir, "simulate")
-	// Compiling takes longer than the search, and much less time without inlining.
-	build := exec.Command("go", "build", "-overlay", overlayFile, "-gcflags=farm/...=-l -dwarf=false", "-ldflags=-s -w", "-o", program, "./simulate")
+	program := filepath.Join(t.TempDir(), "simulate")
+	build := exec.Command("go", slices.Concat([]string{"build"}, flags, []string{"-o", program, "./simulate"})...)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}

@@ -88,7 +88,7 @@ var places = []place{
 	{pkg: "bench/internal/steps", uses: []string{"localfarm", "tasks"}},
 	{pkg: "bench/internal/budget", tests: shared("replica", "worker", "tasks", "fsm", "scheduler")},
 	{pkg: "chaos/sim/...", uses: shared("chaos/sim/...", "replica/apiconv", "replica/leases", "replica/logtime", "fsm", "scheduler", "internal/agent/attempts")},
-	{pkg: "chaos/...", uses: shared("chaos/...", "tasks", "localfarm", "internal/dev/released", "internal/dev/untar"), tests: []string{"internal/program/protocol", "namespace", "namespace/live"}},
+	{pkg: "chaos/...", uses: shared("chaos/...", "tasks", "localfarm", "internal/dev/mutate", "internal/dev/released", "internal/dev/untar"), tests: []string{"internal/program/protocol", "namespace", "namespace/live"}},
 	{pkg: "compat", tests: shared("localfarm", "tasks", "tasks/taskstest/conform", "scheduler", "internal/sandbox", "internal/leaderstream/uplink")},
 	{pkg: "compat/oracle", tests: []string{"localfarm", "internal/net/ports"}},
 	{pkg: "coord"},
