@@ -33,7 +33,7 @@ var allFaults = []fault{
 	{name: "panic", end: "panic(\"boom\")", kind: "panic"},
 	{name: "panic in a goroutine", end: "{ d := make(chan int); go func() { panic(1) }(); <-d }", kind: "panic"},
 	{name: "channel", end: "ch := make(chan int)", kind: "unserializable"},
-	{name: "value over its limit", end: "octets = make([]byte, 65<<20)", kind: "limit"},
+	{name: "value over its limit", end: "octets = make([]byte, 513<<20)", kind: "limit"},
 	{name: "goroutine that does not end", end: "go func() { for { steps++ } }()", kind: "goroutine"},
 	{name: "timeout", end: "for { steps++ }", kind: "timeout", timeout: 200 * time.Millisecond},
 	{name: "timeout while waiting", end: "import \"time\"\n<-time.After(time.Hour)", kind: "timeout", timeout: 200 * time.Millisecond},

@@ -21,6 +21,10 @@ var (
 	inside  = flag.String("inside", "", "the folder of the test, once it runs in its namespaces")
 )
 
+// workFolder is where the workers of the user keep their files. The test mounts a folder of its own there.
+// It cannot cover all of /var/tmp, which may contain the checkout.
+var workFolder = fmt.Sprint("/var/tmp/farm-", userID)
+
 // enter prepares the namespaces. Slurm resolves names only if the machine has an address besides 127.0.0.1. The shell
 // stays as process 1, whose end is the end of all other processes.
 const enter = `hostname localhost && ip link set lo up && ip address add 127.0.0.2/8 dev lo && "$@"; exit $?`
@@ -134,7 +138,8 @@ func (c cluster) start() {
 	account := fmt.Sprintf("scientist:*:%d:%[1]d::%s/home:/bin/sh\n", userID, c.dir)
 	c.must(os.WriteFile(c.dir+"/passwd", []byte(read("/etc/passwd")+account), 0o644))
 	c.run("mount", "--bind", "passwd", "/etc/passwd")
-	c.run("sh", "-c", "mkdir home tmp && chown scientist home && chmod 1777 tmp && mount --bind tmp /var/tmp && mknod gpu0 c 1 3 && mknod gpu1 c 1 5")
+	c.run("sh", "-c", "mkdir home && mkdir -m 700 work && chown scientist home work && mknod gpu0 c 1 3 && mknod gpu1 c 1 5")
+	c.run("mount", "--bind", "work", workFolder)
 	c.must(os.WriteFile(c.dir+"/gres.conf", []byte("NodeName=whole Name=gpu File="+c.dir+"/gpu[0-1]\n"), 0o644))
 	c.Setenv("FARM", c.dir+"/farm")
 	c.Setenv("SLURM_CONF", c.dir+"/slurm.conf")
@@ -195,6 +200,8 @@ func TestSlurm(t *testing.T) {
 	c.must(os.Chmod(c.dir, 0o755))
 	_, err := localfarm.Build(c.dir)
 	c.must(err)
+	c.must(os.MkdirAll(workFolder, 0o700))
+	defer os.Remove(workFolder)
 	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c", enter, "sh", os.Args[0],
 		"-test.v", "-test.timeout=9m", "-test.parallel=12", "-test.run="+flag.Lookup("test.run").Value.String(), "-inside", c.dir)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
