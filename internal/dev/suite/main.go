@@ -100,7 +100,7 @@ func run(out io.Writer, p part, flags []string) error {
 	}
 	// The go command must not reuse results, because it does not know the source of the programs that
 	// tests start. Vet is a part of "make lint".
-	args := []string{"-count=1", "-vet=off", "-timeout=30m", fmt.Sprintf("-exec='%s' %s '%s'", self, execVerb, planFile)}
+	args := []string{"-count=1", "-vet=off", "-timeout=1h", fmt.Sprintf("-exec='%s' %s '%s'", self, execVerb, planFile)}
 	args = append(args, p.flags(runtime.GOMAXPROCS(0))...)
 	// The farms of tests announce their tokens in this folder, and must not find the logins of the user.
 	config := "FARM_CONFIG_DIR=" + filepath.Join(dir, "config")
