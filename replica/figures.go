@@ -41,7 +41,7 @@ func (n *figures) collect(s monitor.Scrape) {
 	if n.store.Leads() {
 		s.Farm(n.store.FSM.View, n.store.Clock.LogTime())
 		n.collectMembers(s)
-		s.Gauge("farm_lost_chunks", "Chunks of which no node that answers has an intact copy.", float64(n.service.Problems.LostChunks.Load()))
+		s.Gauge("farm_lost_chunks", "Chunks of which no node has an intact copy; 0 while a node does not answer.", float64(n.service.Problems.LostChunks.Load()))
 		for _, kind := range trouble.Kinds {
 			s.Gauge("farm_problems", "Problems that farm status lists.", float64(n.service.Problems.Count(kind)), "kind", string(kind))
 		}

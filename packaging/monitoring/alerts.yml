@@ -126,7 +126,7 @@ groups:
           severity: critical
         annotations:
           summary: "No node of {{ $labels.job }} has an intact copy of some files or large values"
-          description: "`farm status` names the jobs and namespaces. Start missing nodes, send the same data again, or restore a backup."
+          description: "`farm status` names the jobs and namespaces. Send the same data again, or restore a backup."
 
       - alert: FarmTokenExpiring
         expr: max by (job) (farm_problems{kind="token"}) > 0

@@ -50,6 +50,14 @@ func LostChunks(s *api.Status) uint64 {
 	return report.GetLacking()
 }
 
+// SurelyLostChunks is LostChunks, but returns 0 while a node that does not answer may have the chunks.
+func SurelyLostChunks(s *api.Status) uint64 {
+	if !allAnswer(s) {
+		return 0
+	}
+	return LostChunks(s)
+}
+
 func overdue(n *api.NodeInfo) bool { return time.Duration(n.Copies.GetLackingFor()) > maxLackTime }
 
 func allAnswer(s *api.Status) bool {

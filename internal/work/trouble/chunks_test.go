@@ -33,3 +33,12 @@ func TestChunksWithTooFewCopies(t *testing.T) {
 		}
 	}
 }
+
+func TestAbsentNodeMayHaveTheChunks(t *testing.T) {
+	lacking := &api.NodeInfo{Id: "n1", Reachable: true, Copies: &api.CopiesReport{Lacking: 1, LackingFor: int64(time.Minute)}}
+	alone := SurelyLostChunks(&api.Status{Nodes: []*api.NodeInfo{lacking}})
+	withAbsent := SurelyLostChunks(&api.Status{Nodes: []*api.NodeInfo{lacking, {Id: "n2"}}})
+	if alone != 1 || withAbsent != 0 {
+		t.Errorf("%d chunks are lost, and %d if another node is absent; want 1 and 0", alone, withAbsent)
+	}
+}

@@ -147,7 +147,7 @@ func (n *Service) watchProblems(ctx context.Context) {
 		if n.addProblems(v, "", nil) != nil {
 			continue
 		}
-		n.Problems.LostChunks.Store(trouble.LostChunks(v))
+		n.Problems.LostChunks.Store(trouble.SurelyLostChunks(v))
 		current := map[problemKey]bool{}
 		for _, p := range v.Problems {
 			current[problemKey{p.Kind, p.Subject}] = true
