@@ -27,6 +27,21 @@ type seenValues struct {
 	ids   map[chunk.Hash]bool
 }
 
+func (s *seenValues) has(id chunk.Hash) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.ids[id] && time.Since(s.since) < seenTime
+}
+
+func (s *seenValues) add(id chunk.Hash) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.since) >= seenTime {
+		s.since, s.ids = time.Now(), map[chunk.Hash]bool{}
+	}
+	s.ids[id] = true
+}
+
 // NeedsAgain reports whether a sender must send some attachments again although the state knows their hashes. a can be nil.
 func (n *Values) NeedsAgain(a *api.Attachments) bool {
 	if a == nil {
@@ -44,20 +59,15 @@ func (n *Values) lacksFiles(m *api.Manifest) bool {
 	if m.GetSize() < chunk.MinBytes {
 		return false
 	}
-	id, seen := chunk.HashOf(m.Hashes), &n.seen
-	seen.mu.Lock()
-	defer seen.mu.Unlock()
-	if seen.ids[id] && time.Since(seen.since) < seenTime {
+	id := chunk.HashOf(m.Hashes)
+	if n.seen.has(id) {
 		return false
 	}
 	hashes, _ := chunk.ParseHashes(m.Hashes) // the conversion of the request refuses a malformed manifest
 	if len(n.copies.Absent(hashes)) > 0 {
 		return true
 	}
-	if time.Since(seen.since) >= seenTime {
-		seen.since, seen.ids = time.Now(), map[chunk.Hash]bool{}
-	}
-	seen.ids[id] = true
+	n.seen.add(id)
 	return false
 }
 
