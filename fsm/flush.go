@@ -146,7 +146,7 @@ func (m *Machine) waitForDisk() {
 		if records >= m.opts.FlushRecords || bytes >= flushBytes {
 			m.kickFlusher()
 		}
-		if records < backlogFactor*m.opts.FlushRecords && bytes < backlogFactor*flushBytes {
+		if records < backlogFactor*m.opts.FlushRecords && bytes < backlogBytes {
 			return
 		}
 		if err := m.flushes.wait(context.Background(), number); errors.Is(err, ErrClosed) {

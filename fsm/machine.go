@@ -30,8 +30,10 @@ const (
 	// flushBytes is the number of changed bytes, keys and values, that starts a flush before
 	// FlushEvery is over.
 	flushBytes = 16 << 20
-	// Applying an entry blocks while FlushRecords or flushBytes is exceeded by this factor.
+	// Applying an entry blocks while FlushRecords is exceeded by this factor, or backlogBytes are changed. With the
+	// previous generation and its copies for bbolt, the machine holds up to four times these bytes.
 	backlogFactor = 4
+	backlogBytes  = 2 * flushBytes
 	// FatalExit is the exit code of the default MachineOptions.Fatal.
 	FatalExit = 70
 )

@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
@@ -36,15 +37,19 @@ const (
 
 // budgets are shared by all requests. Their keys are the IDs of tokens.
 type budgets struct {
-	answers, chunks, streams, calls *budget.Budget[string]
+	answers, chunks, streams, calls, requests *budget.Budget[string]
+
+	waiting *semaphore.Weighted // bytes that wait for room in requests
 }
 
 func newBudgets() budgets {
 	return budgets{
-		answers: budget.New[string](MaxAnswerBytes),
-		chunks:  budget.New[string](MaxReaderChunkBytes),
-		streams: budget.New[string](MaxReaderStreams),
-		calls:   budget.New[string](MaxReaderCalls),
+		answers:  budget.New[string](MaxAnswerBytes),
+		chunks:   budget.New[string](MaxReaderChunkBytes),
+		streams:  budget.New[string](MaxReaderStreams),
+		calls:    budget.New[string](MaxReaderCalls),
+		requests: budget.New[string](MaxRequestBytes),
+		waiting:  semaphore.NewWeighted(MaxWaitingRequestBytes),
 	}
 }
 

@@ -9,8 +9,8 @@
 // leader, forward.go keeps a limited number of calls for a limited time. doubt.go repeats a call that
 // was refused from a state that may be behind. Every call has an ID from its client, so it can be
 // forwarded or repeated without harm. relay.go passes on the bytes of workers that cannot reach the leader.
-// budget.go limits what all streams together hold. readers.go, meter.go and frames.go do so for the incoming
-// messages of tokens that may only read.
+// budget.go and requests.go limit what all streams together hold. readers.go, meter.go and frames.go do so for
+// the incoming messages of tokens that may only read.
 //
 // ownworker.go serves the worker of this node, and ownpipe.go attaches it without a connection while the node leads.
 //

@@ -34,6 +34,10 @@ const forwardRetryPause = 20 * time.Millisecond
 // add accepts a call. New calls are forwarded at once, and returned calls after
 // forwardRetryPause.
 func (h *forwarder) add(c *Call) {
+	if c.Op == nil && c.freeRoom != nil { // see leaderLink.noticed
+		c.Fail(api.Code_UNAVAILABLE, "the leader has changed; repeat the request")
+		return
+	}
 	first := c.waitsUntil.IsZero()
 	if first {
 		c.waitsUntil = time.Now().Add(HoldTime)
@@ -87,7 +91,7 @@ func (h *forwarder) unexpired(calls []*Call) []*Call {
 	kept := calls[:0]
 	for _, c := range calls {
 		switch {
-		case c.Stream.IsClosed():
+		case c.DropIfAbandoned():
 		case now.After(c.waitsUntil):
 			c.Fail(api.Code_UNAVAILABLE, "found no leader within %v", HoldTime)
 		case h.n.store.IsRemoved():
@@ -147,6 +151,8 @@ type leaderLink struct {
 	seq     uint64
 	pending map[uint64]*Call
 	closed  bool
+
+	keptBytes int64 // size of the pending calls that have their data but no room; only receive uses it
 }
 
 func (h *forwarder) openLink(ctx context.Context, addr string) (*leaderLink, error) {
@@ -167,6 +173,7 @@ func (h *forwarder) openLink(ctx context.Context, addr string) (*leaderLink, err
 // send forwards calls. Calls that cannot be sent return to the forwarder through receive.
 func (l *leaderLink) send(calls []*Call) {
 	batch := make([]*api.Call, 0, len(calls))
+	notices := l.h.n.store.Level() >= noticeLevel
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
@@ -175,9 +182,13 @@ func (l *leaderLink) send(calls []*Call) {
 	}
 	for _, c := range calls {
 		l.seq++
-		l.pending[l.seq] = c
 		x := proto.CloneOf(c.Call)
 		x.Seq, x.Forwarded = l.seq, true
+		if notices && c.freeRoom != nil {
+			x.Seq |= wantsNotice
+		}
+		c.keptBytes = 0
+		l.pending[x.Seq] = c
 		batch = append(batch, x)
 	}
 	l.mu.Unlock()
@@ -188,6 +199,11 @@ func (l *leaderLink) send(calls []*Call) {
 			return
 		}
 		batch = batch[n:]
+	}
+	if !notices {
+		for _, c := range calls {
+			c.FreeRoom()
+		}
 	}
 }
 
@@ -200,7 +216,11 @@ func (l *leaderLink) receive() {
 			break
 		}
 		for _, r := range m.Replies {
-			l.answer(r)
+			if r.Seq&isNotice != 0 {
+				l.noticed(r.Seq &^ isNotice)
+			} else {
+				l.answer(r)
+			}
 		}
 	}
 	l.cancel()
@@ -214,19 +234,39 @@ func (l *leaderLink) receive() {
 	}
 }
 
+// noticed frees the room of a call that now waits at the leader. Beyond MaxKeptRequestBytes the call loses its operation, so its
+// client must repeat it for another leader.
+func (l *leaderLink) noticed(seq uint64) {
+	l.mu.Lock()
+	c := l.pending[seq]
+	l.mu.Unlock()
+	if c == nil {
+		return
+	}
+	if size := c.DataBytes(); l.keptBytes+size <= MaxKeptRequestBytes {
+		c.keptBytes = size
+		l.keptBytes += size
+	} else {
+		c.Op = nil
+	}
+	c.FreeRoom()
+}
+
 func (l *leaderLink) answer(r *api.Reply) {
 	l.mu.Lock()
 	c := l.pending[r.Seq]
 	delete(l.pending, r.Seq)
 	l.mu.Unlock()
-	switch {
-	case c == nil:
-	case r.Error.GetCode() == api.Code_NOT_LEADER:
-		l.h.add(c)
-	default:
-		r.Seq = c.Seq
-		c.Reply(r)
+	if c == nil {
+		return
 	}
+	l.keptBytes -= c.keptBytes
+	if r.Error.GetCode() == api.Code_NOT_LEADER {
+		l.h.add(c)
+		return
+	}
+	r.Seq = c.Seq
+	c.Reply(r)
 }
 
 // Held returns the number of calls that wait for a leader.

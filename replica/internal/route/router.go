@@ -100,6 +100,8 @@ func (n *Router) CheckUnary(ctx context.Context, q any, info *grpc.UnaryServerIn
 	switch q := q.(type) {
 	case *api.GetParts:
 		return n.handleGetParts(ctx, q, handle)
+	case *api.PutParts:
+		return n.handlePutParts(ctx, q, handle)
 	case *api.Call:
 		return n.handleOne(ctx, q, handle)
 	}
@@ -147,6 +149,11 @@ func (n *Router) Do(g api.Farm_DoServer) error {
 	go func() { received <- n.receive(g, s) }() // ends with the stream, at the latest when Do returns
 	select {
 	case err := <-received:
+		if errors.Is(err, errNoRoomForRequest) {
+			cancel()
+			wg.Wait()
+			_ = g.Send(&api.Replies{}) // a client that hears nothing takes the farm for unreachable, and gives up
+		}
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
@@ -188,6 +195,9 @@ func (n *Router) receive(g api.Farm_DoServer, s *Stream) error {
 			}
 			calls = append(calls, c)
 		}
+		if err := n.admitRequests(g.Context(), calls, s); err != nil {
+			return err
+		}
 		s.handling.Store(true)
 		n.Handle(calls)
 		s.handling.Store(false)
@@ -209,6 +219,9 @@ func (n *Router) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
 	c := &Call{Call: x, Stream: s, Reply: func(r *api.Reply) { answer <- r }}
 	if isMetered(ctx) && !n.admitLargeCall(c) {
 		return nil, errTooManyCalls
+	}
+	if err := n.admitRequests(ctx, []*Call{c}, nil); err != nil {
+		return nil, err
 	}
 	n.Handle([]*Call{c})
 	select {

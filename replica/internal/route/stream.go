@@ -70,6 +70,14 @@ func (s *Stream) reply(r *api.Reply) {
 	background.Signal(s.hasReplies)
 }
 
+// notify queues an empty reply that ends no call.
+func (s *Stream) notify(seq uint64) {
+	s.mu.Lock()
+	s.out = append(s.out, &api.Reply{Seq: seq})
+	s.mu.Unlock()
+	background.Signal(s.hasReplies)
+}
+
 // replyToRead is reply for an answer that the client can ask for again if there is no room for it.
 func (s *Stream) replyToRead(r *api.Reply) {
 	release, fits := reserveAnswer(s.answers, s.token, r)
@@ -229,5 +237,13 @@ func orTooLarge(r *api.Reply) *api.Reply {
 func (s *Stream) acknowledgeBytes() {
 	if !s.handling.Load() {
 		background.Signal(s.acknowledge)
+	}
+}
+
+// acknowledgeUntil tells the client regularly that the node is only busy, until ctx ends.
+func (s *Stream) acknowledgeUntil(ctx context.Context) {
+	s.acknowledgeBytes() // many short waits in a row must not look like silence
+	for background.Sleep(ctx, streams.BeatTime) {
+		s.acknowledgeBytes()
 	}
 }

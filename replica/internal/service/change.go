@@ -66,6 +66,7 @@ func (x *change) start() {
 	})
 	switch {
 	case !x.remove && !largeRequest && n.setQueues.join(x, !exists || manyItems):
+		x.c.FreeRoom() // the queue can wait for a long task
 	case largeRequest || largeNamespace:
 		n.life.Go(func() { x.submit(x.plan()) })
 	default:

@@ -52,7 +52,7 @@ func (n *Service) checkCode(c *route.Call, q *api.CheckCode) {
 		return
 	}
 	defer release()
-	if c.Stream.IsClosed() {
+	if c.DropIfAbandoned() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(n.life.Ctx, MaxCodeCheckTime)

@@ -61,7 +61,7 @@ func (n *Service) inTurn(c *route.Call, read func()) {
 			return
 		}
 		defer release()
-		if !c.Stream.IsClosed() {
+		if !c.DropIfAbandoned() {
 			read()
 		}
 	})
@@ -83,6 +83,7 @@ func (n *Service) askIndex(c *route.Call) {
 }
 
 func (n *Service) wait(c *route.Call, q *api.Wait) {
+	c.FreeRoom()
 	done := func(t *scheduler.TaskRecord) { n.answerTask(c, apiconv.Task(t)) }
 	w := n.waiters.add(q.Id, c.Stream, func(e ending) { done(e.task) })
 	known := false

@@ -47,6 +47,7 @@ func (n *Service) reserve(c *route.Call, q *api.Commit) {
 
 // awaitGrant answers with a reservation when it no longer waits, or after maxGrantWait.
 func (n *Service) awaitGrant(c *route.Call, id string) {
+	c.FreeRoom()
 	ctx, cancel := context.WithTimeout(n.life.Ctx, maxGrantWait)
 	defer cancel()
 	task := &api.Task{Id: id, State: scheduler.Queued.String()}

@@ -71,8 +71,12 @@ func (n *Service) wouldReuseLost(cmd *scheduler.Submit, by string) bool {
 func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(*scheduler.TaskRecord)) {
 	w := n.waiters.hold(cmd.ID, c.Stream, func(e ending) { then(e.task) })
 	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
+		if err == nil {
+			c.FreeRoom()
+		}
 		switch {
 		case r.Code == scheduler.OK && err == nil:
+			forgetWork(c)
 			switch t := n.waiters.release(w); {
 			case t == nil: // the waiter will call then
 			case t.Order != r.Order: // it can be an earlier task with this ID
@@ -86,12 +90,14 @@ func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(
 				c.Fail(api.Code_CONFLICT, "%s", other)
 				return
 			}
+			forgetWork(c)
 			if t := n.waiters.release(w); t != nil && t.Order == r.Order && n.waiters.remove(w) {
 				then(t)
 				return
 			}
 			n.thenIfFinished(cmd.ID, w, then)
-		case !n.waiters.remove(w):
+		case !n.waiters.remove(w): // the client has left
+			c.FreeRoom()
 		case err != nil:
 			n.router.Retry(c, err)
 		case r.Code == scheduler.Duplicate: // another task holds the unique key
@@ -104,6 +110,13 @@ func (n *Service) submitAndWait(c *route.Call, cmd *scheduler.Submit, then func(
 	})
 }
 
+// forgetWork drops the inputs of a submission whose task exists, because the call stays in memory until that task ends.
+func forgetWork(c *route.Call) {
+	if s := c.GetSubmit(); s != nil {
+		s.Work = nil
+	}
+}
+
 // waitForKeyHolder answers a submission with the result of the task that holds its unique key.
 func (n *Service) waitForKeyHolder(c *route.Call, cmd *scheduler.Submit, holder string) {
 	var other string
@@ -112,6 +125,7 @@ func (n *Service) waitForKeyHolder(c *route.Call, cmd *scheduler.Submit, holder 
 		c.Fail(api.Code_CONFLICT, "%s", other)
 		return
 	}
+	forgetWork(c)
 	n.wait(c, &api.Wait{Id: holder})
 }
 

@@ -19,6 +19,9 @@ import (
 // waitingRoom holds submissions that wait because their queue or namespace is full. Only the
 // leader uses it. Submissions with the same queue and namespace continue in the order of their
 // arrival.
+//
+// Beyond route.MaxKeptRequestBytes, a submission waits without its work. In its turn the room recalls it: the room ends the
+// round of its wait, after which a client repeats a submission, and lets no later submission pass meanwhile.
 type waitingRoom struct {
 	waiting atomic.Int64  // number of waiting submissions
 	recheck chan struct{} // holds a token when run must check the submissions again
@@ -27,6 +30,7 @@ type waitingRoom struct {
 	releasing sync.Mutex
 
 	mu            sync.Mutex
+	bytes         int64 // size of the submissions that have their work
 	queues        map[place][]*route.Call
 	cancellations map[string][]*cancellation // by task ID; they are in the log, but not yet applied
 }
@@ -61,6 +65,7 @@ func (r *waitingRoom) mustWait(s *api.Submit) bool {
 
 // add lets a submission wait. A submission that has waited before returns to its old position.
 func (r *waitingRoom) add(c *route.Call, why string) {
+	c.FreeRoom()
 	s := c.GetSubmit()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,6 +82,18 @@ func (r *waitingRoom) add(c *route.Call, why string) {
 	if c.RoomWait.Why == "" && len(line) > 0 {
 		c.RoomWait.Why = line[0].RoomWait.Why
 	}
+	defer background.Signal(r.recheck) // tasks may have ended since the refusal
+	c.RoomWait.Bytes = c.DataBytes()
+	if i := recalledPosition(line, c); i >= 0 {
+		c.RoomWait.Since = line[i].RoomWait.Since
+		line[i] = c
+		return
+	}
+	if c.RoomWait.Bytes > 0 && r.bytes+c.RoomWait.Bytes > route.MaxKeptRequestBytes {
+		s.Work = nil
+		c.RoomWait.Bytes, c.RoomWait.Emptied = 0, true
+	}
+	r.bytes += c.RoomWait.Bytes
 	at, _ := slices.BinarySearchFunc(line, c.RoomWait.Since, func(o *route.Call, since time.Time) int {
 		if o.RoomWait.Since.After(since) {
 			return 1
@@ -85,15 +102,32 @@ func (r *waitingRoom) add(c *route.Call, why string) {
 	})
 	r.queues[placeOf(s)] = slices.Insert(line, at, c)
 	r.waiting.Add(1)
-	background.Signal(r.recheck) // tasks may have ended since the refusal
+}
+
+// recalledPosition returns the position that a line keeps for a submission, or -1.
+func recalledPosition(line []*route.Call, c *route.Call) int {
+	if c.RoomWait.Bytes == 0 {
+		return -1
+	}
+	return slices.IndexFunc(line, func(o *route.Call) bool {
+		return o.RoomWait.Recalled && o.By == c.By && o.GetSubmit().Id == c.GetSubmit().Id
+	})
+}
+
+// placeholder returns a call that keeps the position of a recalled submission until its round would have ended.
+func placeholder(c *route.Call) *route.Call {
+	wait := *c.RoomWait
+	wait.Recalled = true
+	return &route.Call{Call: c.Call, Stream: c.Stream, RoomWait: &wait, Reply: func(*api.Reply) {}}
 }
 
 // takeFinished removes and returns the submissions whose wait is over: ready ones have room
-// now, and late ones have waited as long as their clients allow. free returns the room of a
-// place.
+// now, and late ones have waited as long as their clients allow, or are recalled. free returns the
+// room of a place.
 func (r *waitingRoom) takeFinished(free func(place) int, now time.Time) (ready, late []*route.Call) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.bytes = 0
 	for p, line := range r.queues {
 		n := free(p)
 		kept := line[:0]
@@ -102,10 +136,18 @@ func (r *waitingRoom) takeFinished(free func(place) int, now time.Time) (ready, 
 			case c.Stream.IsClosed():
 			case !now.Before(c.RoomWait.Until): // the client may have given up
 				late = append(late, c)
+			case c.RoomWait.Recalled:
+				n = 0
+				kept = append(kept, c)
+			case n > 0 && c.RoomWait.Emptied:
+				n = 0
+				late = append(late, c)
+				kept = append(kept, placeholder(c))
 			case n > 0:
 				n--
 				ready = append(ready, c)
 			default:
+				r.bytes += c.RoomWait.Bytes
 				kept = append(kept, c)
 			}
 		}
@@ -128,7 +170,8 @@ type cancellation struct {
 
 // withdraw refuses a submission if the cancellation applies to it. The caller must hold the room's mu.
 func (x *cancellation) withdraw(c *route.Call) bool {
-	if c.GetSubmit().GetId() != x.id || x.limited != nil && x.limited.ID != c.By {
+	foreign := x.limited != nil && x.limited.ID != c.By
+	if c.GetSubmit().GetId() != x.id || foreign || c.RoomWait.Recalled {
 		return false
 	}
 	// Fail could start the call again, which would submit the cancelled task.

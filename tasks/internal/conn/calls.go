@@ -38,6 +38,9 @@ type Call struct {
 // If long is true, the answer can take as long as a task runs, and only the time without a usable node
 // counts for the timeout.
 func (c *Conn) Do(ctx context.Context, msg *api.Call, long bool) (*api.Reply, error) {
+	if r := c.overtake(ctx, msg); r != nil {
+		return r, nil
+	}
 	type answer struct {
 		reply *api.Reply
 		err   error
@@ -187,6 +190,9 @@ func (c *Conn) addCall(cl *Call) {
 
 // enqueue appends a pending call to the queue. The caller must hold mu.
 func (c *Conn) enqueue(cl *Call) {
+	if cl.size > largeCall {
+		c.largeSeq = c.seq
+	}
 	cl.queued = true
 	c.queue = append(c.queue, cl)
 	select {

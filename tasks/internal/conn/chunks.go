@@ -36,7 +36,8 @@ func (c *Conn) WithChunkClient(ctx context.Context, do func(ctx context.Context,
 		case errors.As(err, &r) && r.Err.Code != api.Code_UNAVAILABLE && r.Err.Code != api.Code_NOT_LEADER:
 			return ReplyError(r.Err)
 		}
-		if failing.IsZero() || time.Since(begun) > c.timeout {
+		busy := r != nil && r.Err.Reason == api.Reason_NO_ROOM // the node is storing the data of other clients
+		if busy || failing.IsZero() || time.Since(begun) > c.timeout {
 			failing = time.Now()
 		}
 		if time.Since(failing) > c.timeout {

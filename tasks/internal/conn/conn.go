@@ -96,12 +96,15 @@ type Conn struct {
 	mu            sync.Mutex
 	closed        bool
 	seq           uint64
+	largeSeq      uint64 // value of seq when a large call last entered the queue
+	answeredSeq   uint64 // highest number that the node of the session has answered
 	pending       map[uint64]*Call
 	queue         []*Call
 	session       *session      // current session; nil while there is no stream
 	changed       chan struct{} // closed and replaced when session changes
 	downSince     time.Time     // when the client last lost its connection; zero when a node answers
 	lastTransfer  time.Time     // when a transfer that delays answers last made progress
+	lastAccepted  time.Time     // when a node last served a large call
 	lastErr       error
 	denied        error         // reason why the farm has refused the last attempt to connect, or nil
 	givenAddrs    []string      // addresses from the caller of Open

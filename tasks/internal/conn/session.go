@@ -272,6 +272,7 @@ func (c *Conn) beginSession(s *session) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.queue = c.queue[:0]
+	c.answeredSeq = 0
 	for _, cl := range c.pending {
 		if !cl.internal {
 			cl.sent = time.Time{}
@@ -370,6 +371,7 @@ func (c *Conn) read(s *session) error {
 		c.downSince = time.Time{}
 		s.nodeReceives = s.nodeReceives || len(replies.Replies) == 0
 		for _, r := range replies.Replies {
+			c.answeredSeq = max(c.answeredSeq, r.Seq)
 			cl := c.pending[r.Seq]
 			if cl == nil || !cl.internal {
 				s.lastReply = now
@@ -390,6 +392,9 @@ func (c *Conn) read(s *session) error {
 			}
 			if !cl.internal {
 				s.lastServed = now
+			}
+			if cl.size > largeCall {
+				c.lastAccepted = now
 			}
 			c.removePending(cl)
 			ends = append(ends, end{cl, r})

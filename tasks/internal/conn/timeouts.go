@@ -53,7 +53,11 @@ func (c *Conn) nextCheck(now time.Time) time.Duration {
 // transfer has more time. The caller must hold mu.
 func (c *Conn) timedOut(cl *Call, now time.Time) bool {
 	since := cl.started
-	if cl.refusedSince.IsZero() && now.Sub(c.lastTransfer) <= c.timeout && now.Sub(since) < slowlink.Allowance(maxPending) {
+	if cl.refusedSince.Before(c.lastAccepted) {
+		cl.refusedSince = time.Time{} // the farm works again, and the repeated call waits behind other inputs
+	}
+	refusedTooLong := !cl.refusedSince.IsZero() && now.Sub(cl.refusedSince) > c.timeout
+	if !refusedTooLong && now.Sub(c.lastTransfer) <= c.timeout && now.Sub(since) < slowlink.Allowance(maxPending) {
 		return false
 	}
 	if cl.long {

@@ -121,3 +121,31 @@ func TestClientLeavesDeadNode(t *testing.T) {
 		}
 	})
 }
+
+// A call that was refused during an election waits behind the other inputs of its client, for longer than the timeout.
+func TestRefusalExpiresWhenInputsAreAccepted(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		var refused atomic.Bool
+		n := fake.Start(t, func(n *fake.Node, st *fake.Stream, c *api.Call) *api.Reply {
+			if c.GetSubmit() != nil && !refused.Swap(true) {
+				return fake.Failure(api.Code_UNAVAILABLE, "there is no leader")
+			}
+			time.Sleep(50 * time.Millisecond)
+			return fake.Default(n, st, c)
+		})
+		c := openWithTimeout(t, 300*time.Millisecond, n)
+		ended := make(chan error, 20)
+		for range cap(ended) {
+			msg := submission("t", false)
+			msg.GetSubmit().Work = &api.Work{Source: strings.Repeat("x", maxBatchBytes)}
+			if _, err := c.Start(t.Context(), msg, true, func(_ *api.Reply, err error) { ended <- err }); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for range cap(ended) {
+			if err := <-ended; err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}

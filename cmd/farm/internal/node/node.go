@@ -140,12 +140,14 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 	if o.awaitsInput {
 		o.AdmitWorkers = firstByte(a.io.In)
 	}
+	machine := offer.Detect()
+	limitHeap(machine)
 	n, err := replica.Start(ctx, o.Config)
 	if err != nil {
 		return err
 	}
 	if o.offer.CPUs > 0 {
-		logOffer(o.Logger.With("node", n.ID()), "node", offer.Detect(), o.offer)
+		logOffer(o.Logger.With("node", n.ID()), "node", machine, o.offer)
 	}
 	tend, stop := context.WithCancel(ctx)
 	defer stop()

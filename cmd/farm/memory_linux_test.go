@@ -1,0 +1,147 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"iter"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"farm/localfarm"
+	"farm/tasks"
+)
+
+var waitingMB = flag.Int("waiting-mb", 600, "megabytes of inputs that wait in TestNodesHoldWaitingInputs")
+
+const (
+	cappedNodeKiB = 1 << 20
+	documentBytes = 100_000
+)
+
+// document returns a text of documentBytes that begins with its number.
+func document(n int) string { return strings.Repeat(fmt.Sprintf("%09d ", n), documentBytes/10) }
+
+func documents(first, count int) iter.Seq2[json.RawMessage, error] {
+	return func(yield func(json.RawMessage, error) bool) {
+		for n := first; n < first+count; n++ {
+			if !yield(json.RawMessage(`"`+document(n)+`"`), nil) {
+				return
+			}
+		}
+	}
+}
+
+// cappedFarm has three nodes. The kernel ends a node that needs more than cappedNodeKiB.
+type cappedFarm struct {
+	checkpointFarm
+	nodes *localfarm.Cluster
+}
+
+func startCappedFarm(t *testing.T) (f cappedFarm) {
+	f.T = t
+	dir := t.TempDir()
+	self, err := os.Executable()
+	f.must(err)
+	capped := filepath.Join(dir, "capped")
+	f.must(os.WriteFile(capped, fmt.Appendf(nil, "#!/bin/sh\nulimit -d %d && exec %q \"$@\"\n", cappedNodeKiB, self), 0o700))
+	f.nodes, err = localfarm.Start(t.Context(), localfarm.ClusterOptions{
+		Dir: filepath.Join(dir, localDir), Binary: capped, Env: []string{farmEnv + "=1"},
+		OnExit: func(i int, err error) { t.Errorf("node %d has ended: %v", i, err) },
+	})
+	f.must(err)
+	t.Cleanup(func() { f.must(f.nodes.Stop()) })
+	f.Client = f.dial()
+	return f
+}
+
+func (f cappedFarm) dial() *tasks.Client {
+	c, err := tasks.Options{Timeout: 10 * time.Minute}.Dial(f.Context(), f.nodes.Addrs()...) // all clients and nodes share one machine
+	f.must(err)
+	f.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// measure runs a step, and logs the most memory that each node has had besides the cache of its files.
+func (f cappedFarm) measure(name string, step func()) {
+	ctx, stop := context.WithCancel(f.Context())
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer stop()
+	wg.Go(func() {
+		var peaks [3]int
+		begun := time.Now()
+		for poll := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-poll {
+			for i := range peaks {
+				status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", f.nodes.PID(i))) // a node can be restarting
+				_, rest, _ := strings.Cut(string(status), "RssAnon:")
+				var kib int
+				_, _ = fmt.Sscan(rest, &kib)
+				peaks[i] = max(peaks[i], kib>>10)
+			}
+		}
+		f.Logf("%s: %v MiB, %v", name, peaks, time.Since(begun).Round(time.Second))
+	})
+	step()
+}
+
+// Thirty clients detach their maps at once before a worker exists. A node restarts, one job is cancelled, and the others finish.
+func TestNodesHoldWaitingInputs(t *testing.T) {
+	const clients = 30
+	each := *waitingMB * 1e6 / documentBytes / clients
+	f, ctx := startCappedFarm(t), t.Context()
+	f.measure("submitting", func() {
+		g, ctx := errgroup.WithContext(ctx)
+		for i := range clients {
+			run := f.dial().Map(tasks.Map{ID: fmt.Sprint("job", i), Handler: "read"}, documents(i*each, each))
+			g.Go(func() error {
+				_, err := run.Submit(ctx)
+				return err
+			})
+		}
+		f.must(g.Wait())
+	})
+	f.measure("restarting and cancelling", func() {
+		f.must(f.nodes.Kill(0))
+		f.must(f.nodes.Restart(ctx, 0))
+		_, err := f.CancelJob(ctx, "job0")
+		f.must(err)
+		f.must(f.RemoveJob(ctx, "job0"))
+	})
+
+	arrived := make([]atomic.Bool, clients*each)
+	mux := tasks.NewMux()
+	tasks.HandleFunc(mux, "read", func(_ context.Context, text string) error {
+		n, err := strconv.Atoi(text[:9])
+		if err == nil {
+			arrived[n].Store(text == document(n))
+		}
+		return err
+	})
+	f.measure("running", func() {
+		serving, stop := context.WithCancel(ctx)
+		defer stop()
+		served := make(chan error, 1)
+		go func() { served <- f.Serve(serving, mux, tasks.WorkerOptions{Slots: 16}) }()
+		for i := 1; i < clients; i++ {
+			_, err := f.WaitJob(ctx, fmt.Sprint("job", i))
+			f.must(err)
+		}
+		stop()
+		f.must(<-served)
+	})
+	for n := range arrived {
+		if cancelled := n < each; arrived[n].Load() == cancelled {
+			t.Fatalf("document %d: cancelled %v, arrived intact %v", n, cancelled, arrived[n].Load())
+		}
+	}
+}

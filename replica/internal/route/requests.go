@@ -1,0 +1,168 @@
+package route
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/chunk/transfer"
+	"farm/replica/internal/streams"
+	"farm/scheduler"
+)
+
+// A node holds several copies of a request until the log has it. So the requests that bring data share one budget. A message
+// without room waits, and the node reads no more of its stream meanwhile, which slows the client down and keeps the order of its
+// calls. If too many messages wait, the node ends the stream, and the client repeats its calls in their order.
+//
+// A call has room only while it waits for the log or for a leader, never while it waits for a task or for its client.
+// Reads, cancellations, removals and the messages of workers need no room.
+const (
+	// MaxRequestBytes is the size of the requests with inputs or values that are on their way to the log.
+	MaxRequestBytes = 16 << 20
+	// MaxWaitingRequestBytes is the size of the requests that wait for that room, with the data that gRPC can hold behind them, and
+	// of the chunks that clients are uploading.
+	MaxWaitingRequestBytes = 192 << 20
+	// MaxKeptRequestBytes is the size of the requests that a node keeps because it may have to start them again: a leader for
+	// full queues, and a follower for the next leader. The node forgets the data of further requests, and asks their clients for it.
+	MaxKeptRequestBytes = 32 << 20
+
+	// smallRequest is the size in bytes of a call that needs no room. MaxCallsPerStream limits the number of such calls.
+	smallRequest = 1 << 10
+)
+
+// A forwarded call has its room on the follower, because the calls of all its clients share one stream to the leader, which must
+// not wait. The follower sets wantsNotice in the Seq of such a call. If the call frees its room before it is answered, the
+// leader sends a notice: an empty reply whose Seq also has isNotice.
+const (
+	wantsNotice = 1 << 62
+	isNotice    = 1 << 63
+	noticeLevel = scheduler.EndedUploads // feature level from which every leader sends notices
+)
+
+const noRoomForRequest = "the node is busy with the inputs of other requests; try again"
+
+var errNoRoomForRequest = status.Error(codes.Unavailable, noRoomForRequest)
+
+// DataBytes returns the size of a call that brings data, or 0 if the call is too small to count in a budget.
+func (c *Call) DataBytes() int64 {
+	switch c.Op.(type) {
+	case *api.Call_Submit, *api.Call_Set, *api.Call_Commit, *api.Call_Import, *api.Call_OpenJob, *api.Call_PutSchedule:
+		if size := proto.Size(c.Call); size > smallRequest {
+			return int64(size)
+		}
+	}
+	return 0
+}
+
+// admitRequests waits for room for the calls of one message. They keep it until each call is answered or has called FreeRoom, even
+// if their client leaves. s is the stream that brings further messages, or nil.
+func (n *Router) admitRequests(ctx context.Context, calls []*Call, s *Stream) error {
+	var large []*Call
+	var total int64
+	for _, c := range calls {
+		if c.Forwarded {
+			c.prepareNotice()
+		} else if size := c.DataBytes(); size > 0 {
+			large = append(large, c)
+			total += size
+		}
+	}
+	if total == 0 {
+		return nil
+	}
+	release, err := n.takeRequestRoom(ctx, large[0].By, total, s)
+	if err != nil {
+		return err
+	}
+	shareRoom(large, release)
+	return nil
+}
+
+// takeRequestRoom waits for room. s is as for admitRequests.
+func (n *Router) takeRequestRoom(ctx context.Context, token string, size int64, s *Stream) (release func(), err error) {
+	if release := n.budgets.requests.TryTake(token, size); release != nil {
+		return release, nil
+	}
+	held := size
+	if s != nil {
+		held += streams.Window
+	}
+	if !n.budgets.waiting.TryAcquire(held) {
+		return nil, errNoRoomForRequest
+	}
+	defer n.budgets.waiting.Release(held)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if s != nil {
+		go s.acknowledgeUntil(ctx)
+	}
+	if release, err = n.budgets.requests.Take(ctx, token, size); err != nil {
+		return nil, status.FromContextError(ctx.Err()).Err()
+	}
+	return release, nil
+}
+
+// shareRoom calls release when the last of some calls has freed its room.
+func shareRoom(calls []*Call, release func()) {
+	var left atomic.Int64
+	left.Store(int64(len(calls)))
+	for _, c := range calls {
+		c.freeRoom = sync.OnceFunc(func() {
+			if left.Add(-1) == 0 {
+				release()
+			}
+		})
+		reply := c.Reply
+		c.Reply = func(r *api.Reply) {
+			c.freeRoom()
+			reply(r)
+		}
+	}
+}
+
+// prepareNotice lets a forwarded call free its room on the follower.
+func (c *Call) prepareNotice() {
+	if c.Seq&wantsNotice != 0 {
+		c.freeRoom = sync.OnceFunc(func() { c.Stream.notify(c.Seq | isNotice) })
+	}
+}
+
+// FreeRoom takes a call out of the budget of requests. It must come before a long wait, and before a call is dropped without an answer.
+func (c *Call) FreeRoom() {
+	if c.freeRoom != nil {
+		c.freeRoom()
+	}
+}
+
+// DropIfAbandoned reports whether the client of a call has left. The call then needs no answer, and has freed its room.
+func (c *Call) DropIfAbandoned() bool {
+	if !c.Stream.IsClosed() {
+		return false
+	}
+	c.FreeRoom()
+	return true
+}
+
+// handlePutParts refuses the chunks of a client if too many requests wait. The other chunks wait for the leader's window of uploads.
+func (n *Router) handlePutParts(ctx context.Context, q *api.PutParts, handle grpc.UnaryHandler) (any, error) {
+	size := int64(proto.Size(q))
+	if len(q.Staged) > 0 {
+		size += transfer.MessageBytes // the leader reads the files
+	}
+	if n.budgets.waiting.TryAcquire(size) {
+		defer n.budgets.waiting.Release(size)
+		return handle(ctx, q)
+	}
+	ofWorker := false
+	n.store.FSM.View(func(s *scheduler.State) { ofWorker = s.Worker(q.Owner) != nil })
+	if ofWorker {
+		return handle(ctx, q)
+	}
+	return &api.PartsKept{Error: &api.Error{Code: api.Code_UNAVAILABLE, Reason: api.Reason_NO_ROOM, Message: noRoomForRequest}}, nil
+}

@@ -1,0 +1,51 @@
+package service
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"farm/api"
+	"farm/replica/internal/route"
+)
+
+// The room keeps a limited number of bytes. All submissions still leave it with their work, and in their order.
+func TestWaitingRoomRecallsLargeSubmissions(t *testing.T) {
+	const count = 100
+	sources := []string{strings.Repeat("x", 1<<20), "small"}
+	r := newWaitingRoom()
+	submit := func(i uint64) {
+		s := &api.Submit{Id: fmt.Sprint(i), RoomWait: int64(time.Hour), Work: &api.Work{Source: sources[i%2]}}
+		r.add(&route.Call{Call: &api.Call{Seq: i, Op: &api.Call_Submit{Submit: s}}, RoomWait: newRoomWait(s)}, "full")
+	}
+	for i := range uint64(count) {
+		submit(i)
+	}
+	var kept int64
+	for _, c := range r.queues[placeOf(&api.Submit{})] {
+		kept += c.DataBytes()
+	}
+	if kept > route.MaxKeptRequestBytes {
+		t.Errorf("the room keeps %d bytes", kept)
+	}
+	var next uint64
+	take := func() (recalled []*route.Call) {
+		ready, recalled := r.takeFinished(func(place) int { return 7 }, time.Now())
+		for _, c := range ready {
+			if source := c.GetSubmit().GetWork().GetSource(); c.Seq != next || source != sources[next%2] {
+				t.Fatalf("submission %d with %d bytes has the turn of %d", c.Seq, len(source), next)
+			}
+			next++
+		}
+		return recalled
+	}
+	for range count {
+		for _, c := range append(take(), take()...) { // the client is slower than the room
+			submit(c.Seq)
+		}
+	}
+	if next != count || r.waiting.Load() != 0 || r.bytes != 0 {
+		t.Errorf("%d submissions have left, and %d with %d bytes remain", next, r.waiting.Load(), r.bytes)
+	}
+}
