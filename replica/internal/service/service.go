@@ -46,6 +46,7 @@ type Service struct {
 	log      *slog.Logger
 
 	longReads   *budget.Budget[string] // by token
+	largeSets   *budget.Budget[string] // bytes, by token
 	waiters     waiters
 	index       *taskindex.Index
 	setQueues   setQueues
@@ -58,6 +59,7 @@ type Service struct {
 // New returns the service of a node. traces is true if the node sends traces.
 func New(st *store.Store, r *route.Router, vals *values.Values, h *watch.Hub, m Members, d *dispatch.Dispatcher, traces bool, life *background.Group, log *slog.Logger) *Service {
 	return &Service{store: st, router: r, values: vals, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
+		largeSets: budget.New[string](maxPlannedBytes),
 		longReads: budget.New[string](MaxLongReads), index: taskindex.New(st.FSM.View), waitingRoom: newWaitingRoom()}
 }
 

@@ -20,6 +20,9 @@ import (
 // MaxSetBytes is the largest JSON text that a client can assign to a variable. An encoded value can be as large as a variable.
 const MaxSetBytes = 64 << 20
 
+// maxPlannedBytes limits the uploaded values whose sets are planned at the same time, because a plan holds several copies of its value.
+const maxPlannedBytes = 64 << 20
+
 // planSet plans to set a variable. It reserves memory for all large values at once, so that
 // several requests cannot wait for each other.
 func (x *change) planSet() (*scheduler.Submit, error) {
@@ -27,6 +30,13 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 	text, err := givenText(x.q)
 	if err != nil {
 		return nil, err
+	}
+	if text.Manifest != nil {
+		endTurn, err := n.largeSets.Take(n.life.Ctx, x.c.By, int64(min(text.Manifest.Size, maxPlannedBytes)))
+		if err != nil {
+			return nil, err
+		}
+		defer endTurn()
 	}
 	var list, holders values.ItemList
 	now := content{items: namespace.Items{}}
