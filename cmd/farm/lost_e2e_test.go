@@ -61,13 +61,18 @@ func TestSettingAgainRepairs(t *testing.T) {
 	u.want(0, "", "set", "--in", "value.json", "tuesday", "x")
 	wantValue()
 
-	u.spoilChunks(func(path string) error {
+	overwrite := func(path string) error {
 		b, err := os.ReadFile(path)
 		if err != nil {
 			return err
 		}
 		return os.WriteFile(path, make([]byte, len(b)), 0o600)
-	})
+	}
+	u.spoilChunks(overwrite) // nothing reads the files before the value is sent again
+	u.want(0, "", "set", "--in", "value.json", "wednesday", "x")
+	wantValue()
+
+	u.spoilChunks(overwrite)
 	u.want(exitFailed, transfer.LostRemedy, "get", "monday", "x")
 	u.want(0, "", "set", "--in", "value.json", "monday", "x")
 	wantValue()

@@ -47,6 +47,7 @@ type Keeper struct {
 	uploads   uploads
 	promises  promises
 	inventory inventory
+	checked   checkedFiles
 	source    atomic.Value // ID of the node that has last sent a chunk
 	lostUsers atomic.Value // result of LostUsers
 

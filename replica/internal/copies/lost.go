@@ -29,16 +29,9 @@ const (
 // again. Absent trusts a file of the right size, unless the node has just found a damaged file, which is seldom the only one.
 //
 // A leader that cannot write would ask for the same chunks for ever. It returns only the chunks that it has sought in vain.
-func (k *Keeper) Absent(hashes []chunk.Hash) (absent []chunk.Hash) {
+func (k *Keeper) Absent(hashes []chunk.Hash) []chunk.Hash {
 	distrust := k.hasRecentDamage()
-	for some := range slices.Chunk(hashes, hashesPerView) {
-		for i, wanted := range k.fileSizes(some) {
-			if wanted > 0 && !k.holds(some[i], wanted, distrust) {
-				absent = append(absent, some[i])
-			}
-		}
-	}
-	return absent
+	return k.without(hashes, func(h chunk.Hash, wanted uint64) bool { return k.holds(h, wanted, distrust) })
 }
 
 func (k *Keeper) holds(h chunk.Hash, wanted uint64, distrust bool) bool {

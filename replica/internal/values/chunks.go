@@ -97,19 +97,19 @@ func (n *Values) ReadChunks(ctx context.Context, hashes []chunk.Hash, have func(
 // Offer returns the hashes whose chunks the farm needs. It first extends the leases that end soon, so that
 // their chunks need not travel again. It returns the same errors as CommitChunks.
 func (n *Values) Offer(ctx context.Context, hashes []chunk.Hash) ([]chunk.Hash, error) {
-	needed, renewable := n.needed(hashes)
+	needed, renewable := n.needed(ctx, hashes)
 	if len(renewable) == 0 {
 		return needed, nil
 	}
 	if err := n.CommitChunks(ctx, "", renewable); err != nil {
 		return nil, err
 	}
-	needed, _ = n.needed(needed)
+	needed, _ = n.needed(ctx, needed)
 	return needed, nil
 }
 
 // needed returns the chunks that are missing, lost or expire soon. renewable has the latter again, without bytes.
-func (n *Values) needed(hashes []chunk.Hash) (needed []chunk.Hash, renewable []chunk.Chunk) {
+func (n *Values) needed(ctx context.Context, hashes []chunk.Hash) (needed []chunk.Hash, renewable []chunk.Chunk) {
 	var known []chunk.Hash
 	n.store.FSM.View(func(s *scheduler.State) {
 		for _, h := range hashes {
@@ -123,7 +123,7 @@ func (n *Values) needed(hashes []chunk.Hash) (needed []chunk.Hash, renewable []c
 			}
 		}
 	})
-	return append(needed, n.copies.Absent(known)...), renewable
+	return append(needed, n.copies.Wanted(ctx, known)...), renewable
 }
 
 // LostUsers is copies.Keeper.LostUsers.

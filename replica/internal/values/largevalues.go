@@ -166,7 +166,7 @@ func (n *Values) MoveToChunks(ctx context.Context, ns string, c *scheduler.Delta
 			continue
 		}
 		m, parts := transfer.Split(c.Put[i].Value)
-		hashes, _ := n.needed(m.Chunks)
+		hashes, _ := n.needed(ctx, m.Chunks)
 		needed := slices.DeleteFunc(parts, func(p chunk.Chunk) bool { return !slices.Contains(hashes, p.Hash) })
 		if err := n.CommitChunks(ctx, "", needed); err != nil {
 			return err
