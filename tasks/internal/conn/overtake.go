@@ -17,6 +17,8 @@ func isUrgent(msg *api.Call) bool {
 	switch msg.Op.(type) {
 	case *api.Call_Status, *api.Call_Cancel, *api.Call_CancelJob, *api.Call_RemoveJob:
 		return true
+	case *api.Call_GetJob: // the removal of a job begins with it
+		return !msg.GetGetJob().GetWait() && !msg.Stale
 	}
 	return false
 }

@@ -39,6 +39,7 @@ func TestUrgentCallsOvertakeInputs(t *testing.T) {
 			{Op: &api.Call_Status{Status: &api.GetStatus{}}},
 			{Op: &api.Call_Cancel{Cancel: &api.Cancel{Id: "other"}}},
 			{Op: &api.Call_CancelJob{CancelJob: &api.CancelJob{Id: "job"}}},
+			{Op: &api.Call_GetJob{GetJob: &api.GetJob{Id: "job"}}},
 			{Op: &api.Call_RemoveJob{RemoveJob: &api.RemoveJob{Id: "job"}}},
 			{Op: &api.Call_Cancel{Cancel: &api.Cancel{Id: "large"}}},
 			{Op: &api.Call_Status{Status: &api.GetStatus{}}}, // the stream is free again
