@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"farm/api"
+	"farm/internal/sys/budget"
 	"farm/tasks/internal/job/deliver"
 	"farm/tasks/internal/job/read"
 )
@@ -84,6 +85,13 @@ func (c *Client) resultPage(ctx context.Context, job *Job, cursor string, limit 
 	}
 	page, size := &ResultPage{Incomplete: job.Incomplete}, 0
 	for _, t := range r.GetTasks().GetTasks() {
+		if size >= maxResultPageBytes { // the next result can be large too
+			page.Next = fmt.Sprintf(resultCursor, t.First, skip)
+			return page, nil
+		}
+		if err := budget.ReserveResult(ctx, t.GetLargeResult().GetSize()); err != nil {
+			return nil, err
+		}
 		if err := c.farm.ReadResult(ctx, t); err != nil {
 			return nil, err
 		}

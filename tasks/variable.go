@@ -11,6 +11,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/sys/budget"
 	"farm/namespace/value"
 	"farm/tasks/internal/conn"
 )
@@ -146,6 +147,9 @@ func marshalOptions(a *api.Variable) value.MarshalOptions {
 func (n *Namespace) encodedValue(ctx context.Context, a *api.Variable) ([]byte, error) {
 	if a.GetParts() == nil {
 		return a.GetUnit(), nil
+	}
+	if err := budget.ReserveResult(ctx, a.GetParts().GetSize()); err != nil {
+		return nil, err
 	}
 	b, err := n.c.conn.Download(ctx, a.GetParts())
 	if err != nil {

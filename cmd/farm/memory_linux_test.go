@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/hex"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -41,13 +43,13 @@ func documents(first, count int) iter.Seq2[json.RawMessage, error] {
 	}
 }
 
-// cappedFarm has three nodes. The kernel ends a node that needs more than cappedNodeKiB.
+// cappedFarm is a farm in which the kernel ends a node that needs more than cappedNodeKiB.
 type cappedFarm struct {
 	checkpointFarm
 	nodes *localfarm.Cluster
 }
 
-func startCappedFarm(t *testing.T) (f cappedFarm) {
+func startCappedFarm(t *testing.T, nodes int, env ...string) (f cappedFarm) {
 	f.T = t
 	dir := t.TempDir()
 	self, err := os.Executable()
@@ -55,7 +57,7 @@ func startCappedFarm(t *testing.T) (f cappedFarm) {
 	capped := filepath.Join(dir, "capped")
 	f.must(os.WriteFile(capped, fmt.Appendf(nil, "#!/bin/sh\nulimit -d %d && exec %q \"$@\"\n", cappedNodeKiB, self), 0o700))
 	f.nodes, err = localfarm.Start(t.Context(), localfarm.ClusterOptions{
-		Dir: filepath.Join(dir, localDir), Binary: capped, Env: []string{farmEnv + "=1"},
+		Dir: filepath.Join(dir, localDir), Nodes: nodes, Binary: capped, Env: append(env, farmEnv+"=1"),
 		OnExit: func(i int, err error) { t.Errorf("node %d has ended: %v", i, err) },
 	})
 	f.must(err)
@@ -78,7 +80,7 @@ func (f cappedFarm) measure(name string, step func()) {
 	defer wg.Wait()
 	defer stop()
 	wg.Go(func() {
-		var peaks [3]int
+		peaks := make([]int, len(f.nodes.Addrs()))
 		begun := time.Now()
 		for poll := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-poll {
 			for i := range peaks {
@@ -98,7 +100,7 @@ func (f cappedFarm) measure(name string, step func()) {
 func TestNodesHoldWaitingInputs(t *testing.T) {
 	const clients = 30
 	each := *waitingMB * 1e6 / documentBytes / clients
-	f, ctx := startCappedFarm(t), t.Context()
+	f, ctx := startCappedFarm(t, 3), t.Context()
 	f.measure("submitting", func() {
 		g, ctx := errgroup.WithContext(ctx)
 		for i := range clients {
@@ -144,4 +146,40 @@ func TestNodesHoldWaitingInputs(t *testing.T) {
 			t.Fatalf("document %d: cancelled %v, arrived intact %v", n, cancelled, arrived[n].Load())
 		}
 	}
+}
+
+// Thirty clients set large variables at once. Then they replace larger ones, which the node must load for that.
+func TestNodeHoldsLargeVariables(t *testing.T) {
+	const clients = 30
+	f := startCappedFarm(t, 1, "GOMAXPROCS=16") // the requests must overlap on a small machine too
+	together := func(name string, do func(context.Context, *tasks.Namespace) error) {
+		f.measure(name, func() {
+			g, ctx := errgroup.WithContext(t.Context())
+			for i := range clients {
+				ns := f.dial().Namespace(fmt.Sprint(name, i))
+				g.Go(func() error { return do(ctx, ns) })
+			}
+			f.must(g.Wait())
+		})
+	}
+	words := json.RawMessage("[" + strings.Repeat(`"thirteen-byte",`, 500_000) + `""]`) // 8 MB; a list needs more memory than one text
+	together("setting", func(ctx context.Context, ns *tasks.Namespace) error {
+		return ns.SetJSON(ctx, "words", words)
+	})
+
+	original := f.Namespace("original")
+	f.must(original.Set(t.Context(), "text", randomText(20e6)))
+	together("replacing", func(ctx context.Context, ns *tasks.Namespace) error {
+		if err := original.Fork(ctx, ns.Name()); err != nil {
+			return err
+		}
+		return ns.Set(ctx, "text", "short")
+	})
+}
+
+// randomText returns a text that repeats no chunk.
+func randomText(size int) string {
+	b := make([]byte, size/2)
+	_, _ = rand.Read(b) // it never fails
+	return hex.EncodeToString(b)
 }

@@ -30,6 +30,9 @@ const (
 	// MaxBudgetWait is the time for which a request waits for its turn.
 	MaxBudgetWait = 30 * time.Second
 
+	// A budget of memory is at most the node's memory divided by memoryParts, or by smallMemoryParts for small requests.
+	memoryParts, smallMemoryParts = 4, 16
+
 	smallRequest = 2 << 20
 	// memoryPerResultByte is the number of copies of a result between its chunks and the answer.
 	memoryPerResultByte = 5
@@ -37,18 +40,20 @@ const (
 
 // budgets are shared by all requests.
 type budgets struct {
-	memory, smallMemory, uploads, downloads, readers, lookups, results *room
+	memory, smallMemory, uploads, downloads, readers, lookups, results, values *room
 }
 
 func newBudgets() *budgets {
+	part := budget.PartOfMemory(memoryParts)
 	return &budgets{
-		memory:      newRoom(MaxRequestMemory, "memory for large requests"),
-		smallMemory: newRoom(MaxSmallRequestMemory, "memory for small requests"),
+		memory:      newRoom(min(MaxRequestMemory, part), "memory for large requests"),
+		smallMemory: newRoom(min(MaxSmallRequestMemory, budget.PartOfMemory(smallMemoryParts)), "memory for small requests"),
 		uploads:     newRoom(MaxTransfers, "room to receive archives"),
 		downloads:   newRoom(MaxTransfers, "room to send archives"),
 		readers:     newRoom(MaxReaders, "room to read variables and results"),
 		lookups:     newRoom(MaxLookups, "room to read tasks and lists"),
-		results:     newRoom(MaxResultMemory, "memory for the results of tasks"),
+		results:     newRoom(min(MaxResultMemory, part), "memory for the results of tasks"),
+		values:      newRoom(part, "memory for variables and pages of results"),
 	}
 }
 
@@ -75,12 +80,17 @@ func (r *room) take(ctx context.Context, token tokenKey, amount int64) (release 
 }
 
 // reserveResult waits for the memory that the result of a task needs until the request ends.
-func (c *call) reserveResult(size int64) error {
+func (c *call) reserveResult(size int64) error { return c.reserveAnswer(c.budgets.results, size) }
+
+// reserveValue is reserveResult for a variable, or for a result in a page.
+func (c *call) reserveValue(size int64) error { return c.reserveAnswer(c.budgets.values, size) }
+
+func (c *call) reserveAnswer(b *room, size int64) error {
 	if size <= directBytes {
 		return nil
 	}
 	c.dropResult()
-	release, err := c.budgets.results.take(c.r.Context(), c.token, size*memoryPerResultByte)
+	release, err := b.take(c.r.Context(), c.token, size*memoryPerResultByte)
 	c.releaseResult = release
 	return err
 }

@@ -214,3 +214,17 @@ func testResultsReserveMemory(t *testing.T, u user) {
 		t.Error("the memory is not free again")
 	}
 }
+
+// On a small node, one large variable takes the whole share of its token, and still gets through.
+func testVariablesReserveMemory(t *testing.T, u user) {
+	check(t, u.farm.Namespace("reserving").Set(t.Context(), "text", strings.Repeat("x", 2<<20)))
+	shared := newBudgets()
+	shared.values = newRoom(16<<20, "memory")
+	c := &call{ctx: t.Context(), w: httptest.NewRecorder(), r: httptest.NewRequest(http.MethodGet, "/", nil), farm: u.farm.Client, budgets: shared}
+	c.r.SetPathValue("namespace", "reserving")
+	c.r.SetPathValue("key", "text")
+	check(t, getVariable(c))
+	if shared.values.budget.TryTake(c.token, 1) != nil {
+		t.Error("the variable has reserved too little")
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"farm/internal/frontend/view"
+	"farm/internal/sys/budget"
 	"farm/internal/taskopts"
 	"farm/internal/work/names"
 	"farm/tasks"
@@ -166,7 +167,7 @@ func listResults(c *call) error {
 		return err
 	}
 	return c.answerLarge(c.budgets.readers, func() (any, error) {
-		found, err := c.farm.JobResultPage(c.ctx, c.r.PathValue("id"), c.query.Get("cursor"), limit)
+		found, err := c.farm.JobResultPage(budget.ForResults(c.ctx, c.reserveValue), c.r.PathValue("id"), c.query.Get("cursor"), limit)
 		if err != nil {
 			return nil, err
 		}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"farm/internal/frontend/view"
+	"farm/internal/sys/budget"
 	"farm/tasks"
 )
 
@@ -41,7 +42,7 @@ func setVariable(c *call) error {
 func getVariable(c *call) error {
 	return c.answerLarge(c.budgets.readers, func() (any, error) {
 		ns, key := c.r.PathValue("namespace"), c.r.PathValue("key")
-		v, err := c.farm.Namespace(ns).Variable(c.ctx, key)
+		v, err := c.farm.Namespace(ns).Variable(budget.ForResults(c.ctx, c.reserveValue), key)
 		if err != nil {
 			return nil, err
 		}

@@ -50,7 +50,8 @@ var gateChoices = map[string]choice{
 	"farm/cmd/farm": {except: []string{
 		"TestBatchingChangesNoOutcome", "TestCheckpointsSurviveKills", "TestDeclaredTypesOfAProgram", "TestExamplesOfVerbs",
 		"TestFilesOfACheckpointOutliveTheirWorker", "TestFunctionsReceiveThePreview", "TestHistories", "TestJobsGiveTheirSpaceBack",
-		"TestLargeMapSurvives", "TestLongTaskNeedsALongLifetime", "TestNodesHoldWaitingInputs", "TestNodesOnARealFarm", "TestRetryOfAJob", "TestRulesOfJobs",
+		"TestLargeMapSurvives", "TestLongTaskNeedsALongLifetime", "TestNodeHoldsLargeVariables", "TestNodesHoldWaitingInputs",
+		"TestNodesOnARealFarm", "TestRetryOfAJob", "TestRulesOfJobs",
 		"TestRunningAgainRepairs", "TestSignalledMachinesUseNoRetry", "TestSlowNameServer", "TestSSH", "TestStoppedLeaderReturnsItsAttempts",
 		"TestStoppedWorkersCostNothing", "TestTaskOutlivesLifetimes", "TestWorkerEndsByItself", "TestWorkerMachinesSurviveFaults",
 	}},

@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/sys/budget"
 	"farm/namespace"
 	"farm/replica/internal/copies"
 	"farm/replica/internal/store"
@@ -24,18 +25,23 @@ type Values struct {
 
 	uploadWindow *semaphore.Weighted // limits the bytes of chunks that are being committed
 	largeValues  *semaphore.Weighted // limits the bytes of large values in memory
+	bulkBytes    int64               // size of largeValues
 	seen         seenValues
 }
 
 // New returns the values of a store. When ctx ends, nobody waits for memory any longer.
 func New(ctx context.Context, st *store.Store, files *copies.Keeper) *Values {
-	return &Values{store: st, copies: files, ctx: ctx, uploadWindow: semaphore.NewWeighted(store.UploadWindow), largeValues: semaphore.NewWeighted(BulkBytes)}
+	bulkBytes := min(BulkBytes, budget.PartOfMemory(bulkParts))
+	return &Values{store: st, copies: files, ctx: ctx, uploadWindow: semaphore.NewWeighted(store.UploadWindow),
+		largeValues: semaphore.NewWeighted(bulkBytes), bulkBytes: bulkBytes}
 }
 
 const (
 	// BulkBytes limits the bytes of large values that reads and changes hold in memory at the
 	// same time. Further ones wait.
 	BulkBytes = 512 << 20
+	// bulkParts lowers that limit to a part of the memory of a small node, which also needs room for copies of the values.
+	bulkParts = 8
 	// maxReadAttempts is the number of attempts to read a large value if it changes during each
 	// of them.
 	maxReadAttempts = 10
@@ -58,12 +64,12 @@ func (list ItemList) ChunkedBytes() (size int64) {
 }
 
 // ReserveMemory reserves size bytes of memory for large values, and waits until they are
-// available.
+// available. A request that exceeds the whole budget runs alone.
 func (n *Values) ReserveMemory(size int64) (release func(), err error) {
 	if size == 0 {
 		return func() {}, nil
 	}
-	size = min(size, BulkBytes)
+	size = min(size, n.bulkBytes)
 	if err := n.largeValues.Acquire(n.ctx, size); err != nil {
 		return nil, err
 	}
