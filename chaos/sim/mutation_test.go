@@ -622,7 +622,8 @@ func (m *mutation) simulate(t *testing.T, flags []string) string {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
-	args := []string{"-seed", m.begin, "-seconds", "60", "-shrink", "0"}
+	// The number of histories ends the search, so that a busy machine gives the same verdict.
+	args := []string{"-seed", m.begin, "-histories", "1000", "-seconds", "3600", "-shrink", "0"}
 	if strings.HasSuffix(m.begin, ".txt") {
 		args = []string{filepath.Join("testdata", m.begin)}
 	}
