@@ -53,6 +53,7 @@ type allocator struct {
 	needed  int       // see slurm.Count
 	askedAt time.Time // for the reason of a pending allocation
 	told    map[string]time.Time
+	broken  []string // machines on which the job only fails
 }
 
 // startAllocations begins to submit allocations.
@@ -161,6 +162,7 @@ func (x *allocator) measureJob(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	x.findBroken(ctx, j)
 	x.dismissBroken(ctx, j)
 	demand, err := slurm.MeasureJob(ctx, x.farm, &x.shape, j, x.cfg.Slurm.Inputs)
 	x.needed = demand.Workers
@@ -196,32 +198,6 @@ func (x *allocator) allocationOf(worker string) *allocation {
 		return x.live[i]
 	}
 	return nil
-}
-
-// dismissBroken ends the allocations that stand idle because the job only fails there, and avoids their machines.
-func (x *allocator) dismissBroken(ctx context.Context, j *tasks.Job) {
-	failing := map[string]*allocation{}
-	for _, w := range j.Workers() {
-		if a := x.allocationOf(w.ID); a != nil && !a.dismissed && w.Failures > 0 && w.Done == 0 {
-			failing[w.ID] = a
-		}
-	}
-	if len(failing) == 0 || j.Computed() == 0 || x.needed == 0 {
-		return
-	}
-	status, err := x.farm.PeekStatus(ctx, false)
-	if err != nil {
-		return
-	}
-	for _, w := range status.Workers {
-		rests := slices.ContainsFunc(j.Workers(), func(o tasks.JobWorker) bool { return o.ID == w.ID && o.Rests })
-		isShunned := rests || len(w.SetAside) > 0
-		if a := failing[w.ID]; a != nil && isShunned && w.Assigned == 0 {
-			x.policy.Avoid(a.Node(), time.Now())
-			x.tell(slog.LevelWarn, "%s: the job only fails there, so farm asks Slurm for another machine", a.Node())
-			a.dismissed = x.farm.StopWorker(ctx, w.ID) == nil
-		}
-	}
 }
 
 func (x *allocator) submit() {
