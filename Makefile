@@ -10,7 +10,7 @@ FOLDERS = fsm replica worker tasks $(filter-out %/frontend %/httpapi %/jupyter %
 STARTS := '^[[:space:]]*go [a-z]|[.]Go[(]|AfterFunc[(]'
 RACE   ?= $(filter-out %/gobuild %/suite,$(sort $(patsubst %/,./%,$(dir $(shell grep -rlE $(STARTS) --include='*.go' --exclude-dir=testdata $(FOLDERS))))))
 # The same for "make test-race-core": the way of a task through client, node and worker.
-CORE   := fsm replica/*.go replica/consensus replica/internal worker/*.go tasks/*.go tasks/internal internal/agent internal/leaderstream
+CORE   := fsm replica/consensus replica/internal worker/*.go tasks/*.go tasks/internal internal/agent internal/leaderstream
 # Flags for "make bench", such as --json.
 BENCH  ?=
 # Flags for "make bench-peers", such as "-only map,fold -old /usr/bin/farm".
@@ -162,10 +162,13 @@ NO_RACE := TestAllNodesMove|TestMovedNodeRemovesNoMember|TestBudgetOfLargeChunks
 test-race: ## run the tests of the concurrent packages with the race detector
 	$(GO) test -race $(QUICK) -short -vet=off -timeout 30m -skip '^($(NO_RACE)$(SLOW))$$' $(RACE)
 
+# The tests of package replica run whole nodes, and need six minutes under the race detector. The gate runs these.
+WHOLE_NODES := TestAnyNodeTakesAnyCall|TestCallsOutliveTheLeader|TestConcurrentIncrements|TestDamagedChunksAreFetched|TestFilesOutliveTheLeader|TestLostWorkerReturns|TestNewNodeJoins|TestRestartedNodeCatchesUp|TestTransactions|TestWatchFollowsTheLeader
 .PHONY: test-race-core
 test-race-core precompile-race: FOLDERS = $(CORE)
-test-race-core: SLOW := |TestLongCellOutlastsNetworkAndNodes|TestClosedConnectionEndsLongCell|TestTransactionsUnderLoad|TestRelayWhateverIsAtTheLeadersAddress|TestRelayOnlyWhileItIsNeeded|TestLargestBundles|TestBombs|TestSignalsToAllProcessesInAnyOrder
+test-race-core: SLOW := |TestBombs|TestSignalsToAllProcessesInAnyOrder|TestLogSurvivesEveryCrash
 test-race-core: test-race ## the same for the core, without its slowest tests
+	$(GO) test -race $(QUICK) -short -vet=off -run '^($(WHOLE_NODES))$$' ./replica
 
 # The tests of namespace/live that measure memory or run yaegi on large samples run only with the installed Go.
 .PHONY: test-next-go
@@ -195,7 +198,7 @@ test-unsafe: ## run the tests of the vm with checked pointers, and with freed me
 # .ci/run calls these targets while other tests wait. They only fill the build cache.
 .PHONY: precompile-race precompile-next-go precompile-packages
 precompile-race:
-	$(GO) list $(QUICK) -export -test -race $(RACE)
+	$(GO) list $(QUICK) -export -test -race $(RACE) ./replica
 precompile-next-go:
 	GOTOOLCHAIN=$(NEXT_GO) $(GO) list $(QUICK) -export -test $(VERSIONED)
 	GOTOOLCHAIN=$(NEXT_GO) $(GO) list $(QUICK) -export ./cmd/farm
