@@ -121,7 +121,7 @@ func (d *OutDir) stage(f *staged, content io.Reader) error {
 	f.temp = d.staging.newName()
 	temp, hash := f.Entry, newSum()
 	temp.Name = f.temp
-	err := Create(d.staging.root, temp, io.TeeReader(content, hash))
+	err := create(d.staging.root, temp, io.TeeReader(content, hash), true)
 	f.sum = contentSum(hash.Sum64())
 	return err
 }

@@ -13,3 +13,5 @@ func identify(info fs.FileInfo) (device, inode uint64, changed int64) {
 }
 
 func syncFileSystem(*os.File) error { return errors.ErrUnsupported }
+
+func startWriting(*os.File) {}

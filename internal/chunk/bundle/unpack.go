@@ -13,6 +13,31 @@ import (
 // Create creates the file or folder of an entry below root, with its missing parent folders. It fails if the
 // file exists. The permissions follow the umask, unless the entry has a mode.
 func Create(root *os.Root, e Entry, content io.Reader) error {
+	return create(root, e, content, false)
+}
+
+// eagerBytes is the amount after which an eager fileWriter starts the disk.
+const eagerBytes = 2 << 20
+
+// fileWriter hides the method ReadFrom of a file, which would allocate a buffer of its own for each tiny file.
+type fileWriter struct {
+	file *os.File
+	// eager is for a file that will be synced. One large sync at its end would hold up the syncs of a local farm.
+	eager   bool
+	waiting int // bytes since the disk was last started
+}
+
+func (w *fileWriter) Write(p []byte) (int, error) {
+	n, err := w.file.Write(p)
+	w.waiting += n
+	if w.eager && w.waiting >= eagerBytes {
+		startWriting(w.file)
+		w.waiting = 0
+	}
+	return n, err
+}
+
+func create(root *os.Root, e Entry, content io.Reader, eager bool) error {
 	if e.Kind == Folder {
 		return root.MkdirAll(e.Name, 0o777)
 	}
@@ -30,8 +55,7 @@ func Create(root *os.Root, e Entry, content io.Reader) error {
 	if err != nil {
 		return err
 	}
-	// The wrapper hides ReadFrom, which would allocate a buffer of its own for each tiny file.
-	_, err = io.CopyBuffer(struct{ io.Writer }{f}, content, make([]byte, min(e.Size+1, bufferBytes)))
+	_, err = io.CopyBuffer(&fileWriter{file: f, eager: eager}, content, make([]byte, min(e.Size+1, bufferBytes)))
 	if e.Mode != 0 {
 		_ = f.Chmod(e.Mode) // some file systems have no modes, and the file is at least as private
 	}
