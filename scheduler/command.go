@@ -93,7 +93,8 @@ const (
 	cmdFenceUploads    = 147
 	cmdUntil           = 167 // time, then a Complete of the type 3, 15, 30, 35, 78, 81, 88, 89 or 130
 	cmdEndUploads      = 168
-	cmdNewest          = cmdEndUploads
+	cmdOnHost          = 169 // host, then the WorkerUp to which it belongs
+	cmdNewest          = cmdOnHost
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -223,6 +224,8 @@ type WorkerUp struct {
 	// Held has the attempts that the worker has begun and still has. Lost ones continue, see worker_return.go. It needs the
 	// level ReturningWorkers, unless it is empty.
 	Held []AttemptRef
+	// Host lets retries avoid the machine from the first assignment on. It needs the level SickMachines, unless it is 0.
+	Host uint64
 }
 
 // WorkerLost removes an incarnation of a worker, because the leader no longer considers it
@@ -417,6 +420,9 @@ func (c *Return) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *WorkerUp) AppendTo(b []byte) []byte {
+	if c.Host != 0 {
+		b = wire.AppendUint(append(b, cmdOnHost), c.Host)
+	}
 	if len(c.Held) > 0 {
 		b = appendAttempts(append(b, cmdHeld), c.Held)
 	}
@@ -623,6 +629,8 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 		return decodeJobWork(r)
 	case cmdOffering:
 		return decodeOffering(r)
+	case cmdOnHost:
+		return decodeOnHost(r)
 	case cmdHeld:
 		return decodeHeld(r)
 	case cmdLargeResult:

@@ -139,6 +139,9 @@ func (s *State) workerUp(c *WorkerUp) Result {
 	s.workers.changed(w)
 	s.workers.setOffer(w, c.Offer)
 	s.placement.AddWorkers(&w.place)
+	if c.Host != 0 && s.Level >= SickMachines {
+		s.health.setHost(w, c.Host)
+	}
 	return Result{Code: OK}
 }
 

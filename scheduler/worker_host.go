@@ -35,6 +35,19 @@ func (c *WorkerHost) AppendTo(b []byte) []byte {
 	return wire.AppendUint(wire.AppendUint(b, c.Incarnation), c.Host)
 }
 
+// decodeOnHost decodes a host and the WorkerUp to which it belongs.
+func decodeOnHost(r *wire.Reader) (Command, error) {
+	host, t := r.Uint(), r.Byte()
+	if host == 0 || !slices.Contains([]byte{cmdWorkerUp, cmdWorkerWith, cmdOffering, cmdHeld}, t) {
+		return nil, wire.ErrCorrupt
+	}
+	c, err := decodeCommand(r, t)
+	if up, ok := c.(*WorkerUp); ok {
+		up.Host = host
+	}
+	return c, err
+}
+
 func (s *State) setWorkerHost(c *WorkerHost) Result {
 	w := s.workers.get(c.Worker)
 	switch {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"farm/internal/dev/seeds"
+	"farm/internal/wire"
 	"farm/scheduler/internal/placement"
 )
 
@@ -61,6 +62,29 @@ func TestRetriesLeaveBrokenMachines(t *testing.T) {
 	}
 	if failedBefore == 0 {
 		t.Error("the rules of the released level have changed")
+	}
+}
+
+func TestRetriesAvoidANewWorkerOfABrokenMachine(t *testing.T) {
+	for level, want := range map[uint64]uint64{SickMachines - 1: 2, SickMachines: 0} {
+		f := newSickFarm(t, level)
+		f.addMachine(1, 1, 2, Failure)
+		f.addMachine(2, 1, 2, 0)
+		f.submit(4, 1)
+		f.finishOn(f.Worker("h1-0"))
+		r := wire.NewReader((&WorkerUp{Worker: "late", Incarnation: 1, Slots: 2, Host: 1}).AppendTo(nil))
+		up, err := decodeCommand(r, r.Byte())
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.sickness["late"] = Failure
+		f.Step(up)
+		if loaded := mustLoad(f.settled()).Worker("late"); loaded.Host != f.Worker("late").Host {
+			t.Errorf("level %d: the stored worker has the host %d", level, loaded.Host)
+		}
+		if failed := f.run(); failed != want {
+			t.Errorf("level %d: %d tasks have failed, want %d", level, failed, want)
+		}
 	}
 }
 

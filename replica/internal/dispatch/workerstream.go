@@ -107,6 +107,9 @@ func (d *Dispatcher) admitWorker(ctx context.Context, h *api.Hello, token string
 	up := &scheduler.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has}
 	up.Offer = apiconv.Offer(h, d.store.Level(), d.store.Clock.LogTime())
 	up.Held = leases.Held(h, d.store.Level())
+	if d.store.Level() >= scheduler.SickMachines {
+		up.Host = h.Host
+	}
 	if denied := d.guard.CheckWorker(ctx, token, up); denied != nil { // it must not end the session of another worker
 		return denied
 	}
