@@ -82,6 +82,8 @@ func TestFullFarmRecoversAfterARemoval(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			const size = 250 << 20 // 90 MiB more than a node needs
+			// A larger value would be partly in a chunk file, and the state might stay too small to shrink.
+			const valueBytes = 500_000
 			dir := t.TempDir()
 			n, err := Start(testContext(t), Config{Data: dir, LogStore: kind, Slots: 1, Logger: testLogger(t),
 				fileSystem: func(string) (uint64, uint64, error) { return size - min(size, folderSize(dir)), size, nil }})
@@ -107,7 +109,7 @@ func TestFullFarmRecoversAfterARemoval(t *testing.T) {
 				var namespaces []string
 				for err := (*api.Error)(nil); err == nil; {
 					namespaces = append(namespaces, fmt.Sprint("c", id))
-					if err = set(namespaces[len(namespaces)-1], 900_000); err != nil && !strings.Contains(err.Message, "no new work") {
+					if err = set(namespaces[len(namespaces)-1], valueBytes); err != nil && !strings.Contains(err.Message, "no new work") {
 						t.Fatal(err)
 					}
 				}
