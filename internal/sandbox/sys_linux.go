@@ -11,8 +11,6 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
-
-	"farm/internal/sandbox/procfs"
 )
 
 const (
@@ -70,9 +68,6 @@ func dieOfEndingSignals() error {
 	}
 	return err
 }
-
-// pendingSignals returns the signals that a process has been sent and has not handled.
-func pendingSignals(pid int) Signals { return Signals(procfs.StatusOf(pid).Pending) }
 
 // reapAfter waits for the end of a child, calls ended, and reaps the child.
 func reapAfter(cmd *exec.Cmd, ended func()) {

@@ -73,9 +73,6 @@ func dieOfEndingSignals() error {
 	return nil
 }
 
-// pendingSignals returns none, because this system does not show them.
-func pendingSignals(int) Signals { return 0 }
-
 // reapAfter reaps a child, and then calls ended.
 func reapAfter(cmd *exec.Cmd, ended func()) {
 	_ = cmd.Wait() // the caller reads cmd.ProcessState

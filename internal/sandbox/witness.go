@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"farm/internal/sandbox/procfs"
 )
 
 // Witness is a child of this process that does nothing, and dies of the first of the EndingSignals that it gets. It has
@@ -16,6 +18,7 @@ import (
 // It needs no confinement. Its methods are safe for concurrent use.
 type Witness struct {
 	cmd       *exec.Cmd
+	proc      *procfs.Reader
 	done      chan struct{}
 	reaped    chan struct{} // closed when exit is valid
 	exit      Exit
@@ -38,6 +41,8 @@ func StartWitness() (*Witness, error) {
 		l.close()
 		return nil, err
 	}
+	w.proc, _ = procfs.Open(w.Pid()) // only the memory is missing after an error
+	_ = w.proc.KeepStatus()          // otherwise each reading opens the file
 	continues := make(chan os.Signal, 1)
 	signal.Notify(continues, unix.SIGCONT)
 	go w.record(continues)
@@ -77,6 +82,7 @@ func (w *Witness) record(continues chan os.Signal) {
 func (w *Witness) reap(l *link) {
 	defer close(w.reaped)
 	defer l.close()
+	defer w.proc.Close()
 	reapAfter(w.cmd, func() { close(w.done) })
 	if state := w.cmd.ProcessState; state != nil {
 		status, _ := state.Sys().(syscall.WaitStatus)
@@ -93,7 +99,7 @@ func (w *Witness) Pid() int { return w.cmd.Process.Pid }
 // Signalled reports whether the witness has been sent a signal. Linux shows that from the moment of sending, so
 // the answer there does not depend on when the witness runs.
 func (w *Witness) Signalled() bool {
-	pending := pendingSignals(w.Pid())
+	pending := Signals(w.proc.Status().Pending)
 	select {
 	case <-w.done:
 		return true

@@ -509,7 +509,11 @@ func (x *Session) stop(task string, attempt uint32) {
 func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	a := &api.Assign{Task: t.ID, Attempt: t.Attempt, Namespace: t.Home(), Epoch: t.Epoch, Work: t.ReadBody(), Timeout: t.Timeout, Job: t.Job, Order: t.Order}
 	a.Last = t.Failures >= t.Retries
-	a.SubtaskBase, a.RunAt = s.SubtaskBase(t), s.RunAt(t)
+	a.RunAt = s.RunAt(t)
+	isCommand := t.Options != nil && t.Options.Work == string(kinds.Command)
+	if !isCommand { // a command has no subtasks, and the search reads the state file
+		a.SubtaskBase = s.SubtaskBase(t)
+	}
 	if x.hasHandlers {
 		a.Now, a.MayWait = s.Today(), s.Level >= scheduler.WaitingHandlers
 	}
