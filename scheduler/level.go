@@ -229,6 +229,8 @@ const (
 	// LargeVariables is the level from which MaxValueBytes and MaxDeltaBytes apply, and from which workers of earlier
 	// releases get no namespace with a variable above earlyVariableBytes.
 	LargeVariables = 6
+	// earlierCommands is the level from which commandLookahead applies, see worker.go.
+	earlierCommands = 6
 )
 
 // RaiseLevel raises the feature level.

@@ -53,7 +53,7 @@ func (s *State) completeCurrent(t *TaskRecord, c *Complete) Result {
 		c = &Complete{Status: Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration}
 	}
 	rerun = rerun && r.Code == OK
-	s.workers.measureReport(c, t.Worker)
+	s.workers.measureReport(t.Worker, c.Status, s.weightOf(t, c.Duration))
 	if !rerun {
 		c = s.followReport(t, c)
 	}

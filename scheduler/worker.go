@@ -3,6 +3,7 @@ package scheduler
 import (
 	"slices"
 
+	"farm/internal/work/kinds"
 	"farm/scheduler/internal/placement"
 )
 
@@ -63,6 +64,20 @@ const (
 	maxAhead       = 512         // attempts that a worker gets in advance for each slot, or for each namespace
 	initialAverage = int64(1e6)  // assumed duration of an attempt on a new worker, in nanoseconds
 )
+
+// commandLookahead replaces lookahead for commands. Even the shortest take milliseconds, so that lookahead would
+// leave only two or three reports for each log entry.
+const commandLookahead = int64(80e6)
+
+// weightOf returns the duration with which an attempt counts in the average of its worker.
+func (s *State) weightOf(t *TaskRecord, took int64) int64 {
+	isCommand := t.Options != nil && t.Options.Work == string(kinds.Command)
+	isShort := 0 < took && took < commandLookahead
+	if s.Level >= earlierCommands && isCommand && isShort {
+		return took * lookahead / commandLookahead
+	}
+	return took
+}
 
 // ahead returns the number of attempts that the worker gets in advance for each slot.
 func (w *Worker) ahead() int {

@@ -68,9 +68,9 @@ func (l *workerList) measure(w *Worker, took int64) {
 
 // measureReport calls measure for a report, unless the worker was at fault or lacked the folder. Such an attempt is short,
 // and must not earn the worker more tasks in advance.
-func (l *workerList) measureReport(c *Complete, worker string) {
-	if !c.Status.faulted() && c.Status != Elsewhere {
-		l.measure(l.get(worker), c.Duration)
+func (l *workerList) measureReport(worker string, status Status, took int64) {
+	if !status.faulted() && status != Elsewhere {
+		l.measure(l.get(worker), took)
 	}
 }
 

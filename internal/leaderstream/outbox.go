@@ -20,7 +20,7 @@ const (
 	sendDelay      = 8 * time.Millisecond // time that messages without urgency wait for others
 	// A message with reports waits for up to maxDelays times sendDelay. That is less than the work
 	// which a worker gets in advance. Otherwise each short command would cost a log entry.
-	maxDelays = 4
+	maxDelays = 6
 	// Less output than delayedOutputBytes is not urgent. Its message would take the waiting reports along.
 	delayedOutputBytes = 16 << 10
 )
