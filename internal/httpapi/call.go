@@ -17,7 +17,6 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/text/plainjson"
 	"farm/internal/work/names"
 	"farm/tasks"
 )
@@ -157,20 +156,6 @@ func (c *call) decode(v any) error {
 		return badRequest("the body continues after its JSON object")
 	}
 	return checkFieldsOnce(c.body)
-}
-
-// writeJSON sends an answer. It writes nothing if it returns an error.
-func writeJSON(w http.ResponseWriter, status int, v any) error {
-	body, err := plainjson.Marshal(v)
-	if err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Content-Length", strconv.Itoa(len(body)+1))
-	allowTransfer(w)
-	w.WriteHeader(status)
-	_, _ = w.Write(append(body, '\n')) // the client notices a short answer by its length
-	return nil
 }
 
 // allowTransfer gives the next write its time, however long the request has waited.
