@@ -3,6 +3,7 @@ package dashboard
 import (
 	"archive/tar"
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"net/http"
 	"time"
 
+	"farm/internal/sys/headroom"
 	"farm/tasks"
 )
 
@@ -95,8 +97,12 @@ type resultError struct {
 	Stack   []string `json:"stack,omitempty"`
 }
 
+// encodingCopies is the size to which the buffer of encoding/json grows for a result, as a multiple of that result.
+const encodingCopies = 2
+
 func writeResults(ctx context.Context, c *tasks.Client, job *tasks.Job, w io.Writer) error {
-	lines := json.NewEncoder(w)
+	var encoded bytes.Buffer
+	lines := json.NewEncoder(&encoded)
 	lines.SetEscapeHTML(false)
 	for r, err := range c.JobResultsWith(ctx, job.ID, tasks.ResultOptions{}) {
 		if err != nil {
@@ -106,7 +112,13 @@ func writeResults(ctx context.Context, c *tasks.Client, job *tasks.Job, w io.Wri
 		if e := r.Error; e != nil {
 			line.Error = &resultError{e.Kind, e.Message, e.Stack}
 		}
-		if err := lines.Encode(line); err != nil {
+		if refusal := headroom.Use(encodingCopies*int64(len(r.Value)), func() { err = lines.Encode(line) }); refusal != nil {
+			return fmt.Errorf("%w: %w", tasks.ErrLimit, refusal)
+		}
+		if err != nil {
+			return err
+		}
+		if _, err := encoded.WriteTo(w); err != nil {
 			return err
 		}
 	}

@@ -62,6 +62,9 @@ func (v *visit) outcomeOf(t *tasks.Info, textLimit int) taskOutcome {
 
 // resultDisplay returns the short form of a task's result, or nil if it has none.
 func resultDisplay(t *tasks.Info, textLimit int) *display {
+	if size := listBytes(t); size > MaxValueBytes {
+		return &display{Note: "The results have " + byteSize(size) + "."}
+	}
 	var text string
 	switch value := shownJSON(&tasks.Variable{JSON: resultOf(t), Type: t.Type, Shown: t.Shown}); {
 	case t.Missing != "":
@@ -74,6 +77,17 @@ func resultDisplay(t *tasks.Info, textLimit int) *display {
 		return new(preview(value, t.Type, address("picture", "task", t.ID), maxMessage))
 	}
 	return nil
+}
+
+// listBytes returns the size of the results that resultOf would have to copy into a list.
+func listBytes(t *tasks.Info) (size int64) {
+	if t.Value != nil {
+		return 0
+	}
+	for _, r := range t.Results {
+		size += int64(len(r))
+	}
+	return size
 }
 
 // resultOf returns the value of a task, or the list of its results.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"farm/internal/sys/headroom"
 	"farm/internal/text/present"
 	"farm/tasks"
 )
@@ -79,6 +80,9 @@ func readValue(ctx context.Context, v *visit) (*tasks.Variable, error) {
 	if err != nil {
 		return nil, err
 	}
+	if listBytes(t) > MaxValueBytes {
+		return nil, fmt.Errorf("%w: the results have more than %s", tasks.ErrLimit, byteSize(MaxValueBytes))
+	}
 	value := resultOf(t)
 	switch {
 	case value == nil:
@@ -115,6 +119,10 @@ func valuePage(ctx context.Context, v *visit) (*screen, error) {
 	}
 	defer release()
 	value, err := readValue(ctx, v)
+	if headroom.IsRefusal(err) {
+		d.Value.Note = "The node has too little memory to show this value. The command above prints all of it."
+		return s, nil
+	}
 	if errors.Is(err, tasks.ErrLimit) {
 		d.Value.Note = "The value has more than " + byteSize(MaxValueBytes) + " as JSON. The command above prints all of it."
 		return s, nil

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"farm/internal/sys/headroom"
 	"farm/namespace/value"
 )
 
@@ -25,6 +26,8 @@ func checkExact(stored, unit []byte) error {
 		_, err = value.View(unit, 0, value.ViewLimits{MaxDepth: 1})
 	}
 	switch {
+	case headroom.IsRefusal(err):
+		return err
 	case err != nil: // a *value.CorruptError would stand for a damaged namespace
 		return fmt.Errorf("it is neither JSON nor an encoded value: %s", err.Error())
 	case got != want:

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"farm/internal/sys/headroom"
 	"farm/namespace/internal/item"
 	"farm/namespace/value"
 )
@@ -32,7 +33,10 @@ func (x Given) first(items Items, name string) (a assignment, err error) {
 	}
 	a.data, a.typ, err = x.Mode.Infer(x.Value)
 	if isMismatch(err) {
-		if own, err := x.withOwnType(items, name); err == nil && own.typ != "any" {
+		switch own, err := x.withOwnType(items, name); {
+		case headroom.IsRefusal(err):
+			return a, err
+		case err == nil && own.typ != "any":
 			return own, nil
 		}
 	}
@@ -46,11 +50,13 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 	}
 	a, err := x.convert(items, v)
 	mayGrow := isMismatch(err) || (x.Unit && x.Mode == value.Exact)
-	if !mayGrow {
+	if !mayGrow || headroom.IsRefusal(err) {
 		return a, err
 	}
 	own, ownErr := x.withOwnType(items, name)
 	switch {
+	case headroom.IsRefusal(ownErr):
+		return a, ownErr
 	case ownErr == nil && own.typ == v.Type:
 		return own, nil
 	case err == nil:

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"farm/engine/cell"
+	"farm/internal/sys/headroom"
 	"farm/internal/text/unicode15"
 	"farm/namespace/internal/item"
 	"farm/namespace/value"
@@ -171,7 +172,11 @@ func (x Given) Set(items Items, name string) (Delta, error) {
 	if len(a.data) > lim.Value {
 		return Delta{}, &LimitError{What: "value of " + name, Limit: int64(lim.Value), Got: int64(len(a.data))}
 	}
-	key, b := item.VarPrefix+name, item.Var{Type: a.typ, Data: a.data}.Encode()
+	var b []byte
+	if err := headroom.Use(int64(len(a.data)), func() { b = item.Var{Type: a.typ, Data: a.data}.Encode() }); err != nil {
+		return Delta{}, err
+	}
+	key := item.VarPrefix + name
 	if string(items[key]) == string(b) && len(a.declared) == 0 {
 		return Delta{}, nil
 	}
@@ -210,6 +215,9 @@ func declaredMethods(items Items) func(name, method string) bool {
 
 // wrapSetError returns the error of this package for an error of package value.
 func wrapSetError(name string, err error) error {
+	if headroom.IsRefusal(err) {
+		return err
+	}
 	if _, ok := errors.AsType[*value.MethodError](err); ok {
 		return fmt.Errorf("%w: %s: %w", ErrReadsItself, name, err)
 	}

@@ -12,6 +12,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/sys/budget"
+	"farm/internal/sys/headroom"
 	"farm/namespace/value"
 	"farm/tasks/internal/conn"
 )
@@ -176,6 +177,9 @@ func (n *Namespace) evaluate(ctx context.Context, key string) (json.RawMessage, 
 
 // valueError converts an error of package value to one of this package.
 func valueError(err error) error {
+	if headroom.IsRefusal(err) {
+		return fmt.Errorf("%w: %w", ErrLimit, err)
+	}
 	if e, ok := errors.AsType[*value.LimitError](err); ok {
 		if e.What != "MaxBytes" {
 			return fmt.Errorf("%w: %w", ErrLimit, err)

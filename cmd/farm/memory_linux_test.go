@@ -5,9 +5,12 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"iter"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -96,11 +99,30 @@ func (f cappedFarm) measure(name string, step func()) {
 	step()
 }
 
-// Thirty clients detach their maps at once before a worker exists. A node restarts, one job is cancelled, and the others finish.
+// catchUpBySnapshot restarts a node, and waits until a snapshot has replaced its state file.
+func (f cappedFarm) catchUpBySnapshot(node int) {
+	path := filepath.Join(strings.TrimSuffix(f.nodes.LogPath(node), ".log"), "state.db")
+	before, err := os.Stat(path)
+	f.must(err)
+	f.must(f.nodes.Restart(f.Context(), node))
+	for end := time.Now().Add(10 * time.Minute); time.Now().Before(end) && !f.Failed(); time.Sleep(100 * time.Millisecond) {
+		now, err := os.Stat(path)
+		f.must(err)
+		if !os.SameFile(before, now) {
+			return
+		}
+	}
+	f.Fatal("the node has installed no snapshot")
+}
+
+// Thirty clients detach their maps at once before a worker exists. A node that was away catches up through a snapshot,
+// another one restarts, one job is cancelled, and the others finish.
 func TestNodesHoldWaitingInputs(t *testing.T) {
 	const clients = 30
 	each := *waitingMB * 1e6 / documentBytes / clients
 	f, ctx := startCappedFarm(t, 3), t.Context()
+	const absent = 2
+	f.must(f.nodes.Kill(absent))
 	f.measure("submitting", func() {
 		g, ctx := errgroup.WithContext(ctx)
 		for i := range clients {
@@ -112,6 +134,7 @@ func TestNodesHoldWaitingInputs(t *testing.T) {
 		}
 		f.must(g.Wait())
 	})
+	f.measure("receiving a snapshot", func() { f.catchUpBySnapshot(absent) })
 	f.measure("restarting and cancelling", func() {
 		f.must(f.nodes.Kill(0))
 		f.must(f.nodes.Restart(ctx, 0))
@@ -148,7 +171,7 @@ func TestNodesHoldWaitingInputs(t *testing.T) {
 	}
 }
 
-// Thirty clients set large variables at once. Then they replace larger ones, which the node must load for that.
+// Thirty clients set large variables at once. Then they replace larger ones.
 func TestNodeHoldsLargeVariables(t *testing.T) {
 	const clients = 30
 	f := startCappedFarm(t, 1, "GOMAXPROCS=16") // the requests must overlap on a small machine too
@@ -175,6 +198,77 @@ func TestNodeHoldsLargeVariables(t *testing.T) {
 		}
 		return ns.Set(ctx, "text", "short")
 	})
+}
+
+// A small node refuses the values that it cannot hold or convert, and still replaces large variables.
+func TestNodeRefusesWhatDoesNotFit(t *testing.T) {
+	const refusal = "give the nodes more memory"
+	f, ctx := startCappedFarm(t, 1, "GOMEMLIMIT=96MiB"), t.Context()
+	ns := f.Namespace("values")
+	type row struct{ A, B int }
+	for name, err := range map[string]error{
+		"long text":   ns.Set(ctx, "x", strings.Repeat("x", 60<<20)),
+		"Go structs":  ns.Set(ctx, "x", make([]row, 1e6)),
+		"JSON arrays": ns.SetJSON(ctx, "x", json.RawMessage("["+strings.Repeat("[1],", 4e6)+"[1]]")),
+	} {
+		if !errors.Is(err, tasks.ErrLimit) || !strings.Contains(err.Error(), refusal) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+
+	f.must(ns.Set(ctx, "flags", make([]bool, 10<<20))) // its JSON is six times as large
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+f.nodes.HTTPAddrs()[0]+"/v1/namespaces/values/variables/flags", nil)
+	f.must(err)
+	r.Header.Set("Authorization", "Bearer "+f.nodes.Token())
+	answer, err := http.DefaultClient.Do(r)
+	f.must(err)
+	body, err := io.ReadAll(answer.Body)
+	f.must(errors.Join(err, answer.Body.Close()))
+	if answer.StatusCode != http.StatusRequestEntityTooLarge || !strings.Contains(string(body), refusal) {
+		t.Errorf("get over HTTP: %s %.200s", answer.Status, body)
+	}
+
+	flags := make([]bool, 10<<20)
+	for _, want := range []uint64{1, 2} { // an equal value makes no version, but another last byte does
+		f.must(ns.Set(ctx, "flags", flags))
+		history, err := ns.History(ctx)
+		f.must(err)
+		if history[0].Number != want {
+			t.Errorf("version %d, want %d", history[0].Number, want)
+		}
+		flags[len(flags)-1] = true
+	}
+
+	_, err = ns.Exec(ctx, "large := make([]byte, 60<<20)")
+	f.must(err)
+	f.must(ns.Fork(ctx, "copy"))
+	f.must(ns.Set(ctx, "large", []byte{1}))
+	f.must(f.Update(ctx, func(tx *tasks.Tx) error { return tx.Namespace("copy").Set("large", []byte{1}) }))
+}
+
+// The sets behind a cell have limited memory, which they give back. They do not hold up other namespaces.
+func TestWaitingSetsAreLimited(t *testing.T) {
+	const fitting = 41 // documents in a sixteenth of the memory
+	f, ctx := startCappedFarm(t, 1, "GOMEMLIMIT=64MiB"), t.Context()
+	ns := f.Namespace("busy")
+	f.must(ns.Set(ctx, "text", ""))
+	for range 2 {
+		cell, err := f.Submit(ctx, tasks.Task{Namespace: ns.Name(), Source: `import "time"; time.Sleep(time.Minute)`})
+		f.must(err)
+		ended := make(chan error, fitting+1)
+		for text := range documents(0, fitting+1) {
+			f.must(ns.SetJSONAsync(ctx, "text", text, func(err error) { ended <- err }))
+		}
+		if err := <-ended; !errors.Is(err, tasks.ErrNoRoom) {
+			t.Fatalf("the set beyond the limit: %v", err)
+		}
+		f.must(f.Namespace("idle").Set(ctx, "text", document(0)))
+		_, err = f.Cancel(ctx, cell.ID)
+		f.must(err)
+		for range fitting {
+			f.must(<-ended)
+		}
+	}
 }
 
 // randomText returns a text that repeats no chunk.

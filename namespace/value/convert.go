@@ -85,7 +85,7 @@ func (m Mode) convert(p part, to *plan, strict bool) []byte {
 	for _, o := range c.objects[1:] {
 		head = appendObject(head, c.dynamic, o.to, o.form, o.count)
 	}
-	return append(head, c.out...)
+	return appendBytes(head, c.out)
 }
 
 // appendObject appends the description of an object.
@@ -143,7 +143,7 @@ func withHeader(unit, header []byte) []byte {
 	r := reader{data: unit, off: 2}
 	r.readTypes(nil, r.int())
 	r.int()
-	return slices.Concat(header, unit[r.off:])
+	return appendBytes(slices.Clone(header), unit[r.off:])
 }
 
 // converter encodes a value again with another type. It numbers objects and types as Encode does.
@@ -201,7 +201,7 @@ func (c *converter) refer(id identity, o convertedObject) {
 			panic(&LimitError{"MaxNodes", maxConvertedObjects, number})
 		}
 		o.parent, o.path = c.current, slices.Clone(c.path)
-		c.objects = append(c.objects, o)
+		c.objects = append(grow(c.objects, 1), o)
 		if id.exists() {
 			c.made[id] = number
 		}
@@ -238,11 +238,12 @@ func (c *converter) put(b []byte) {
 	if size := len(c.out) + len(b); size > maxSentBytes {
 		panic(&LimitError{"MaxBytes", maxSentBytes, size})
 	}
-	c.out = append(c.out, b...)
+	c.out = appendBytes(c.out, b)
 }
 
 // value writes a part as a value of a type.
 func (c *converter) value(p part, to *plan) {
+	c.out = growBuffer(c.out, 0)
 	if !p.exists() {
 		b := jsonBuilder{json: &jsonTree{}}
 		c.withJSON(func() { b.zero(to) })
@@ -447,7 +448,7 @@ func (c *converter) mapBody(p part, to *plan) int {
 	} else {
 		hasText := p.hasNames()
 		for key, value := range p.entries() {
-			list = append(list, mapEntry{c.key(key, to.key, hasText), pathStep{key: key}, value})
+			list = append(grow(list, 1), mapEntry{c.key(key, to.key, hasText), pathStep{key: key}, value})
 		}
 	}
 	slices.SortFunc(list, func(a, b mapEntry) int { return bytes.Compare(a.key, b.key) })

@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"slices"
 	"unsafe"
+
+	"farm/internal/sys/headroom"
 )
 
 // reader reads encoded bytes. Its methods panic with a *CorruptError. The exported functions turn
@@ -40,6 +42,8 @@ func recoverError(err *error) {
 	case *CycleError:
 		*err = e
 	case *MethodError:
+		*err = e
+	case *headroom.Error:
 		*err = e
 	case *textError:
 		*err = e

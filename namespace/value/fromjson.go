@@ -164,7 +164,7 @@ func (t *jsonTree) inferType(n int) *plan {
 		var vals []int
 		for i, v := range t.children(n) {
 			if i%2 == 1 {
-				vals = append(vals, v)
+				vals = append(grow(vals, 1), v)
 			}
 		}
 		return mapPlans[t.commonType(vals)]

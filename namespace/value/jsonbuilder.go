@@ -49,7 +49,7 @@ func (b *jsonBuilder) unit(t *typeTable) []byte {
 	b.value(t.plans[0], 0)
 	for i := 0; i < len(b.objs); i++ {
 		o := b.objs[i]
-		b.out = append(b.out, o.encoded...)
+		b.out = appendBytes(b.out, o.encoded)
 		if o.given != nil {
 			b.structFields(o.plan, o.given, o.level)
 		}
@@ -74,7 +74,7 @@ func (b *jsonBuilder) unit(t *typeTable) []byte {
 			data = binary.AppendUvarint(data, uint64(len(o.vals)+o.n))
 		}
 	}
-	return append(data, b.out...)
+	return appendBytes(data, b.out)
 }
 
 // fail refuses the JSON value that was read last.
@@ -85,12 +85,13 @@ func (b *jsonBuilder) fail(format string, args ...any) {
 // object queues an object and writes its number. Numbers begin at 1, because the root is object
 // 0.
 func (b *jsonBuilder) object(t pendingObject) {
-	b.objs = append(b.objs, t)
+	b.objs = append(grow(b.objs, 1), t)
 	b.out = binary.AppendUvarint(b.out, uint64(len(b.objs)))
 }
 
 // value encodes JSON node n as a value of a type.
 func (b *jsonBuilder) value(pl *plan, n int) {
+	b.out = growBuffer(b.out, 0)
 	if n == absent {
 		b.zero(pl)
 		return
@@ -202,7 +203,7 @@ func (b *jsonBuilder) stringValue(pl *plan, n int) {
 	if isJSONNumber(pl) && s != "" && !validNumber(s) {
 		b.fail("the string %q is not a number", shorten(s))
 	}
-	b.out = appendString(b.out, s)
+	b.out = appendString(growBuffer(b.out, len(s)), s)
 }
 
 func validNumber(s string) bool {
@@ -387,6 +388,7 @@ func (b *jsonBuilder) mapObject(pl *plan, n int) {
 	switch b.json.firstByte(n) {
 	case '{':
 		items := b.json.children(n)
+		pairs = grow(pairs, len(items)/2)
 		for i := 0; i < len(items); i += 2 {
 			b.current = items[i+1]
 			pairs = append(pairs, pair{b.keyFromText(pl.key, b.json.string(items[i])), items[i+1]})
@@ -398,13 +400,14 @@ func (b *jsonBuilder) mapObject(pl *plan, n int) {
 			if b.json.firstByte(e) != '[' || len(kv) != 2 {
 				b.fail("a map must be an object or a list of [key, value]")
 			}
-			pairs = append(pairs, pair{b.key(pl.key, b.json, kv[0]), kv[1]})
+			pairs = append(grow(pairs, 1), pair{b.key(pl.key, b.json, kv[0]), kv[1]})
 		}
 	default:
 		b.requireFit(false, pl, n)
 	}
 	slices.SortStableFunc(pairs, func(x, y pair) int { return bytes.Compare(x.key, y.key) })
 	t := pendingObject{plan: pl, form: formMap}
+	t.keys, t.vals = grow(t.keys, len(pairs)), grow(t.vals, len(pairs))
 	for i, p := range pairs {
 		if i+1 < len(pairs) && bytes.Equal(p.key, pairs[i+1].key) {
 			continue // the last of several equal keys counts
@@ -594,6 +597,7 @@ const maxZeroBytes = 4 << 20
 
 // zero encodes the zero value of a type.
 func (b *jsonBuilder) zero(pl *plan) {
+	b.out = growBuffer(b.out, 0)
 	switch pl.kind {
 	case kArray:
 		if pl.elem.minSize == 0 {

@@ -30,10 +30,28 @@ func parseJSON(text []byte) *jsonTree {
 	}
 	t := &jsonTree{text: text}
 	if len(text) > 0 && (text[0] == '[' || text[0] == '{') {
-		t.nodes = make([]jsonNode, 0, 8+len(text)/8)
+		t.nodes = grow(t.nodes, t.expectedNodes())
 	}
 	t.parseValue(0, 0)
 	return t
+}
+
+// expectedNodes returns an estimate of the number of nodes for a short text, and a close upper bound for a long one.
+func (t *jsonTree) expectedNodes() int {
+	const longText = 64 << 10
+	if len(t.text) < longText {
+		return 8 + len(t.text)/8
+	}
+	n := 1
+	for i := 0; i < len(t.text); i++ {
+		switch t.text[i] {
+		case '"':
+			i = t.skipString(i) - 1
+		case '[', '{', ',', ':':
+			n++
+		}
+	}
+	return n
 }
 
 func syntaxError(text []byte) error {
@@ -109,6 +127,7 @@ func (t *jsonTree) isNumber(n int) bool {
 // string returns the content of a JSON string.
 func (t *jsonTree) string(n int) string {
 	raw := t.raw(n)
+	needMemory(len(raw))
 	if plain := raw[1 : len(raw)-1]; !bytes.ContainsFunc(plain, func(r rune) bool { return r == '\\' || r == '\ufffd' }) {
 		return string(plain)
 	}
@@ -121,7 +140,11 @@ func (t *jsonTree) string(n int) string {
 
 // children returns the elements of an array, or the keys and values of an object.
 func (t *jsonTree) children(n int) []int {
-	var out []int
+	count := 0
+	for i := n + 1; i < t.nodes[n].next; i = t.nodes[i].next {
+		count++
+	}
+	out := grow([]int(nil), count)
 	for i := n + 1; i < t.nodes[n].next; i = t.nodes[i].next {
 		out = append(out, i)
 	}

@@ -213,6 +213,7 @@ func (w *jsonWriter) pathText(n int) string { return "$" + strings.Join(w.path[:
 // value writes the value of type t at the current offset and moves to its end. addressable
 // reports whether encoding/json would call methods with pointer receivers.
 func (w *jsonWriter) value(t int, addressable bool) {
+	w.out = growBuffer(w.out, 0)
 	if w.export != nil && w.exportValue(t, addressable) {
 		return
 	}
@@ -285,7 +286,8 @@ func (w *jsonWriter) basic(d *typeDesc) {
 	case kFloat64:
 		w.number(w.float(kFloat64), 64)
 	case kString:
-		w.out = plainjson.AppendText(w.out, w.checkText(w.bytes(w.count(1))))
+		text := w.checkText(w.bytes(w.count(1)))
+		w.out = plainjson.AppendText(growBuffer(w.out, len(text)+len(text)/4), text) // with room for escapes
 	case kInt, kInt16, kInt32, kInt64:
 		w.out = strconv.AppendInt(w.out, w.varint(), 10)
 	default:
@@ -404,7 +406,10 @@ func (w *jsonWriter) field(f *jsonFieldInfo, addressable bool) bool {
 	}
 	from := len(w.out)
 	w.value(f.typ, addressable)
-	if text := string(w.out[from:]); f.quoted && text != "null" && !(f.float && text[0] == '"') {
+	if !f.quoted {
+		return true
+	}
+	if text := string(w.out[from:]); text != "null" && !(f.float && text[0] == '"') {
 		w.out = plainjson.AppendText(w.out[:from], text)
 	}
 	return true
@@ -568,7 +573,7 @@ func (w *jsonWriter) slice(d *typeDesc, r reference) {
 func (w *jsonWriter) elements(t, n int) {
 	if w.descs[t].kind == kUint8 && !w.hasMethod(t, true, "MarshalJSON") && !w.hasMethod(t, true, "MarshalText") {
 		w.put(`"`)
-		w.out = base64.StdEncoding.AppendEncode(w.out, w.bytes(n))
+		w.out = base64.StdEncoding.AppendEncode(growBuffer(w.out, base64.StdEncoding.EncodedLen(n)), w.bytes(n))
 		w.put(`"`)
 		return
 	}
@@ -591,7 +596,7 @@ func (w *jsonWriter) mapObject(obj int) {
 		w.mapPairs(o, d)
 		return
 	}
-	entries := make([]jsonMapEntry, o.count)
+	entries := grow([]jsonMapEntry(nil), o.count)[:o.count]
 	for i := range entries {
 		entries[i].key = keys(d.key)
 		entries[i].val = w.off
@@ -832,7 +837,7 @@ func (w *jsonWriter) specialValue(t int, addressable bool) bool {
 // content, it writes a string.
 func (w *jsonWriter) jsonPackageValue(d *typeDesc) bool {
 	if d.isMarshaled() {
-		w.out = append(w.out, w.bytes(w.count(1))...)
+		w.out = appendBytes(w.out, w.bytes(w.count(1)))
 		return true
 	}
 	if d.name == "Number" {
@@ -861,6 +866,7 @@ func (w *jsonWriter) jsonPackageValue(d *typeDesc) bool {
 			w.seekRef(r)
 		}
 		raw = w.bytes(r.len)
+		needMemory(2 * len(raw))
 	}
 	var b bytes.Buffer
 	if json.Compact(&b, raw) == nil {

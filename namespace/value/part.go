@@ -301,7 +301,7 @@ type namedPart struct {
 func (p part) named() (list []namedPart) {
 	if p.kind() == kMap {
 		for key, value := range p.entries() {
-			list = append(list, namedPart{name: key.keyText(), value: value})
+			list = append(grow(list, 1), namedPart{name: key.keyText(), value: value})
 		}
 		return list
 	}

@@ -45,7 +45,9 @@ func (v *unitReader) indexObjects() (roots []int) {
 	for _, t := range roots {
 		v.objs = append(v.objs, unitObject{typ: t, count: 1})
 	}
-	for range v.count(2) {
+	objects := v.count(2)
+	v.objs = grow(v.objs, objects)
+	for range objects {
 		o := unitObject{form: form(v.byte()), typ: v.int(), count: 1}
 		if o.form > formMap || o.typ >= len(v.descs) || o.form == formMap && v.descs[o.typ].kind != kMap {
 			v.fail("an object of unknown type")
@@ -244,7 +246,7 @@ func (v *unitReader) seekElement(t, n, i int) {
 		if n > v.remaining()/v.descs[t].minSize {
 			v.fail("%d values do not fit in %d bytes", n, v.remaining())
 		}
-		offsets = make([]int, n)
+		offsets = grow(offsets, n)[:n]
 		for k := range n {
 			offsets[k] = v.off
 			v.skip(t, 0)

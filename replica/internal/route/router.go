@@ -15,6 +15,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
+	"farm/internal/sys/headroom"
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
@@ -350,7 +351,7 @@ func (n *Router) Retry(c *Call, err error) {
 	switch {
 	case errors.As(err, &refused):
 		c.FailWith(refused.Err)
-	case errors.Is(err, consensus.ErrTooLarge):
+	case errors.Is(err, consensus.ErrTooLarge), headroom.IsRefusal(err):
 		c.Fail(api.Code_LIMIT, "%v", err)
 	default:
 		n.Forward(c)

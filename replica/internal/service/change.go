@@ -9,6 +9,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/sys/failpoint"
+	"farm/internal/sys/headroom"
 	"farm/namespace"
 	"farm/replica/apiconv"
 	"farm/replica/internal/copies"
@@ -87,7 +88,7 @@ func (x *change) otherContent() (id string) {
 	return id
 }
 
-// plan returns the task that makes the change. A *transfer.RefusedError is final. After other
+// plan returns the task that makes the change. A *transfer.RefusedError or *headroom.Error is final. After other
 // errors, another try can succeed.
 func (x *change) plan() (*scheduler.Submit, error) {
 	if x.remove {
@@ -114,7 +115,25 @@ func (x *change) submit(task *scheduler.Submit, err error) {
 		x.finish(t)
 		return
 	}
+	if headroom.IsRefusal(err) && x.awaitEarlierCall(id) {
+		return
+	}
 	n.router.Retry(x.c, err)
+}
+
+// awaitEarlierCall reports whether an earlier call of the request has submitted the task, and then lets the change wait for it.
+// That task takes effect even if the node lacks the memory to plan it again.
+func (x *change) awaitEarlierCall(id string) (exists bool) {
+	n := x.n
+	n.store.FSM.View(func(s *scheduler.State) {
+		t := s.Task(id)
+		exists = t != nil && t.Namespace == x.q.Namespace && t.By == x.c.By
+	})
+	if exists {
+		x.c.FreeRoom()
+		n.thenIfFinished(id, n.waiters.add(id, x.c.Stream, func(e ending) { x.finish(e.task) }), x.finish)
+	}
+	return exists
 }
 
 // finish answers the call with the finished task, or starts the next try if another change came
@@ -135,6 +154,9 @@ func (x *change) finish(t *scheduler.TaskRecord) {
 
 // refuse returns the final error for a change that package namespace does not allow.
 func (x *change) refuse(err error) error {
+	if headroom.IsRefusal(err) {
+		return err // see submit
+	}
 	return &transfer.RefusedError{Err: values.NamespaceError(x.q.Namespace, x.q.Key, err)}
 }
 

@@ -50,6 +50,7 @@ type Service struct {
 	waiters     waiters
 	index       *taskindex.Index
 	setQueues   setQueues
+	waitingSets waitingSets
 	codeChecks  *codeChecks
 	continued   continuedJobs
 	waitingRoom *waitingRoom
@@ -59,7 +60,7 @@ type Service struct {
 // New returns the service of a node. traces is true if the node sends traces.
 func New(st *store.Store, r *route.Router, vals *values.Values, h *watch.Hub, m Members, d *dispatch.Dispatcher, traces bool, life *background.Group, log *slog.Logger) *Service {
 	return &Service{store: st, router: r, values: vals, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
-		largeSets: budget.New[string](maxPlannedBytes),
+		largeSets: budget.New[string](min(maxPlannedBytes, budget.PartOfMemory(plannedParts))),
 		longReads: budget.New[string](MaxLongReads), index: taskindex.New(st.FSM.View), waitingRoom: newWaitingRoom()}
 }
 

@@ -8,7 +8,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/sys/headroom"
 	"farm/internal/work/feature"
 	"farm/namespace"
 	"farm/replica/internal/copies"
@@ -20,19 +22,20 @@ import (
 // MaxSetBytes is the largest JSON text that a client can assign to a variable. An encoded value can be as large as a variable.
 const MaxSetBytes = 64 << 20
 
-// maxPlannedBytes limits the uploaded values whose sets are planned at the same time, because a plan holds several copies of its value.
-const maxPlannedBytes = 64 << 20
+// maxPlannedBytes limits the large values whose sets are planned at the same time, because a plan holds several copies of its value.
+// plannedParts lowers that limit to a part of the memory of a small node.
+const maxPlannedBytes, plannedParts = 64 << 20, 64
 
-// planSet plans to set a variable. It reserves memory for all large values at once, so that
-// several requests cannot wait for each other.
+// planSet plans to set a variable.
 func (x *change) planSet() (*scheduler.Submit, error) {
 	n := x.n
 	text, err := givenText(x.q)
 	if err != nil {
 		return nil, err
 	}
-	if text.Manifest != nil {
-		endTurn, err := n.largeSets.Take(n.life.Ctx, x.c.By, int64(min(text.Manifest.Size, maxPlannedBytes)))
+	uploaded := values.ItemList{text}.ChunkedBytes()
+	if uploaded > 0 || len(text.Value) >= chunk.LargeBytes {
+		endTurn, err := n.largeSets.Take(n.life.Ctx, x.c.By, uploaded+int64(len(text.Value)))
 		if err != nil {
 			return nil, err
 		}
@@ -48,13 +51,14 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 		}
 		list = append(list, declarations(s, x.q.Namespace)...)
 	})
-	release, err := n.values.ReserveMemory(list.ChunkedBytes() + values.ItemList{text}.ChunkedBytes())
+	now.stored = list
+	release, err := n.values.ReserveMemory(uploaded + min(list.ChunkedBytes(), chunk.MaxBytes))
 	if err != nil {
 		return nil, err
 	}
 	defer release()
 	text.Value, err = n.values.LoadItem(text)
-	if errors.Is(err, copies.ErrUnreachable) || transfer.IsLost(err) {
+	if errors.Is(err, copies.ErrUnreachable) || transfer.IsLost(err) || headroom.IsRefusal(err) {
 		return nil, err
 	}
 	if err != nil {
@@ -96,6 +100,7 @@ func givenText(q *api.SetKey) (scheduler.Item, error) {
 type content struct {
 	items   namespace.Items
 	version uint64
+	stored  values.ItemList // has the manifest of a large variable, of which items has only the beginning
 }
 
 // planWith plans to set a variable to the given text. It changes the content in the same way, so
@@ -109,6 +114,9 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 	}
 	if err != nil {
 		return nil, x.refuse(err)
+	}
+	if x.n.values.Unchanged(now.stored, d) {
+		d = namespace.Delta{}
 	}
 	if err := x.checkLevel(d.Put["v/"+x.q.Key]); err != nil {
 		return nil, err

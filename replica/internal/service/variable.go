@@ -6,6 +6,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
+	"farm/internal/sys/headroom"
 	"farm/namespace"
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
@@ -103,6 +104,10 @@ func (n *Service) sendJSON(c *route.Call, q *api.GetKey, list values.ItemList, v
 			list, version = variableItems(s, q.Namespace, q.Key)
 			return list
 		})
+	}
+	if headroom.IsRefusal(err) {
+		c.FailWith(values.NamespaceError(q.Namespace, q.Key, err))
+		return
 	}
 	if transfer.IsLost(err) {
 		c.Fail(api.Code_DATA_LOST, "%s.%s: %v", q.Namespace, q.Key, err)

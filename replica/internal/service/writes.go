@@ -22,11 +22,15 @@ func (n *Service) Write(c *route.Call) {
 	case *api.Call_Cancel:
 		n.cancelTask(c, op.Cancel.GetId())
 	case *api.Call_Set:
-		n.changeItem(c, op.Set, false)
+		if n.admitSets(c, op.Set.GetId(), op.Set) {
+			n.changeItem(c, op.Set, false)
+		}
 	case *api.Call_Delete:
 		n.changeItem(c, &api.SetKey{Id: op.Delete.GetId(), Namespace: op.Delete.GetNamespace(), Key: op.Delete.GetKey()}, true)
 	case *api.Call_Commit:
-		n.life.Go(func() { n.commitSets(c, op.Commit) })
+		if n.admitSets(c, op.Commit.GetId(), op.Commit.GetAccess().GetSets()...) {
+			n.life.Go(func() { n.commitSets(c, op.Commit) })
+		}
 	case *api.Call_Drop:
 		n.submitNamespaceTask(c, op.Drop, scheduler.Drop, nil)
 	case *api.Call_Restore:

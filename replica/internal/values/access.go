@@ -1,6 +1,7 @@
 package values
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,6 +11,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
+	"farm/internal/sys/headroom"
 	"farm/internal/work/names"
 	"farm/namespace"
 	"farm/namespace/value"
@@ -53,6 +55,9 @@ func (n *Values) PlanAccess(a *api.Access, tokens ...string) (*api.Access, error
 		if err == nil {
 			err = n.planWrite(w, sets[name], &size)
 		}
+	}
+	if headroom.IsRefusal(err) {
+		err = errs.Final(api.Code_LIMIT, "%v", err)
 	}
 	return out, err
 }
@@ -123,23 +128,36 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int)
 		assigned["v/"+q.Key] = true
 	}
 	onlyHead := func(it scheduler.Item) bool { return namespace.IsVariable(it.Key) && !assigned[it.Key] }
-	before, release, err := n.LoadItems(slices.DeleteFunc(slices.Clone(list), onlyHead))
+	onlyTypes := func(it scheduler.Item) bool { // no transaction can write such a value again after changing it
+		return assigned[it.Key] && it.Manifest != nil && it.Manifest.Size > scheduler.MaxChangeBytes
+	}
+	before, release, err := n.LoadItems(slices.DeleteFunc(slices.Clone(list), func(it scheduler.Item) bool { return onlyHead(it) || onlyTypes(it) }))
 	if err != nil {
 		return err
 	}
 	defer release()
 	for _, it := range list {
-		if onlyHead(it) {
-			if before[it.Key], err = n.LoadHead(it); err != nil {
-				return err
-			}
+		switch {
+		case onlyHead(it):
+			before[it.Key], err = n.LoadHead(it)
+		case onlyTypes(it):
+			before[it.Key], err = n.LoadReplaced(it)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	after := before.Clone()
 	for _, q := range sets {
 		d, err := GivenBy(q, q.Json).Set(after, q.Key)
+		if headroom.IsRefusal(err) {
+			return err
+		}
 		if err != nil { // not a conflict, because another try would fail too
 			return errs.Final(api.Code_INVALID, "%s", NamespaceError(w.Namespace, q.Key, err).Message)
+		}
+		if key := "v/" + q.Key; bytes.Equal(before[key], after[key]) && n.Unchanged(list, d) {
+			continue
 		}
 		*size += d.Size()
 		if *size > scheduler.MaxChangeBytes {
@@ -169,7 +187,7 @@ func NamespaceError(ns, key string, err error) *api.Error {
 		return errs.API(api.Code_NOT_FOUND, "namespace %s has no variable %s", ns, key)
 	case errors.As(err, &inUse):
 		return errs.API(api.Code_CONFLICT, "%v", err)
-	case errors.As(err, &limit):
+	case errors.As(err, &limit), headroom.IsRefusal(err):
 		return errs.API(api.Code_LIMIT, "%s.%s: %v", ns, key, err)
 	}
 	return errs.API(api.Code_INVALID, "%s.%s: %v", ns, key, err)

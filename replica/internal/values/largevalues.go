@@ -11,6 +11,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/sys/budget"
+	"farm/internal/sys/headroom"
 	"farm/namespace"
 	"farm/replica/internal/copies"
 	"farm/replica/internal/store"
@@ -77,9 +78,14 @@ func (n *Values) ReserveMemory(size int64) (release func(), err error) {
 }
 
 // LoadItems returns items with their complete values. It reserves memory for large values until
-// release is called. The error can be ErrChanged, copies.ErrUnreachable or transfer.Lost, or mean that the node is stopping.
+// release is called. The error can be ErrChanged, copies.ErrUnreachable, transfer.Lost or a *headroom.Error,
+// or mean that the node is stopping.
 func (n *Values) LoadItems(list ItemList) (items namespace.Items, release func(), err error) {
 	if release, err = n.ReserveMemory(list.ChunkedBytes()); err != nil {
+		return nil, nil, err
+	}
+	if err := headroom.Check(list.ChunkedBytes()); err != nil {
+		release()
 		return nil, nil, err
 	}
 	items = namespace.Items{}
@@ -97,7 +103,7 @@ func (n *Values) LoadItem(it scheduler.Item) ([]byte, error) {
 	if it.Manifest == nil {
 		return it.Value, nil
 	}
-	b, err := transfer.Assemble(*it.Manifest, scheduler.MaxValueBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	b, err := transfer.AssembleIfRoom(*it.Manifest, scheduler.MaxValueBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		return n.ReadChunks(n.ctx, hashes, have)
 	})
 	if errors.Is(err, chunk.ErrMismatch) {

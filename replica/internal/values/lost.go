@@ -8,8 +8,6 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/namespace"
-	"farm/scheduler"
 )
 
 const (
@@ -79,18 +77,4 @@ func (n *Values) IsLost(m *chunk.Manifest) bool {
 	ctx, cancel := context.WithTimeout(n.ctx, lossSearchTime)
 	defer cancel()
 	return transfer.IsLost(n.ReadChunks(ctx, n.copies.Absent(m.Chunks), func(chunk.Hash, []byte) {}))
-}
-
-// LoadReplaced is LoadItem for an item that may be about to get a new value. Of a lost variable it returns the first chunk, which is
-// never in a file, and which has the types that the new value must fit.
-func (n *Values) LoadReplaced(it scheduler.Item) ([]byte, error) {
-	b, err := n.LoadItem(it)
-	if !transfer.IsLost(err) || !namespace.IsVariable(it.Key) {
-		return b, err
-	}
-	err = n.ReadChunks(n.ctx, it.Manifest.Chunks[:1], func(_ chunk.Hash, first []byte) { b = first })
-	if err == nil && b == nil {
-		return nil, ErrChanged
-	}
-	return b, err
 }

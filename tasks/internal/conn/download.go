@@ -7,6 +7,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/sys/headroom"
 )
 
 // MaxValueBytes is the greatest size of a value that a client reads into its memory.
@@ -21,10 +22,17 @@ func (c *Conn) Download(ctx context.Context, m *api.Manifest) (b []byte, err err
 	if x.Size > MaxValueBytes {
 		return nil, fmt.Errorf("%w: a value of %d bytes, the limit is %d", ErrLimit, x.Size, MaxValueBytes)
 	}
+	var refusal error // another connection would not help
 	err = c.WithChunkClient(ctx, func(ctx context.Context, pc api.PartsClient) (err error) {
 		b, err = transfer.DownloadValue(ctx, pc, *x, MaxValueBytes)
+		if headroom.IsRefusal(err) {
+			refusal, err = err, nil
+		}
 		return err
 	})
+	if refusal != nil {
+		return nil, fmt.Errorf("%w: %w", ErrLimit, refusal)
+	}
 	return b, err
 }
 

@@ -1,10 +1,15 @@
 package node
 
 import (
+	"fmt"
 	"os"
+	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
+	"strings"
 
 	"farm/internal/resources/offer"
+	"farm/internal/sys/headroom"
 )
 
 // leastHeapLimit prevents constant collections in a node that has been granted very little memory.
@@ -12,8 +17,67 @@ const leastHeapLimit = 64 << 20
 
 // limitHeap makes the process collect garbage before it has used all its memory. Go would let the heap double regardless.
 // A third of the memory remains for gaps in the heap, and for allocations during a collection.
+// The node refuses a value that does not fit below this limit, or below a lower GOMEMLIMIT.
 func limitHeap(m offer.Machine) {
-	if m.Memory > 0 && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(max(m.Memory/3*2, leastHeapLimit))
+	limit := debug.SetMemoryLimit(-1)
+	if m.Memory > 0 {
+		limit = min(limit, m.Memory/3*2)
 	}
+	limit = max(limit, leastHeapLimit)
+	limits := memoryLimits{heap: limit}
+	if strings.HasPrefix(m.MemorySource, "ulimit") {
+		limits.mapped = m.Memory
+	}
+	headroom.SetCheck(limits.check)
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(limit)
+	}
+}
+
+// memoryLimits decide about the large allocations of a node. They are in bytes.
+type memoryLimits struct {
+	heap   int64 // of all objects
+	mapped int64 // of the mapped memory, which ulimit counts even if it is free; 0 without such a limit
+}
+
+// check refuses an allocation unless it fits into the heap twice, because unchecked small allocations accompany a large one.
+func (l memoryLimits) check(size int64) *headroom.Error {
+	const widePart = 64 // of the mapped memory; a wider block must reuse the place of garbage
+	isWide := l.mapped > 0 && size > l.mapped/widePart
+	if isWide || heapBytes("objects")+2*size > l.heap || !l.canPlace(size) {
+		runtime.GC()
+	}
+	if needed := heapBytes("objects") + 2*size; needed > l.heap {
+		return &headroom.Error{Reason: fmt.Sprintf("with its other work it would need more than %d MiB, and it can use %d MiB", needed>>20, l.heap>>20)}
+	}
+	if !l.canPlace(size) {
+		return &headroom.Error{Reason: fmt.Sprintf("its ulimit of %d MiB leaves no room for %d MiB in one piece", l.mapped>>20, size>>20)}
+	}
+	return nil
+}
+
+// canPlace reports whether a block fits below the limit of mapped memory. Go never unmaps its heap, and does not show the sizes of the
+// gaps in it. So the block must fit behind the heap, or be a small part of all gaps. The reserve is for a block that still finds no gap.
+func (l memoryLimits) canPlace(size int64) bool {
+	const gapPart, reservePart = 5, 8
+	if l.mapped == 0 || size <= (heapBytes("free")+heapBytes("released"))/gapPart {
+		return true
+	}
+	return mappedBytes()+size <= l.mapped-l.mapped/reservePart
+}
+
+// heapBytes returns the size of a class of the heap. The class "objects" includes garbage.
+func heapBytes(class string) int64 {
+	sample := []metrics.Sample{{Name: "/memory/classes/heap/" + class + ":bytes"}}
+	metrics.Read(sample)
+	return int64(sample[0].Value.Uint64())
+}
+
+// mappedBytes returns the memory that counts for ulimit -d.
+func mappedBytes() int64 {
+	status, _ := os.ReadFile("/proc/self/status") // the limit has come from the same folder
+	_, rest, _ := strings.Cut(string(status), "VmData:")
+	var kib int64
+	_, _ = fmt.Sscan(rest, &kib)
+	return kib << 10
 }

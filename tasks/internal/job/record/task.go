@@ -11,6 +11,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/sys/budget"
+	"farm/internal/sys/headroom"
 	"farm/internal/wire/bulk"
 	"farm/tasks/internal/conn"
 )
@@ -88,7 +89,9 @@ func (f Farm) Complete(ctx context.Context, t *api.Task) error {
 		return err
 	}
 	if t.GetWhole() != nil {
-		f.ReadWholeOutput(ctx, t)
+		if err := f.ReadWholeOutput(ctx, t); err != nil {
+			return err
+		}
 	}
 	return f.ReadResult(ctx, t)
 }
@@ -102,17 +105,21 @@ func reserveResult(ctx context.Context, t *api.Task) error {
 	return reserve(int64(proto.Size(t)) + int64(t.GetLargeResult().GetSize()) + int64(t.GetWhole().GetSize()))
 }
 
-// ReadWholeOutput adds the complete output to a task, if the farm still has it.
-func (f Farm) ReadWholeOutput(ctx context.Context, t *api.Task) {
+// ReadWholeOutput adds the complete output to a task, if the farm still has it. It fails only in a node that lacks the memory.
+func (f Farm) ReadWholeOutput(ctx context.Context, t *api.Task) error {
 	b, err := f.Conn.Download(ctx, t.Whole)
+	if headroom.IsRefusal(err) {
+		return err
+	}
 	var o api.Outcome
-	if err != nil || bulk.Unmarshal(b, &o) != nil {
-		return
+	if kept := err == nil && bulk.Unmarshal(b, &o) == nil; !kept {
+		return nil
 	}
 	t.Stdout, t.Stderr, t.StdoutCut, t.StderrCut = o.Stdout, o.Stderr, o.StdoutCut, o.StderrCut
 	if o.Value != nil && t.State == Succeeded {
 		t.Value, t.ValueMissing, t.ValueShown = o.Value, "", nil
 	}
+	return nil
 }
 
 // ReadResult adds a large result to a finished task. The farm has it as long as it keeps the task.
@@ -126,7 +133,9 @@ func (f Farm) ReadResult(ctx context.Context, t *api.Task) error {
 	}
 	var o api.Outcome
 	if err == nil {
-		err = bulk.Unmarshal(b, &o)
+		if refusal := headroom.Use(int64(len(b)), func() { err = bulk.Unmarshal(b, &o) }); refusal != nil {
+			err = fmt.Errorf("%w: %w", conn.ErrLimit, refusal)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("result of task %s: %w", t.Id, err)

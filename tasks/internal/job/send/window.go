@@ -104,7 +104,9 @@ func (w *window) takeOldest(ctx context.Context, end mapTaskEnd) (read.Task, err
 		return read.Task{}, fmt.Errorf("%w: the farm has answered without task %s", conn.ErrNotFound, w.current.id)
 	}
 	if w.plan.KeepInputs && end.task.StderrCut && end.task.Whole != nil {
-		w.farm.ReadWholeOutput(ctx, end.task)
+		if err := w.farm.ReadWholeOutput(ctx, end.task); err != nil {
+			return read.Task{}, err
+		}
 	}
 	t := read.Task{Task: end.task, Known: w.current.inputs, WithStderr: w.plan.KeepInputs && w.plan.Template != nil}
 	return t, w.farm.ReadResult(ctx, end.task)

@@ -1,0 +1,17 @@
+package node
+
+import (
+	"math"
+	"testing"
+)
+
+// Under ulimit, a block that is larger than all gaps must fit behind the mapped memory, however small the heap is.
+func TestBlocksFitBelowTheUlimit(t *testing.T) {
+	mapped := mappedBytes()
+	for factor, fits := range map[int64]bool{0: true, 2: false, 8: true} {
+		limits := memoryLimits{heap: math.MaxInt64, mapped: factor * mapped}
+		if err := limits.check(mapped); (err == nil) != fits {
+			t.Errorf("with a limit of %d times the mapped memory: %v", factor, err)
+		}
+	}
+}

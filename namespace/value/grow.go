@@ -1,0 +1,45 @@
+package value
+
+import (
+	"slices"
+	"unsafe"
+
+	"farm/internal/sys/headroom"
+)
+
+// Nodes convert values, and must survive a value that is too large for them. So the lists and buffers whose size depends on
+// the value grow through these functions. In a node they can panic with a *headroom.Error.
+
+// spareBytes is the capacity that a large buffer keeps for the short, unchecked appends between two calls of growBuffer.
+const spareBytes = 64 << 10
+
+// grow is like slices.Grow.
+func grow[T any](list []T, n int) []T {
+	if n <= cap(list)-len(list) {
+		return list
+	}
+	count := max(len(list)+n, cap(list)+cap(list)/4) // as append does
+	size := int64(count) * int64(unsafe.Sizeof(list[0]))
+	if err := headroom.Use(size, func() { list = slices.Grow(list, n) }); err != nil {
+		panic(err)
+	}
+	return list
+}
+
+// growBuffer prepares a buffer for n more bytes. It leaves a small buffer to append.
+func growBuffer(b []byte, n int) []byte {
+	if len(b)+n < headroom.LargeBytes {
+		return b
+	}
+	return grow(b, n+spareBytes)
+}
+
+// appendBytes appends bytes of any length.
+func appendBytes(b, more []byte) []byte { return append(growBuffer(b, len(more)), more...) }
+
+// needMemory precedes other allocations of about size bytes.
+func needMemory(size int) {
+	if err := headroom.Check(int64(size)); err != nil {
+		panic(err)
+	}
+}

@@ -1,0 +1,46 @@
+package values
+
+import (
+	"bytes"
+	"slices"
+
+	"farm/internal/chunk"
+	"farm/namespace"
+	"farm/namespace/value"
+	"farm/scheduler"
+)
+
+// LoadReplaced is LoadItem for an item that may be about to get a new value. Of a large variable it returns only the first
+// chunk if that has all the types that the new value must fit. This chunk is never in a file, so a lost variable has it too.
+func (n *Values) LoadReplaced(it scheduler.Item) ([]byte, error) {
+	if it.Manifest == nil || !namespace.IsVariable(it.Key) {
+		return n.LoadItem(it)
+	}
+	var first []byte
+	if err := n.ReadChunks(n.ctx, it.Manifest.Chunks[:1], func(_ chunk.Hash, b []byte) { first = b }); err != nil {
+		return nil, err
+	}
+	if _, err := value.TypeString(first[len(namespace.VariableHead(first)):], 0); err != nil {
+		return n.LoadItem(it)
+	}
+	return first, nil
+}
+
+// Unchanged reports whether a delta only gives a large variable of a list the value that it has, and that value is intact.
+// Package namespace cannot notice this with the result of LoadReplaced.
+func (n *Values) Unchanged(list ItemList, d namespace.Delta) bool {
+	if len(d.Put) != 1 || len(d.Delete) > 0 {
+		return false
+	}
+	return slices.ContainsFunc(list, func(it scheduler.Item) bool { return it.Manifest != nil && n.hasContent(it.Manifest, d.Put[it.Key]) })
+}
+
+// hasContent compares a large value with some bytes, one chunk at a time.
+func (n *Values) hasContent(m *chunk.Manifest, rest []byte) bool {
+	equal := m.Size == uint64(len(rest))
+	for i := 0; equal && i < len(m.Chunks); i++ {
+		err := n.ReadChunks(n.ctx, m.Chunks[i:i+1], func(_ chunk.Hash, b []byte) { rest, equal = bytes.CutPrefix(rest, b) })
+		equal = equal && err == nil
+	}
+	return equal && len(rest) == 0
+}
