@@ -64,8 +64,11 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 	case errors.Is(ownErr, errRedeclare):
 		return a, fmt.Errorf("%w; %w", err, ownErr)
 	}
-	data, wider, ok := x.Mode.Widen(v.Type, x.Value)
-	if !ok {
+	data, wider, widenErr := x.Mode.Widen(v.Type, x.Value)
+	if headroom.IsRefusal(widenErr) {
+		return a, widenErr
+	}
+	if data == nil {
 		return a, err
 	}
 	if _, hasRunCode, engineErr := engineOf(items); hasRunCode || engineErr != nil {

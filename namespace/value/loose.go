@@ -42,20 +42,21 @@ func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 }
 
 // Widen converts a struct for a variable with a type such as map[string]int, which Infer has chosen for an earlier value of
-// the struct. It reports false for other values and types.
+// the struct. It returns no data for other values and types, and the errors of Convert.
 //
 // The new type is any, and holds a map[string]any. With the type map[string]any, a cell such as x["n"] == 1 would still
 // compile, but would always be false.
-func (m Mode) Widen(typ string, unit []byte) (data []byte, wider string, ok bool) {
+func (m Mode) Widen(typ string, unit []byte) (data []byte, wider string, err error) {
+	ok := false
 	for _, narrow := range mapPlans {
 		ok = ok || (narrow.id == typ && narrow.elem.kind != kInterface)
 	}
-	err := caught(func() {
+	err = caught(func() {
 		if p := openRoot(unit, 0, MarshalOptions{}); ok && p.resolved().kind() == kStruct && !p.hasGoForm() {
 			data = m.convert(p, anyPlan, false)
 		}
 	})
-	return data, anyPlan.id, err == nil && data != nil
+	return data, anyPlan.id, err
 }
 
 // isText reports whether a part is converted through its JSON, as a time is.
