@@ -45,6 +45,7 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 	now := content{items: namespace.Items{}}
 	n.store.FSM.View(func(s *scheduler.State) {
 		now.version = versionOf(s, x.q.Namespace)
+		now.busy = isBusy(s, x.q.Namespace)
 		list, _ = variableItems(s, x.q.Namespace, x.q.Key)
 		if len(list) > 0 && (list[0].Manifest != nil || namespace.HoldsFunctions(list[0].Value)) {
 			holders = functionHolders(s, x.q.Namespace, x.q.Key)
@@ -100,6 +101,7 @@ func givenText(q *api.SetKey) (scheduler.Item, error) {
 type content struct {
 	items   namespace.Items
 	version uint64
+	busy    bool            // earlier tasks can change the items before a set has its turn
 	stored  values.ItemList // has the manifest of a large variable, of which items has only the beginning
 }
 
@@ -115,14 +117,17 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 	if err != nil {
 		return nil, x.refuse(err)
 	}
-	if x.n.values.Unchanged(now.stored, d) {
+	old := now.items["v/"+x.q.Key]
+	switch {
+	case now.busy && d.Empty(): // the variable has this value now, but an earlier task may change it
+		d.Put = map[string][]byte{"v/" + x.q.Key: old}
+	case !now.busy && x.n.values.Unchanged(now.stored, d):
 		d = namespace.Delta{}
 	}
 	if err := x.checkLevel(d.Put["v/"+x.q.Key]); err != nil {
 		return nil, err
 	}
 	delta := values.DeltaOf(d)
-	old := now.items["v/"+x.q.Key]
 	if old != nil {
 		// The change also fits if the variable gets another value of the same type first.
 		delta.Require = []scheduler.Item{{Key: "v/" + x.q.Key, Value: namespace.UnsharedHead(old)}}
@@ -179,6 +184,12 @@ func (x *change) planByWorker(given namespace.Given) (*scheduler.Submit, error) 
 		return nil, x.refuse(err)
 	}
 	return &scheduler.Submit{Kind: scheduler.Run, Body: body}, nil
+}
+
+// isBusy reports whether a namespace has unfinished tasks.
+func isBusy(s *scheduler.State, name string) bool {
+	ns := s.Namespace(name)
+	return ns != nil && ns.Queue() > 0
 }
 
 func versionOf(s *scheduler.State, ns string) uint64 {

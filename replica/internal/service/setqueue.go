@@ -72,6 +72,7 @@ func (n *Service) setTogether(ns string, list []*change) {
 	alone := map[string]bool{} // variables whose change needs large values or functions
 	n.store.FSM.View(func(s *scheduler.State) {
 		now.version = versionOf(s, ns)
+		now.busy = isBusy(s, ns)
 		needed := declarations(s, ns)
 		large := needed.ChunkedBytes() > 0
 		for _, x := range list {
