@@ -28,6 +28,10 @@ func (m Machine) String() string {
 // Detect returns the CPUs and the memory of the machine, reduced to the limits of this process.
 func Detect() Machine { return detect(os.DirFS("/"), os.Getenv, runtime.NumCPU()) }
 
+// Enforced is Detect with only the limits that the system enforces: the machine, the control group and ulimit.
+// Tests replace it to get a small machine.
+var Enforced = func() Machine { return detect(os.DirFS("/"), func(string) string { return "" }, runtime.NumCPU()) }
+
 // detect is Detect with the files below root. usable is the number of CPUs in the affinity mask. A limit that
 // cannot be read does not apply.
 func detect(root fs.FS, getenv func(string) string, usable int) Machine {

@@ -60,8 +60,9 @@ type Service struct {
 // New returns the service of a node. traces is true if the node sends traces.
 func New(st *store.Store, r *route.Router, vals *values.Values, h *watch.Hub, m Members, d *dispatch.Dispatcher, traces bool, life *background.Group, log *slog.Logger) *Service {
 	return &Service{store: st, router: r, values: vals, hub: h, members: m, dispatch: d, traces: traces, life: life, log: log,
-		largeSets: budget.New[string](min(maxPlannedBytes, budget.PartOfMemory(plannedParts))),
-		longReads: budget.New[string](MaxLongReads), index: taskindex.New(st.FSM.View), waitingRoom: newWaitingRoom()}
+		waitingSets: waitingSets{limit: waitingSetLimit()},
+		largeSets:   budget.New[string](min(maxPlannedBytes, budget.PartOfMemory(plannedParts))),
+		longReads:   budget.New[string](MaxLongReads), index: taskindex.New(st.FSM.View), waitingRoom: newWaitingRoom()}
 }
 
 // Start starts the goroutines of the service.

@@ -2,12 +2,13 @@ package service
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
 
 	"farm/api"
-	"farm/internal/sys/budget"
+	"farm/internal/resources/offer"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/route"
 	"farm/scheduler"
@@ -16,14 +17,16 @@ import (
 const (
 	// waitingSetParts limits the values that wait in busy namespaces to a part of the node's memory. The call and the task
 	// each have a copy, and the end of a cell applies all changes behind it at once.
-	waitingSetParts = 16
+	waitingSetParts = 24
 	// abandonedSetsEvery is the least time between two searches for the sets of clients that have left.
 	abandonedSetsEvery = time.Second
 )
 
 // waitingSets counts the values in unfinished sets and commits, which stay in memory until their turn in the namespace.
-// A value that the client has sent in chunks waits on disk instead. The zero value is empty.
+// A value that the client has sent in chunks waits on disk instead.
 type waitingSets struct {
+	limit int64 // of bytes; constant
+
 	mu       sync.Mutex
 	byID     map[string]waitingSet
 	bytes    int64
@@ -35,6 +38,14 @@ type waitingSet struct {
 	stream *route.Stream
 }
 
+// waitingSetLimit returns the bytes that can wait. It ignores soft limits such as GOMEMLIMIT, because further sets fail.
+func waitingSetLimit() int64 {
+	if memory := offer.Enforced().Memory; memory > 0 {
+		return memory / waitingSetParts
+	}
+	return math.MaxInt64
+}
+
 // admitSets counts a call that sets variables until its answer. If the call would wait and too many values wait already,
 // admitSets refuses the call and returns false.
 func (n *Service) admitSets(c *route.Call, id string, sets ...*api.SetKey) bool {
@@ -42,15 +53,12 @@ func (n *Service) admitSets(c *route.Call, id string, sets ...*api.SetKey) bool 
 	if size == 0 {
 		return true
 	}
-	limit := budget.PartOfMemory(waitingSetParts)
+	limit := n.waitingSets.limit
 	admitted := true
 	n.store.FSM.View(func(s *scheduler.State) {
-		isBusy := func(q *api.SetKey) bool {
-			ns := s.Namespace(q.GetNamespace())
-			return ns != nil && ns.Queue() > 0
-		}
+		mustWait := func(q *api.SetKey) bool { return isBusy(s, q.GetNamespace()) }
 		if n.waitingSets.bytesWithout(s, id)+size > limit {
-			admitted = s.Task(id) != nil || !slices.ContainsFunc(sets, isBusy)
+			admitted = s.Task(id) != nil || !slices.ContainsFunc(sets, mustWait)
 		}
 	})
 	if !admitted {

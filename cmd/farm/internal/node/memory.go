@@ -16,22 +16,26 @@ import (
 const leastHeapLimit = 64 << 20
 
 // limitHeap makes the process collect garbage before it has used all its memory. Go would let the heap double regardless.
-// A third of the memory remains for gaps in the heap, and for allocations during a collection.
-// The node refuses a value that does not fit below this limit, or below a lower GOMEMLIMIT.
 func limitHeap(m offer.Machine) {
-	limit := debug.SetMemoryLimit(-1)
-	if m.Memory > 0 {
-		limit = min(limit, m.Memory/3*2)
+	if m.Memory > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(heapLimit(m))
 	}
-	limit = max(limit, leastHeapLimit)
-	limits := memoryLimits{heap: limit}
+}
+
+// heapLimit leaves a third of the memory for gaps in the heap, and for allocations during a collection.
+func heapLimit(m offer.Machine) int64 { return max(m.Memory/3*2, leastHeapLimit) }
+
+// refuseLargeValues makes the node refuse values for which the system could end it. A soft limit such as GOMEMLIMIT refuses nothing.
+func refuseLargeValues() {
+	m := offer.Enforced()
+	if m.Memory == 0 {
+		return
+	}
+	limits := memoryLimits{heap: heapLimit(m)}
 	if strings.HasPrefix(m.MemorySource, "ulimit") {
 		limits.mapped = m.Memory
 	}
 	headroom.SetCheck(limits.check)
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(limit)
-	}
 }
 
 // memoryLimits decide about the large allocations of a node. They are in bytes.

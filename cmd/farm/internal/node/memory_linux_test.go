@@ -2,8 +2,24 @@ package node
 
 import (
 	"math"
+	"runtime/debug"
 	"testing"
+
+	"farm/internal/sys/headroom"
 )
+
+func TestSoftLimitsRefuseNothing(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(leastHeapLimit))
+	defer headroom.SetCheck(nil)
+	t.Setenv("SLURM_MEM_PER_NODE", "64")
+	refuseLargeValues()
+	if err := headroom.Check(leastHeapLimit); err != nil {
+		t.Error(err)
+	}
+	if headroom.Check(1<<50) == nil {
+		t.Error("a petabyte fits")
+	}
+}
 
 // Under ulimit, a block that is larger than all gaps must fit behind the mapped memory, however small the heap is.
 func TestBlocksFitBelowTheUlimit(t *testing.T) {

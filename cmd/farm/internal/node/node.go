@@ -142,6 +142,7 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 	}
 	machine := offer.Detect()
 	limitHeap(machine)
+	refuseLargeValues()
 	n, err := replica.Start(ctx, o.Config)
 	if err != nil {
 		return err
