@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -11,6 +12,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/sys/failpoint"
+	"farm/internal/sys/headroom"
 	"farm/internal/wire/bulk"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
@@ -94,6 +96,9 @@ func (e *cellExecutor) fetch(ctx context.Context, p *process, task string, m *ap
 		if reason := p.link.End(); reason != subprocess.NotInterrupted {
 			return result{interruption: reason}, false
 		}
+		if headroom.IsRefusal(err) {
+			return p.lackMemory(err, false), false
+		}
 		if transfer.IsLost(err) {
 			return result{response: &response{failure: outcome.FailureOf(outcome.Internal, err, true)}}, false
 		}
@@ -112,11 +117,12 @@ func (e *cellExecutor) fetchOnce(ctx context.Context, m *api.Manifest, into prot
 	if e.cfg.Parts == nil {
 		return errors.New("the worker cannot read chunks")
 	}
-	b, err := transfer.Assemble(*x, maxResponse, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+	b, err := transfer.AssembleIfRoom(*x, maxResponse, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		return e.cfg.Parts.Get(ctx, hashes, have)
 	})
 	if err != nil {
 		return err
 	}
-	return bulk.Unmarshal(b, into)
+	shortage := headroom.Use(int64(len(b)), func() { err = bulk.Unmarshal(b, into) })
+	return cmp.Or(shortage, err)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"farm/internal/resources/offer"
+	"farm/internal/sys/budget"
 	"farm/internal/sys/openfiles"
 	"farm/namespace"
 )
@@ -30,6 +31,12 @@ const (
 // memoryPerCachedByte raises the default of Limits.CacheBytes on a worker with much memory. A warm namespace has its
 // items in the worker, and its items and values in a child, and garbage can double all three.
 const memoryPerCachedByte = 6
+
+// These numbers divide the memory limit of the Go runtime to give the greatest defaults of Limits.CacheBytes and Limits.UnsettledBytes.
+const (
+	cachePart     = 4
+	unsettledPart = 4
+)
 
 // Limits limits the resources of attempts. A field that is zero has its default value.
 type Limits struct {
@@ -82,7 +89,7 @@ func (l Limits) withDefaults() Limits {
 	setDefault(&l.StartTimeout, DefaultStartTimeout)
 	setDefault(&l.ValueBytes, namespace.DefaultMaxValue)
 	setDefault(&l.DeltaBytes, namespace.DefaultMaxDelta)
-	setDefault(&l.UnsettledBytes, DefaultUnsettledBytes)
+	setDefault(&l.UnsettledBytes, min(DefaultUnsettledBytes, budget.PartOfMemory(unsettledPart)))
 	l.ValueBytes = min(l.ValueBytes, namespace.MaxValueBytes)
 	l.DeltaBytes = min(l.DeltaBytes, namespace.MaxDeltaBytes)
 	return l
@@ -156,7 +163,8 @@ func (c Setup) withDefaults() (Setup, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	setDefault(&c.Limits.CacheBytes, max(c.Memory/memoryPerCachedByte, DefaultCacheBytes))
+	cacheBytes := max(c.Memory/memoryPerCachedByte, DefaultCacheBytes)
+	setDefault(&c.Limits.CacheBytes, min(cacheBytes, budget.PartOfMemory(cachePart)))
 	c.Limits = c.Limits.withDefaults()
 	if c.Memory > 0 {
 		c.Limits.memoryCeiling = memoryCeiling(c.Memory)

@@ -7,9 +7,12 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/chunk"
+	"farm/internal/sys/headroom"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/namespace"
+	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
 )
 
 // Large items precede their request one by one, each as a frameItem with the key and the size, and then its bytes.
@@ -92,6 +95,9 @@ func (p *process) receive(resp *response) result {
 		return result{response: resp, answered: true, interruption: p.link.End()}
 	}
 	p.responseMemory.Release(resp.reservedBytes)
+	if headroom.IsRefusal(err) {
+		return p.lackMemory(err, true)
+	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		p.link.Expired()
 		return result{death: p.kill(), interruption: p.link.End()}
@@ -108,8 +114,15 @@ func (p *process) readFollowing(resp *response) error {
 		total += x.bytes
 	}
 	resp.reservedBytes = p.link.ReserveMore(p.responseMemory, resp.reservedBytes, int64(total))
+	copied := subprocess.BlobBytes(resp.submitted...) // the report copies the arguments of messages
+	if err := headroom.Check(int64(total) + int64(copied)); err != nil {
+		return err
+	}
 	for _, x := range resp.following {
-		item := make([]byte, x.bytes)
+		item, err := outcome.Allocate(int(x.bytes))
+		if err != nil {
+			return err
+		}
 		if err := p.link.ReadFull(item); err != nil {
 			return err
 		}

@@ -9,10 +9,12 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/sys/headroom"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
+	"farm/worker/internal/runner"
 )
 
 // The report of an attempt is one entry of the log, so it has little room for messages. The arguments that do not fit travel
@@ -44,6 +46,9 @@ func (e *cellExecutor) attachArguments(in *api.Assign, subtasks []*api.Submit) (
 		}
 		if !in.MayAttachArguments || e.cfg.Parts == nil {
 			return nil, outcome.FailureOf(outcome.Limit, feature.LargeMessages.Refusal(), true)
+		}
+		if err := headroom.Check(int64(argumentBytes(s))); err != nil {
+			return nil, runner.Blame(err)
 		}
 		arguments, err := proto.Marshal(&api.Work{Inputs: s.Work.Inputs, Encoded: s.Work.Encoded})
 		if err != nil {

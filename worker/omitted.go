@@ -6,6 +6,7 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/chunk/transfer"
+	"farm/internal/sys/headroom"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
@@ -43,6 +44,9 @@ func (e *cellExecutor) supplyValues(p *process, cr *childRequest, exchange func(
 				return result{response: brokenChild(fmt.Errorf("the cell's process has made an invalid request for %.64q", name.Key))}
 			}
 			err := e.Agent.FetchItem(e.runContext, req.namespace, name.Key, item, interrupted)
+			if headroom.IsRefusal(err) {
+				return p.lackMemory(err, false)
+			}
 			if transfer.IsLost(err) {
 				res.response = &response{failure: outcome.FailureOf(outcome.Internal, err, true)}
 				return res

@@ -5,6 +5,7 @@ import (
 
 	"farm/internal/agent/attempts"
 	"farm/internal/chunk"
+	"farm/internal/sys/headroom"
 	"farm/internal/wire"
 	"farm/internal/wire/changes"
 	"farm/internal/wire/frame"
@@ -54,23 +55,28 @@ func (resp *response) usePatches(patches map[string]changes.Patch) {
 }
 
 // applyPatches sets the patched items of a response. If a patch is invalid, the response gets a failure.
-func (e *cellExecutor) applyPatches(p *process, resp *response, bases map[string]*attempts.LargeItem) {
+// The error is a *headroom.Error.
+func (e *cellExecutor) applyPatches(p *process, resp *response, bases map[string]*attempts.LargeItem) error {
 	var newChunks int64 // estimated bytes
 	for key, patch := range resp.patches {
 		if base := bases[key]; base != nil {
-			newChunks += int64(min(len(patch.edits)*chunk.MaxBytes, base.Size()))
+			newChunks += base.PatchBytes(patch.edits)
 		}
 	}
 	resp.reservedBytes = p.link.ReserveMore(e.Budget, resp.reservedBytes, newChunks)
+	if err := headroom.Check(newChunks); err != nil {
+		return err
+	}
 	for key, patch := range resp.patches {
 		item := bases[key].Patch(patch.edits)
 		if item == nil || bases[key].Size() != patch.baseBytes {
 			resp.failure = &outcome.Failure{Kind: outcome.Internal, Message: fmt.Sprintf("the cell's process has sent an invalid change of %.64q", key)}
 			resp.retireChild = true
-			return
+			return nil
 		}
 		resp.patched = putItem(resp.patched, key, item)
 	}
+	return nil
 }
 
 // changes returns all changes of the task's own namespace.

@@ -233,7 +233,10 @@ func (e *cellExecutor) runAttempt(p *process, cr *childRequest) result {
 	}
 	res := e.supplyValues(p, cr, exchange)
 	if succeededInChild(res) {
-		e.applyPatches(p, res.response, cr.bases)
+		if err := e.applyPatches(p, res.response, cr.bases); err != nil {
+			e.Budget.Release(res.response.reservedBytes)
+			return p.lackMemory(err, true)
+		}
 	}
 	return res
 }

@@ -14,6 +14,7 @@ import (
 	"farm/internal/sandbox/procfs"
 	"farm/internal/sandbox/threadstack"
 	"farm/internal/sys/gcpace"
+	"farm/internal/sys/headroom"
 	"farm/internal/text"
 	"farm/internal/text/advice"
 	"farm/internal/wire"
@@ -154,6 +155,15 @@ type result struct {
 	exceeded     bool  // the attempt has used too much memory
 	room         int64 // as in its allotment
 	interruption subprocess.Interruption
+	shortage     error // the *headroom.Error that has caused the failure of the response
+	ran          bool  // the code had begun before the shortage
+}
+
+// lackMemory ends the child, because the worker has no room for the values that the child needs or sends.
+func (p *process) lackMemory(err error, ran bool) result {
+	p.kill()
+	resp := &response{failure: runner.Blame(err), retireChild: true}
+	return result{response: resp, shortage: err, ran: ran, interruption: p.link.End()}
 }
 
 // exchange sends a request and waits for the response. If there is none within the timeout,
@@ -161,7 +171,11 @@ type result struct {
 // frame of progress. A child that received the request but did not respond is dead when
 // exchange returns.
 func (p *process) exchange(req *request, timeout time.Duration, progress func(body []byte) error) (res result) {
-	b, err := frame.End(req.append(frame.Start(p.buf[:0], frameRequest)))
+	b, err := subprocess.StartRequest(p.buf, frameRequest, req.valueBytes())
+	if err != nil {
+		return p.lackMemory(err, false)
+	}
+	b, err = frame.End(req.append(b))
 	if err != nil {
 		return result{response: &response{retireChild: true, failure: &outcome.Failure{Kind: outcome.Limit, Message: "the task with its namespace is too large: " + err.Error(), Permanent: true}}}
 	}
@@ -188,6 +202,8 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 			p.meter.Allocated(resp.allocated)
 			resp.retireChild = resp.retireChild || asked // the child may still receive the cancellation
 			return p.receive(resp)
+		case headroom.IsRefusal(err):
+			return p.lackMemory(err, true)
 		case !errors.Is(err, os.ErrDeadlineExceeded):
 			return result{death: p.connectionLost(err), interruption: p.link.End()}
 		case asked || p.link.Expired() == subprocess.Discarded:

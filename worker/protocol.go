@@ -10,6 +10,7 @@ import (
 	"farm/internal/wire/frame"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
 )
 
 // The worker and a child exchange the frames of package frame. The worker sends a request and waits for its
@@ -124,6 +125,18 @@ type request struct {
 	set   string // name of the variable to set to value, instead of running source
 	value []byte
 }
+
+// valueBytes returns the size of the values in the frame of the request.
+func (req *request) valueBytes() int {
+	n := len(req.value) + subprocess.BlobBytes(req.inputs...) + subprocess.BlobBytes(req.encoded...)
+	n += itemBytes(req.items) + itemBytes(req.delta.Put) + itemBytes(req.files) + itemBytes(req.results)
+	for _, items := range req.imports {
+		n += itemBytes(items)
+	}
+	return n
+}
+
+func itemBytes(items map[string][]byte) int { return namespace.Delta{Put: items}.Size() }
 
 func (req *request) append(b []byte) []byte {
 	b = append(b, byte(req.mode))

@@ -37,6 +37,9 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	var report attempts.Report
 	if err := e.checkSignals(a, res); err != nil {
 		report = a.ReportError(e.runContext, err, nil)
+	} else if res.shortage != nil && res.interruption == subprocess.NotInterrupted {
+		a.Ran = res.ran
+		report = a.ReportError(e.runContext, res.shortage, res.response.failure)
 	} else {
 		report = e.buildReport(a, res)
 	}

@@ -16,6 +16,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/nsimport"
+	"farm/internal/sys/headroom"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
@@ -58,9 +59,16 @@ func (e *cellExecutor) runShared(p *process, cr *childRequest, exchange func() r
 	}
 	var needed []namespace.ItemName
 	deadline := time.Now().Add(cr.timeout)
-	fetch := func(m *api.Manifest, whole bool) ([]byte, error) { return e.fetchSharedItem(p, deadline, m, whole) }
+	var fetchErr error
+	fetch := func(m *api.Manifest, whole bool) (item []byte, _ error) {
+		item, fetchErr = e.fetchSharedItem(p, deadline, m, whole)
+		return item, fetchErr
+	}
 	for {
 		if f := e.fetchShared(cr, needed, fetch); f != nil {
+			if headroom.IsRefusal(fetchErr) {
+				return p.lackMemory(fetchErr, false)
+			}
 			return result{response: &response{failure: f}, interruption: p.link.End()}
 		}
 		res := exchange()
@@ -129,7 +137,7 @@ func (e *cellExecutor) fetchSharedItem(p *process, deadline time.Time, parts *ap
 	}
 	for delay, misses := agent.TransferDelayMin, 0; ; {
 		if whole {
-			b, err = transfer.Assemble(*m, m.Size, get)
+			b, err = transfer.AssembleIfRoom(*m, m.Size, get)
 		} else if err = get(m.Chunks[:1], func(_ chunk.Hash, first []byte) {
 			b = bytes.Clone(first[:min(len(first), len(namespace.VariableHead(first))+headBytes)])
 		}); err == nil && b == nil {
@@ -138,7 +146,8 @@ func (e *cellExecutor) fetchSharedItem(p *process, deadline time.Time, parts *ap
 		if errors.Is(err, chunk.ErrMismatch) {
 			misses++
 		}
-		if err == nil || transfer.IsLost(err) || misses == maxMisses || p.link.End() != subprocess.NotInterrupted || !agent.WaitAndDouble(ctx, &delay) {
+		isFinal := err == nil || transfer.IsLost(err) || headroom.IsRefusal(err) || misses == maxMisses
+		if isFinal || p.link.End() != subprocess.NotInterrupted || !agent.WaitAndDouble(ctx, &delay) {
 			return b, err
 		}
 	}

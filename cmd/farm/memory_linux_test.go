@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -12,6 +13,7 @@ import (
 	"iter"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -74,6 +76,20 @@ func (f cappedFarm) dial() *tasks.Client {
 	f.must(err)
 	f.Cleanup(func() { _ = c.Close() })
 	return c
+}
+
+// addLargeWorker starts a worker without a limit, and waits until it has joined.
+func (f cappedFarm) addLargeWorker() {
+	self, err := os.Executable()
+	f.must(err)
+	cmd := exec.CommandContext(f.Context(), self, "worker", "--join", f.nodes.Addrs()[0], "--token", f.nodes.Token(), "--slots", "1")
+	cmd.Env = append(os.Environ(), farmEnv+"=1")
+	out, err := cmd.StdoutPipe()
+	f.must(err)
+	f.must(cmd.Start())
+	f.Cleanup(func() { _ = cmd.Wait() }) // the context has killed it
+	_, err = bufio.NewReader(out).ReadString('\n')
+	f.must(err)
 }
 
 // measure runs a step, and logs the most memory that each node has had besides the cache of its files.
@@ -239,11 +255,40 @@ func TestNodeRefusesWhatDoesNotFit(t *testing.T) {
 		flags[len(flags)-1] = true
 	}
 
+	f.addLargeWorker()
 	_, err = ns.Exec(ctx, "large := make([]byte, 60<<20)")
 	f.must(err)
 	f.must(ns.Fork(ctx, "copy"))
 	f.must(ns.Set(ctx, "large", []byte{1}))
 	f.must(f.Update(ctx, func(tx *tasks.Tx) error { return tx.Namespace("copy").Set("large", []byte{1}) }))
+}
+
+// The worker of a small node frees the variables of earlier cells, and leaves the tasks that do not fit to a larger worker.
+func TestOwnWorkerRefusesWhatDoesNotFit(t *testing.T) {
+	f, ctx := startCappedFarm(t, 1, "GOMEMLIMIT=64MiB"), t.Context()
+	ns := f.Namespace("loading")
+	for _, name := range []string{"a", "b", "c"} {
+		const distinctChunks = "%s := make([]byte, 22<<20); for i := range 176 { %[1]s[i<<17] = byte(i) }"
+		_, err := ns.Exec(ctx, fmt.Sprintf(distinctChunks, name))
+		f.must(err)
+	}
+	const sum = "a[0] + b[0] + c[0]"
+	var wg sync.WaitGroup
+	for name, source := range map[string]string{
+		"loading": sum,
+		"change":  "x := make([]byte, 33<<20)",
+		"result":  `import "strings"; strings.Repeat("x", 33<<20)`,
+	} {
+		wg.Go(func() {
+			if _, err := f.Namespace(name).Exec(ctx, source); err == nil || !strings.Contains(err.Error(), "add a worker with more memory") {
+				t.Errorf("%s: %v", name, err)
+			}
+		})
+	}
+	wg.Wait()
+	f.addLargeWorker()
+	_, err := ns.Exec(ctx, sum)
+	f.must(err)
 }
 
 // The sets behind a cell have limited memory, which they give back. They do not hold up other namespaces.

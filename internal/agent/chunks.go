@@ -7,9 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"farm/api"
 	"farm/internal/agent/attempts"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/sys/headroom"
+	"farm/internal/text/advice"
 )
 
 // ChunkStore transfers the chunks of large values between a worker and the cluster. The methods must be
@@ -39,13 +42,29 @@ func WaitAndDouble(ctx context.Context, delay *time.Duration) bool {
 	return true
 }
 
+// checkStep is the growth of a loading namespace after which the worker checks its memory again, in bytes.
+const checkStep = 16 << 20
+
+// ShortageAdvice is the remedy for the error of DescribeShortage.
+const ShortageAdvice = "divide the values, or add a worker with more memory"
+
+// DescribeShortage returns the error of a task for a *headroom.Error in its worker. For other errors it returns "".
+func DescribeShortage(err error) string {
+	if e, ok := errors.AsType[*headroom.Error](err); ok {
+		return "too little memory for the values of the task (" + e.Reason + ")"
+	}
+	return ""
+}
+
 // fetchLargeItems fetches the values in chunks of a namespace, but of a large variable only the
 // beginning. No attempt in the namespace starts before that.
 func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespace) {
 	delay := TransferDelayMin
+	var checked int64 // bytes of small items at the last check of the memory
 	for {
 		g.mu.Lock()
 		key, m := g.tracker.NextMissing(ns, time.Now())
+		held := ns.SmallBytes
 		if m == nil {
 			g.Dispatch()
 		}
@@ -54,7 +73,12 @@ func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespac
 			return
 		}
 		b, err := g.fetchForStart(ctx, key, m)
-		if transfer.IsLost(err) && g.refuseWaiting(ns, key, m, err) {
+		if err == nil && held >= checked+checkStep {
+			if err = headroom.Check(held); err == nil { // the request to a child copies them
+				checked = held
+			}
+		}
+		if (transfer.IsLost(err) || headroom.IsRefusal(err)) && g.refuseWaiting(ns, key, m, err) {
 			delay = TransferDelayMin
 			continue
 		}
@@ -72,12 +96,16 @@ func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespac
 	}
 }
 
-// refuseWaiting fails the attempts that wait for a lost value of their namespace, and reports whether there were any.
-func (g *Agent) refuseWaiting(ns *attempts.CachedNamespace, key string, m *chunk.Manifest, loss error) (refused bool) {
+// refuseWaiting fails the attempts that wait for a value that is lost or does not fit, and reports whether there were any.
+func (g *Agent) refuseWaiting(ns *attempts.CachedNamespace, key string, m *chunk.Manifest, err error) (refused bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for a := ns.WaitingFor(key, m); a != nil; a = ns.WaitingFor(key, m) {
-		g.refuse(a, fmt.Sprintf("cannot fetch %s of namespace %s: %v", key, ns.Name, loss))
+		if why := DescribeShortage(err); why != "" && a.Assign.MayBlameWorker {
+			g.endUnstarted(a, api.Ending_UNFIT, "limit", advice.Join(why+" on worker "+g.cfg.ID, ShortageAdvice))
+		} else {
+			g.refuse(a, fmt.Sprintf("cannot fetch %s of namespace %s: %v", key, ns.Name, err))
+		}
 		refused = true
 	}
 	g.Dispatch()
@@ -90,7 +118,7 @@ func (g *Agent) fetchForStart(ctx context.Context, key string, m *chunk.Manifest
 		return g.cfg.Chunks.Get(ctx, hashes, have)
 	}
 	if !attempts.IsLarge(key, int(m.Size)) || len(m.Chunks) == 0 {
-		return transfer.Assemble(*m, g.cfg.ItemBytes, get)
+		return transfer.AssembleIfRoom(*m, g.cfg.ItemBytes, get)
 	}
 	err = get(m.Chunks[:1], func(_ chunk.Hash, first []byte) { b = first })
 	if err == nil && b == nil {
@@ -99,19 +127,25 @@ func (g *Agent) fetchForStart(ctx context.Context, key string, m *chunk.Manifest
 	return b, err
 }
 
-// fetchBatch is the number of chunks after which FetchItem asks whether to stop.
-const fetchBatch = 256
+// fetchBatch is the number of chunks after which FetchItem asks whether to stop, and checks the memory again.
+const fetchBatch = 64
 
 var errStopped = errors.New("the attempt has ended")
 
 // FetchItem fetches the rest of a large variable for a running attempt. It repeats failed transfers until ctx ends or
-// stop returns true. It returns an error only then, or at once for a lost chunk. The caller must not hold the lock.
+// stop returns true. It returns an error only then, or at once for a lost chunk or a lack of memory.
+// The caller must not hold the lock.
 func (g *Agent) FetchItem(ctx context.Context, namespace, key string, x *attempts.LargeItem, stop func() bool) error {
 	get := func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+		left, chunkBytes := len(hashes), x.Size()/max(len(hashes), 1)
 		for batch := range slices.Chunk(hashes, fetchBatch) {
 			if stop() {
 				return errStopped
 			}
+			if err := headroom.Check(int64(left * chunkBytes)); err != nil {
+				return err
+			}
+			left -= len(batch)
 			if err := g.cfg.Chunks.Get(ctx, batch, have); err != nil {
 				return err
 			}
@@ -120,7 +154,7 @@ func (g *Agent) FetchItem(ctx context.Context, namespace, key string, x *attempt
 	}
 	for delay := TransferDelayMin; ; {
 		err := x.Fetch(get)
-		if transfer.IsLost(err) {
+		if transfer.IsLost(err) || headroom.IsRefusal(err) {
 			return fmt.Errorf("cannot fetch %s of namespace %s: %w", key, namespace, err)
 		}
 		if err == nil || stop() {

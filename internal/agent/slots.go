@@ -77,11 +77,15 @@ func (g *Agent) start(e Executor, a *attempts.Attempt) bool {
 
 // refuse lets the task of an attempt fail for good, without running it.
 func (g *Agent) refuse(a *attempts.Attempt, why string) {
-	const cause = "internal"
+	g.endUnstarted(a, api.Ending_PERMANENT, "internal", why)
+}
+
+// endUnstarted reports an error for an attempt that has not run.
+func (g *Agent) endUnstarted(a *attempts.Attempt, ending api.Ending, cause, why string) {
 	now := time.Now()
 	g.tracker.Start(a, nil, now) // it ends before anything can stop it
 	g.tracker.Finish(a, attempts.Report{Complete: &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base,
-		Ending: api.Ending_PERMANENT, Cause: cause + ": " + why, Outcome: &api.Outcome{Error: text.TaskError(cause, why, nil)}}}, now)
+		Ending: ending, Cause: cause + ": " + why, Outcome: &api.Outcome{Error: text.TaskError(cause, why, nil)}}}, now)
 }
 
 // Finish frees the slot and the resources of an attempt, and reports its end unless it was discarded. The

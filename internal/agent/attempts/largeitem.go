@@ -11,6 +11,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/sys/headroom"
 	"farm/internal/wire/changes"
 )
 
@@ -104,6 +105,11 @@ func (x *LargeItem) Fetch(get func([]chunk.Hash, func(chunk.Hash, []byte)) error
 	return nil
 }
 
+// PatchBytes estimates the memory for the chunks that a patch touches, without its new bytes.
+func (x *LargeItem) PatchBytes(edits changes.Patch) int64 {
+	return int64(min(len(edits)*chunk.MaxBytes, x.Size()))
+}
+
 // Patch returns the patched item, with the same chunks as chunk.Split would give it. It returns nil if the
 // patch does not fit, or if x is nil or needs a Fetch.
 func (x *LargeItem) Patch(edits changes.Patch) *LargeItem {
@@ -129,7 +135,7 @@ func (x *LargeItem) Patch(edits changes.Patch) *LargeItem {
 	}
 	out.finish()
 	replaced, separate := x.replaced+x.Size()-out.reused, x.separate
-	if !separate && replaced > x.Size()/wasteShare {
+	if !separate && replaced > x.Size()/wasteShare && headroom.Check(int64(x.Size())) == nil { // without room, a later patch tries again
 		separate = true
 		for i := range out.chunks {
 			out.chunks[i].Bytes = bytes.Clone(out.chunks[i].Bytes)

@@ -273,6 +273,7 @@ func (t *Tracker) remove(a *Attempt) {
 	a.State = Removed
 	t.endCalls(a)
 	a.report.release()
+	a.report.Changes = ItemDelta{}
 	if t.attempts[a.Key] == a {
 		delete(t.attempts, a.Key)
 		t.nameBytes -= a.nameBytes()

@@ -71,6 +71,7 @@ func (t *Tracker) TakeUploads(l Lane) (taken []*Attempt) {
 		if size > SmallUploadBytes && len(taken) > 0 {
 			break
 		}
+		t.uploads[l][0] = nil // the array must not keep the attempt's variables in memory
 		taken, t.uploads[l] = append(taken, a), t.uploads[l][1:]
 	}
 	return taken

@@ -3,7 +3,9 @@ package transfer
 import (
 	"slices"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -11,13 +13,39 @@ import (
 	"farm/internal/work/argv"
 )
 
-// CutOutcome returns the manifest and the chunks of an outcome, or of some fields of one.
+// CutOutcome returns the manifest and the chunks of an outcome, or of some fields of one. The chunks share memory with its
+// large values.
 func CutOutcome(o *api.Outcome) (*api.Manifest, []chunk.Chunk, error) {
-	b, err := proto.Marshal(o)
+	var c sharingCutter
+	var head []byte
+	write := func(f protoreflect.FieldDescriptor, b []byte) {
+		head = protowire.AppendTag(head[:0], f.Number(), protowire.BytesType)
+		head = protowire.AppendVarint(head, uint64(len(b)))
+		c.write(head)
+		c.write(b)
+	}
+	all, others := o.ProtoReflect(), &api.Outcome{}
+	fields := all.Descriptor().Fields()
+	for i := range fields.Len() {
+		switch f := fields.Get(i); {
+		case !all.Has(f):
+		case f.Kind() != protoreflect.BytesKind:
+			others.ProtoReflect().Set(f, all.Get(f))
+		case f.IsList():
+			list := all.Get(f).List()
+			for j := range list.Len() {
+				write(f, list.Get(j).Bytes())
+			}
+		default:
+			write(f, all.Get(f).Bytes())
+		}
+	}
+	b, err := proto.Marshal(others)
 	if err != nil {
 		return nil, nil, err
 	}
-	m, parts := Split(b)
+	c.write(b)
+	m, parts := describe(slices.Values(c.finish()))
 	return EncodeManifest(&m), parts, nil
 }
 

@@ -56,9 +56,14 @@ func hashAll(pieces func(yield func([]byte) bool)) (chunks []chunk.Chunk) {
 
 // Split returns the same as chunk.Split, but hashes the chunks on all processors.
 func Split(value []byte) (chunk.Manifest, []chunk.Chunk) {
-	chunks := hashAll(chunk.Cut(value))
-	m := chunk.Manifest{Size: uint64(len(value))}
+	return describe(chunk.Cut(value))
+}
+
+// describe returns the manifest and the chunks for the pieces of a value.
+func describe(pieces func(yield func([]byte) bool)) (m chunk.Manifest, chunks []chunk.Chunk) {
+	chunks = hashAll(pieces)
 	for _, c := range chunks {
+		m.Size += uint64(len(c.Bytes))
 		m.Chunks = append(m.Chunks, c.Hash)
 	}
 	return m, chunks
@@ -83,4 +88,38 @@ func splitStream(content io.WriterTo, emit func(...chunk.Chunk) error) (*api.Man
 		return nil, err
 	}
 	return EncodeManifest(&m), nil
+}
+
+// sharingCutter cuts a value of less than chunk.FineBytes like chunk.Cut. The pieces share memory with the writes of at
+// least chunk.MaxBytes, except near their ends.
+type sharingCutter struct {
+	pieces  [][]byte
+	pending []byte // follows the pieces
+}
+
+func (c *sharingCutter) write(b []byte) {
+	for len(c.pending)+len(b) >= chunk.MaxBytes { // later bytes cannot move the end of the next piece
+		held := len(c.pending)
+		var piece []byte
+		if held == 0 {
+			piece = firstPiece(b)
+		} else {
+			c.pending = append(c.pending, b[:chunk.MaxBytes-held]...)
+			piece = slices.Clone(firstPiece(c.pending))
+		}
+		c.pieces = append(c.pieces, piece)
+		used := min(len(piece), held)
+		c.pending = append(c.pending[:0], c.pending[used:held]...)
+		b = b[len(piece)-used:]
+	}
+	c.pending = append(c.pending, b...)
+}
+
+func (c *sharingCutter) finish() [][]byte { return slices.AppendSeq(c.pieces, chunk.Cut(c.pending)) }
+
+func firstPiece(b []byte) []byte {
+	for piece := range chunk.Cut(b) {
+		return piece
+	}
+	return nil
 }

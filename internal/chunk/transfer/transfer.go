@@ -240,7 +240,7 @@ func DownloadValue(ctx context.Context, c api.PartsClient, m chunk.Manifest, lim
 	get := func(ctx context.Context, q *api.GetParts, _ ...grpc.CallOption) (*api.PartsFound, error) {
 		return c.Get(ctx, q, codec)
 	}
-	// The chunks arrive in order, so Assemble has copied each one before the next answer overwrites it.
+	// The chunks arrive in order, so AssembleIfRoom has copied each one before the next answer overwrites it.
 	return AssembleIfRoom(m, limit, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 		return download(ctx, get, folderOf(c), hashes, have)
 	})
@@ -259,29 +259,14 @@ func (c *reusingCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	return bulk.UnmarshalChunks(c.buffer, v.(*api.PartsFound))
 }
 
-// AssembleIfRoom is like DownloadValue, but get downloads the chunks. In a node, both can return a *headroom.Error.
+// AssembleIfRoom is like DownloadValue, but get downloads the chunks. In a node or worker, both can return a *headroom.Error.
 func AssembleIfRoom(m chunk.Manifest, limit uint64, get func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error) ([]byte, error) {
-	var value []byte
-	if m.Size <= limit {
-		if err := headroom.Use(int64(m.Size), func() { value = make([]byte, 0, m.Size) }); err != nil {
-			return nil, err
-		}
-	}
-	return assembleIn(value, m, limit, get)
-}
-
-// Assemble is AssembleIfRoom for workers, whose tasks must not fail because of other requests.
-func Assemble(m chunk.Manifest, limit uint64, get func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error) ([]byte, error) {
-	return assembleIn(nil, m, limit, get)
-}
-
-// assembleIn appends the chunks to value, which is nil or has exactly the capacity for them.
-func assembleIn(value []byte, m chunk.Manifest, limit uint64, get func([]chunk.Hash, func(chunk.Hash, []byte)) error) ([]byte, error) {
 	if m.Size > limit {
 		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d", chunk.ErrMismatch, m.Size, limit)
 	}
-	if value == nil {
-		value = make([]byte, 0, m.Size)
+	var value []byte
+	if err := headroom.Use(int64(m.Size), func() { value = make([]byte, 0, m.Size) }); err != nil {
+		return nil, err
 	}
 	held := make(map[chunk.Hash][]byte, len(m.Chunks))
 	var distinct []chunk.Hash

@@ -41,12 +41,12 @@ func End(b []byte) ([]byte, error) {
 // Read reads a frame of at most limit bytes. The caller owns the body. An invalid
 // length gives an error that wraps ErrInvalid.
 func Read(r io.Reader, limit uint32) (t byte, body []byte, err error) {
-	return ReadWith(r, limit, func(int) {})
+	return ReadWith(r, limit, func(int) ([]byte, error) { return nil, nil })
 }
 
 // ReadWith is like Read, but calls reserve with the length of the body before it
-// reads the body.
-func ReadWith(r io.Reader, limit uint32, reserve func(n int)) (t byte, body []byte, err error) {
+// reads the body. reserve returns a buffer of that length, or nil for one that grows as the bytes arrive.
+func ReadWith(r io.Reader, limit uint32, reserve func(n int) ([]byte, error)) (t byte, body []byte, err error) {
 	var head [headerBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return 0, nil, err
@@ -56,8 +56,12 @@ func ReadWith(r io.Reader, limit uint32, reserve func(n int)) (t byte, body []by
 		return 0, nil, fmt.Errorf("%w: %d bytes", ErrInvalid, n)
 	}
 	length := int(n - 1)
-	reserve(length)
-	body = make([]byte, min(length, firstRead))
+	if body, err = reserve(length); err != nil {
+		return 0, nil, err
+	}
+	if body == nil {
+		body = make([]byte, min(length, firstRead))
+	}
 	if _, err := io.ReadFull(r, body); err != nil {
 		return 0, nil, err
 	}

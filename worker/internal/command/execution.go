@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"farm/internal/agent/attempts"
 	"farm/internal/sandbox"
 	"farm/internal/sandbox/confine"
+	"farm/internal/sys/headroom"
 	"farm/internal/sys/stack"
 	"farm/internal/work/argv"
 	"farm/worker/internal/outcome"
@@ -443,7 +445,11 @@ func (x *execution) value() ([]byte, error) {
 		}
 	}
 	out, err := x.result.bytes()
-	return argv.EncodeOutput(out), err
+	encodedBytes := base64.StdEncoding.EncodedLen(len(out))
+	if err := cmp.Or(err, headroom.Check(int64(encodedBytes))); err != nil {
+		return nil, err
+	}
+	return argv.EncodeOutput(out), nil
 }
 
 // report returns the report for a result. left can be nil.

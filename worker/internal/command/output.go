@@ -43,9 +43,12 @@ func (s *spool) bytes() ([]byte, error) {
 	if s.stored == 0 {
 		return s.rest, nil
 	}
-	b := make([]byte, s.stored, s.size())
-	_, err := s.file.ReadAt(b, 0)
-	return append(b, s.rest...), err
+	b, err := outcome.Allocate(int(s.size()))
+	if err != nil {
+		return nil, err
+	}
+	_, err = s.file.ReadAt(b[:s.stored], 0)
+	return append(b[:s.stored], s.rest...), err
 }
 
 func (s *spool) close() {

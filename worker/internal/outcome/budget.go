@@ -1,6 +1,10 @@
 package outcome
 
-import "time"
+import (
+	"time"
+
+	"farm/internal/sys/headroom"
+)
 
 // LargeResponse is the size in bytes from which a response needs memory of the Budget.
 const LargeResponse = 1 << 20
@@ -54,4 +58,10 @@ func (b *Budget) Release(n int64) {
 	if n > 0 {
 		b.free <- <-b.free + n
 	}
+}
+
+// Allocate returns n bytes, or a *headroom.Error if the process has no room for them.
+func Allocate(n int) (b []byte, err error) {
+	err = headroom.Use(int64(n), func() { b = make([]byte, n) })
+	return b, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"farm/internal/program/protocol"
 	"farm/internal/resources"
+	"farm/internal/sys/headroom"
 	"farm/internal/taskopts/batches"
 	"farm/internal/text"
 	"farm/internal/text/plainjson"
@@ -88,7 +89,10 @@ func (c *exchange) converse() (spent bool, err error) {
 	}
 	c.requests++
 	c.request.Number = c.requests
-	b, err := frame.End(c.request.Append(frame.Start(c.buf[:0], protocol.FrameRequest)))
+	b, err := subprocess.StartRequest(c.buf, protocol.FrameRequest, c.requestBytes())
+	if err == nil {
+		b, err = frame.End(c.request.Append(b))
+	}
 	if err != nil {
 		return true, &refusal{err: err}
 	}
@@ -138,6 +142,18 @@ func (c *exchange) converse() (spent bool, err error) {
 			return true, err
 		}
 	}
+}
+
+// requestBytes returns the size of the values in the request.
+func (c *exchange) requestBytes() int {
+	n := subprocess.BlobBytes(c.request.Inputs...)
+	for _, d := range c.request.After {
+		n += len(d.JSON)
+	}
+	if m := c.request.Method; m != nil {
+		n += subprocess.BlobBytes(m.Arguments...)
+	}
+	return n
 }
 
 // frameLimit returns the greatest size of a frame from the process, in bytes.
@@ -268,8 +284,8 @@ func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
 
 // ending returns the failure or the worker's error for the result of converse.
 func (c *exchange) ending(err error) (*outcome.Failure, error) {
-	if err == nil {
-		return nil, nil
+	if err == nil || headroom.IsRefusal(err) {
+		return nil, err
 	}
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return r.failure, r.err

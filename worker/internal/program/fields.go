@@ -12,6 +12,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/program/protocol"
+	"farm/internal/sys/headroom"
 	"farm/internal/wire/changes"
 	"farm/internal/wire/frame"
 	"farm/namespace"
@@ -149,6 +150,9 @@ func (c *exchange) fetchField(key string) error {
 	if transfer.IsLost(err) {
 		return &refusal{failure: outcome.FailureOf(outcome.Internal, err, true)}
 	}
+	if headroom.IsRefusal(err) {
+		return err
+	}
 	if err != nil {
 		return os.ErrDeadlineExceeded // as from a link that is interrupted
 	}
@@ -167,6 +171,9 @@ func (c *exchange) patchField(key string, edits changes.Patch) (item []byte, siz
 		return item, len(item), nil
 	}
 	if err := c.fetchField(key); err != nil { // the worker may have loaded the namespace again
+		return nil, 0, err
+	}
+	if err := headroom.Check(m.large[key].PatchBytes(edits)); err != nil {
 		return nil, 0, err
 	}
 	large := m.large[key].Patch(edits)
@@ -189,7 +196,10 @@ func (c *exchange) takeChange(body []byte) error {
 	}
 	heads := namespace.UnitHeads(change.Unit, r.binding.Types)
 	key := keyOf(change.Unit[0])
-	item := append(heads[0], change.Data...)
+	var item []byte
+	if err := headroom.Use(int64(len(change.Data)), func() { item = append(heads[0], change.Data...) }); err != nil {
+		return err
+	}
 	size := len(item)
 	if len(change.Patch) > 0 {
 		if change.Patch[0].From < 0 || !slices.Equal(m.unitOf(change.Unit[0]), change.Unit) {

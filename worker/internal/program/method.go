@@ -3,8 +3,8 @@ package program
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"strings"
 
@@ -89,15 +89,11 @@ func (x *execution) fetchArguments() error {
 	if x.method.arguments.Size > protocol.MaxArguments+framing {
 		return invalid
 	}
-	content := x.Agent.Download(x.ctx, x.method.arguments)
-	defer content.Close()
-	b, err := io.ReadAll(content)
-	if err != nil {
-		return fmt.Errorf("the arguments: %w", err)
-	}
 	var work api.Work
-	if proto.Unmarshal(b, &work) != nil {
+	if err := x.download(x.method.arguments, &work); errors.Is(err, proto.Error) {
 		return invalid
+	} else if err != nil {
+		return fmt.Errorf("the arguments: %w", err)
 	}
 	x.request.Method.Arguments = work.Encoded
 	return nil

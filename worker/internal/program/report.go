@@ -1,6 +1,8 @@
 package program
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 
@@ -8,7 +10,9 @@ import (
 
 	"farm/api"
 	"farm/internal/agent/attempts"
+	"farm/internal/chunk"
 	"farm/internal/program/protocol"
+	"farm/internal/sys/headroom"
 	"farm/worker/internal/outcome"
 )
 
@@ -71,17 +75,29 @@ func (x *execution) dependencies() (map[string]protocol.Dependency, error) {
 	for _, d := range x.attempt.Assign.After {
 		o := &api.Outcome{Value: d.Value}
 		if d.LargeResult != nil {
-			value := x.Agent.Download(x.ctx, d.LargeResult)
-			b, err := io.ReadAll(value)
-			_ = value.Close()
-			if err == nil {
-				err = proto.Unmarshal(b, o)
-			}
-			if err != nil {
+			if err := x.download(d.LargeResult, o); err != nil {
 				return nil, fmt.Errorf("the result of task %s: %w", d.Task, err)
 			}
 		}
 		all[d.Task] = protocol.Dependency{JSON: o.Value, Type: d.ResultType, Missing: d.Missing}
 	}
 	return all, nil
+}
+
+// download fetches and decodes a large message.
+func (x *execution) download(m *api.Manifest, into proto.Message) error {
+	b, err := outcome.Allocate(int(min(m.Size, maxFrame)))
+	if err != nil {
+		return err
+	}
+	content := x.Agent.Download(x.ctx, m)
+	defer content.Close()
+	if _, err := io.ReadFull(content, b); err != nil {
+		return err
+	}
+	if _, err := content.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		return cmp.Or(err, chunk.ErrMismatch)
+	}
+	shortage := headroom.Use(int64(len(b)), func() { err = proto.Unmarshal(b, into) })
+	return cmp.Or(shortage, err)
 }

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"farm/internal/sys/headroom"
 	"farm/internal/text/advice"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/workdir"
@@ -22,6 +23,7 @@ import (
 //	no processes, memory or descriptors                     passing               doubtful
 //	no room, while other attempts hold space                passing               doubtful
 //	no room otherwise; a disk that refuses writes; Lasting  lasting               lasting
+//	values that do not fit into the worker's own process    doubtful              doubtful
 //	all others, such as a vanished folder or a late mount   doubtful              doubtful
 //
 // A doubtful fault is passing, until one task has had maxDoubts of them on this worker.
@@ -78,7 +80,7 @@ func isElsewhere(err error) bool {
 func IsFault(err error) bool {
 	_, known := errors.AsType[courseError](err)
 	_, noRoom := errors.AsType[*workdir.RoomError](err)
-	return known || noRoom || Blame(err) == nil
+	return known || noRoom || headroom.IsRefusal(err) || Blame(err) == nil
 }
 
 var (

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/agent"
 	"farm/internal/agent/attempts"
 	"farm/internal/chunk/transfer"
 	"farm/internal/taskopts"
@@ -63,10 +64,14 @@ type TaskError struct{ *outcome.Failure }
 func (e TaskError) Error() string { return e.Text() }
 
 // Blame returns a new failure for an error that the task has caused, and for lost data, which no other worker could read
-// either. It returns nil for all other errors, which are faults of the worker.
+// either. It also describes values that do not fit into the worker; see IsFault.
+// It returns nil for all other errors, which are faults of the worker.
 func Blame(err error) *outcome.Failure {
 	if transfer.IsLost(err) {
 		return outcome.FailureOf(outcome.Internal, err, true)
+	}
+	if why := agent.DescribeShortage(err); why != "" {
+		return &outcome.Failure{Kind: outcome.Limit, Message: why, Advice: agent.ShortageAdvice}
 	}
 	if e, ok := errors.AsType[*workdir.TaskError](err); ok {
 		return outcome.FailureOf(outcome.Limit, e, e.Permanent)

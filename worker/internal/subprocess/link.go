@@ -2,12 +2,14 @@ package subprocess
 
 import (
 	"bufio"
+	"encoding/binary"
 	"errors"
 	"io"
 	"os"
 	"sync"
 	"time"
 
+	"farm/internal/sys/headroom"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/worker/internal/outcome"
@@ -198,6 +200,26 @@ func (l *Link) HangUp(grace time.Duration) {
 	_, _ = io.Copy(io.Discard, l.reader)
 }
 
+// StartRequest is frame.Start for a request whose values have about size bytes. A small request reuses buf. The error is
+// a *headroom.Error.
+func StartRequest(buf []byte, t byte, size int) (_ []byte, err error) {
+	const otherBytes = 1 << 20 // for the source and the small fields
+	if size >= headroom.LargeBytes {
+		if buf, err = outcome.Allocate(size + otherBytes); err != nil {
+			return nil, err
+		}
+	}
+	return frame.Start(buf[:0], t), nil
+}
+
+// BlobBytes returns the greatest size of some byte slices in a frame.
+func BlobBytes(list ...[]byte) (n int) {
+	for _, b := range list {
+		n += binary.MaxVarintLen32 + len(b)
+	}
+	return n
+}
+
 // Write sends a frame.
 func (l *Link) Write(b []byte) (int, error) {
 	l.writeMu.Lock()
@@ -206,12 +228,16 @@ func (l *Link) Write(b []byte) (int, error) {
 }
 
 // Read reads a frame of at most limit bytes. For a large frame it first reserves memory, unless budget is nil. The
-// caller must release the reserved bytes.
+// caller must release the reserved bytes. After a *headroom.Error the link is unusable.
 func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, reserved int64, err error) {
-	t, body, err = frame.ReadWith(l.reader, limit, func(n int) {
-		if n >= outcome.LargeResponse && budget != nil {
+	t, body, err = frame.ReadWith(l.reader, limit, func(n int) ([]byte, error) {
+		if n < outcome.LargeResponse {
+			return nil, nil
+		}
+		if budget != nil {
 			reserved = l.reserve(budget, int64(n))
 		}
+		return outcome.Allocate(n)
 	})
 	if err != nil {
 		budget.Release(reserved)
