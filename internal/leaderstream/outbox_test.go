@@ -103,7 +103,7 @@ func TestOnlyLittleOutputWaits(t *testing.T) {
 func TestSteadyReportsShareMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := opened()
-		for gap, perMessage := range map[time.Duration]int{5 * time.Millisecond: 7, 13 * time.Millisecond: 3, 19 * time.Millisecond: 2} {
+		for gap, perMessage := range map[time.Duration]int{5 * time.Millisecond: 10, 13 * time.Millisecond: 4, 19 * time.Millisecond: 3} {
 			for !o.due() {
 				o.Output(&api.Output{Task: "a", Data: []byte("a line\n")})
 				o.ReportSoon(report("a"))
