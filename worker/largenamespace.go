@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"errors"
 	"runtime/debug"
 	"runtime/metrics"
 	"slices"
@@ -49,9 +50,15 @@ func (c *connection) beforeStoring() {
 	}
 }
 
+// errExceeded ends the exchange with a child that has used too much memory.
+var errExceeded = errors.New("the code has exceeded its memory")
+
 // allowStoring answers frameStoring. A task that has asked for memory gets no more than that.
 func (c *child) allowStoring(cr *childRequest) error {
 	e, p, a := c.executor, c.process, cr.request.allotment
+	if _, exceeded := p.meter.Sample(cr.limit); exceeded { // the higher limit would hide it
+		return errExceeded
+	}
 	a.room = min(a.room+storingFactor*e.cfg.Limits.MemoryBytes, e.cfg.Memory)
 	if p.limit(p.kernelLimit(a, e.cfg.Limits)) == nil { // otherwise the old limit may still suffice
 		cr.limit = p.sizeLimit(a, e.cfg.Limits)

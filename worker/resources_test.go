@@ -92,6 +92,8 @@ func TestMemoryLimitInANamespace(t *testing.T) {
 	}
 	wantLimit(t, l.ask(memoryOf(2048*mib), "x := len(make([]byte, 1500<<20)) >> 20", in(loadOf(0, 0))), "")
 	wantLimit(t, l.ask(nil, "x += len(make([]byte, x<<20))", in(nil)), "1 GiB")
+	// No collection can free this array, so the child always asks for memory to store its variables.
+	wantLimit(t, l.ask(nil, "kept := make([]byte, x<<20)[:1:1]", in(nil)), "1 GiB")
 	if c := l.ask(memoryOf(2048*mib), "len(make([]byte, x<<20)) >> 20", in(nil)); string(c.Outcome.Value) != "1500" {
 		t.Errorf("%v", c)
 	}
