@@ -256,12 +256,12 @@ func parsePair(entry string) (name, value string, ok bool) {
 
 var headerName = regexp.MustCompile("^[-!#$%&'*+.^_`|~0-9A-Za-z]+$")
 
-// parseHeaders keeps the valid entries of a list.
+// parseHeaders keeps the valid entries of a list. It encodes them again, because the SDK would not trim an encoded line break.
 func parseHeaders(list string) (_ string, err error) {
 	var valid []string
 	for i, entry := range strings.Split(list, ",") {
 		if name, value, ok := parsePair(entry); ok && headerName.MatchString(name) && !strings.ContainsFunc(value, unicode.IsControl) {
-			valid = append(valid, entry)
+			valid = append(valid, name+"="+url.PathEscape(value))
 		} else if strings.TrimSpace(entry) != "" && err == nil {
 			err = fmt.Errorf("entry %d does not have the form name=value, with %%25 for a percent sign", i+1)
 		}

@@ -117,7 +117,7 @@ func TestVariablesReachTheCollector(t *testing.T) {
 		t.Fatal(err)
 	}
 	setOnly(t, "X_TRACES_ENDPOINT="+server.URL, "X_CERTIFICATE="+roots, "X_INSECURE=true", "X_COMPRESSION=GZIP", "X_TIMEOUT=0", "BSP_EXPORT_TIMEOUT=0",
-		"X_HEADERS=general=1", "X_TRACES_HEADERS=wrong: entry, key = a%2Cb", "SERVICE_NAME=chosen", "RESOURCE_ATTRIBUTES=zone=far%20west,")
+		"X_HEADERS=general=1", "X_TRACES_HEADERS=wrong: entry, key = a%2Cb%0a", "SERVICE_NAME=chosen", "RESOURCE_ATTRIBUTES=zone=far%20west,")
 	log, err := export(t, "", true)
 	if err != nil || len(seen) == 0 {
 		t.Fatalf("%v, log: %s", err, log)
