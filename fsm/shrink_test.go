@@ -57,7 +57,7 @@ func TestShrinkKeepsTheState(t *testing.T) {
 	for seed := range seeds.Range(2, 10) {
 		logs, dir := wastefulLogs(seed, 80), t.TempDir()
 		m := wastefulMachine(t, dir, logs[:20])
-		flushed := 20 + 4*seed
+		flushed := 20 + 4*(seed%10)
 		m.hook = func(point string) {
 			if point == "shrink: copied" {
 				m.ApplyBatch(logs[20:flushed])

@@ -243,14 +243,14 @@ func TestCompiledCodeRaisesDoubt(t *testing.T) {
 		func (Counts) Error() string { return "" }
 		type Wrapper struct{ error }
 		func (Wrapper) Unwrap() error { return m }
-		func (Wrapper) Format(fmt.State, rune) {}
+		func (Wrapper) Is(error) bool { return true }
 		var m = Counts{1: 2}`)
 	for source, want := range map[string]bool{
 		`fmt.Sprint(m); json.Marshal(m); sort.Ints(nil); time.Now().Unix()`: false,
 		`json.Unmarshal(nil, new(struct{ Names []string }))`:                false,
 		`json.Unmarshal(nil, new(struct{ Values []any }))`:                  true,
 		`f := sync.OnceFunc(func() {}); farm.Progress(0, 1); f()`:           true,
-		`fmt.Sprint(Wrapper{})`:                                             true,
+		`errors.Is(Wrapper{}, m)`:                                           true,
 		`errors.Unwrap(Wrapper{})`:                                          true,
 	} {
 		mustRun(t, l, "{ "+source+"; farm.Progress(1, 1) }")
