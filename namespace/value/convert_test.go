@@ -4,6 +4,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"reflect"
+	"sync"
 	"testing"
 
 	"farm/internal/dev/seeds"
@@ -222,6 +223,35 @@ func TestWholeFloatsStayFloats(t *testing.T) {
 		}
 		if _, typ, err := InferUnit(unit); typ != want || err != nil {
 			t.Errorf("%#v: type %s, %v, want %s", v, typ, err, want)
+		}
+	}
+}
+
+// A struct whose fields all stay behind has no memory at its receiver, so no reference to it can name an object.
+func TestReferencesToStructsWithoutData(t *testing.T) {
+	type hooks struct {
+		Done func() `json:"-"`
+		mu   sync.Mutex
+	}
+	type config[T any] struct {
+		One  *T
+		Many []T
+		Pair *[2]T
+		N    int
+	}
+	want := config[struct{}]{One: &struct{}{}, Many: make([]struct{}, 3), Pair: &[2]struct{}{}, N: 7}
+	sample, _ := FromGo(want)
+	for _, mode := range []Mode{unstated, Exact} {
+		unit, err := mode.Encode(reflect.ValueOf(config[hooks]{One: &hooks{}, Many: make([]hooks, 3), Pair: &[2]hooks{}, N: 7}))
+		if err == nil {
+			unit, err = mode.Convert(sample, unit, ReadOptions{})
+		}
+		var got config[struct{}]
+		if err == nil {
+			err = Decode(unit, []Root{{Value: reflect.ValueOf(&got).Elem()}}, CodecLimits{})
+		}
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("mode %d: %+v, %v", mode, got, err)
 		}
 	}
 }

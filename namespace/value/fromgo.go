@@ -110,6 +110,11 @@ func (m Mode) sentPlan(pl *plan) *plan {
 		s := sentPlanner{exact: m == Exact, made: map[sentKey]*plan{}}
 		sent := s.plan(pl, false)
 		finishAll(s.made)
+		for _, made := range s.made {
+			if made.minSize == 0 { // without the fields that stay behind, the receiver's type has no memory
+				made.size = 0
+			}
+		}
 		cache.Store(sent)
 	}
 	return cache.Load()
