@@ -2,6 +2,7 @@ package worker
 
 import (
 	"errors"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"slices"
@@ -77,9 +78,13 @@ const (
 	tidyDelay      = time.Second // time without a large step after which the child frees its garbage
 )
 
-// tidyAfter plans to free the garbage of a request in a large namespace.
+// tidyAfter frees the garbage of a request in a large namespace: soon, or at once if the room cannot hold it. The runtime
+// would map the memory for the next step before it collects.
 func (c *connection) tidyAfter(req *request, resp *response) {
 	isLarge := req.allotment.room > 0 || len(resp.following) > 0
+	if isLarge && resp.allocated >= baseRoom {
+		runtime.GC()
+	}
 	switch {
 	case !isLarge || resp.allocated < largeStepBytes:
 	case c.tidy == nil:

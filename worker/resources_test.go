@@ -99,6 +99,18 @@ func TestMemoryLimitInANamespace(t *testing.T) {
 	}
 }
 
+// The buffer of one step must not count against the next step.
+func TestStepsReuseTheirMemory(t *testing.T) {
+	l := startOffering(t, func(c *Setup) { withRealChildren(c); c.Parts = newMemoryParts() })
+	in := func(load *api.Load) func(*api.Assign) {
+		return func(a *api.Assign) { a.Namespace, a.Epoch, a.Load = "s", 1, load }
+	}
+	wantLimit(t, l.ask(nil, "data := make([]byte, 20<<20); func step() int { return copy(make([]byte, 700<<20), data) }", in(loadOf(0, 0))), "")
+	for range 4 {
+		wantLimit(t, l.ask(nil, "step()", in(nil)), "")
+	}
+}
+
 func TestNeighbourSurvivesExhaustedMemory(t *testing.T) {
 	l := startOffering(t, nil)
 	l.send(l.inPrivate("neighbour", "wait"))
