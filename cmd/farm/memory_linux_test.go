@@ -72,7 +72,7 @@ func startCappedFarm(t *testing.T, nodes int, env ...string) (f cappedFarm) {
 }
 
 func (f cappedFarm) dial() *tasks.Client {
-	c, err := tasks.Options{Timeout: 10 * time.Minute}.Dial(f.Context(), f.nodes.Addrs()...) // all clients and nodes share one machine
+	c, err := tasks.Dial(f.Context(), f.nodes.Addrs()...)
 	f.must(err)
 	f.Cleanup(func() { _ = c.Close() })
 	return c
@@ -289,6 +289,25 @@ func TestOwnWorkerRefusesWhatDoesNotFit(t *testing.T) {
 	f.addLargeWorker()
 	_, err := ns.Exec(ctx, sum)
 	f.must(err)
+}
+
+// Cells whose variables do not fit into the worker together take turns, however long the others run.
+func TestCellsWaitForMemory(t *testing.T) {
+	const contexts = 4
+	f := startCappedFarm(t, 1, "GOMEMLIMIT=112MiB", "FARM_NODE_SLOTS=4")
+	g, ctx := errgroup.WithContext(t.Context())
+	name := func(i int) string { return fmt.Sprint("c", i) }
+	for i := range contexts {
+		_, err := f.Namespace(name(i)).Exec(ctx, `import "time"; b := make([]byte, 30<<20); for i := range 240 { b[i<<17] = byte(i) }`)
+		f.must(err)
+	}
+	for i := range contexts {
+		g.Go(func() error {
+			_, err := f.Namespace(name(i)).Exec(ctx, "time.Sleep(4 * time.Second); b[0]")
+			return err
+		})
+	}
+	f.must(g.Wait())
 }
 
 // The sets behind a cell have limited memory, which they give back. They do not hold up other namespaces.

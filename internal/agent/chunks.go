@@ -56,6 +56,18 @@ func DescribeShortage(err error) string {
 	return ""
 }
 
+// IsCrowded reports whether err is a lack of memory that ends with the attempts of other namespaces. own can be nil.
+// The caller must not hold the lock.
+func (g *Agent) IsCrowded(own *attempts.CachedNamespace, err error) bool {
+	e, ok := errors.AsType[*headroom.Error](err)
+	if !ok {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.tracker.BusyBytes(own) > e.Missing
+}
+
 // fetchLargeItems fetches the values in chunks of a namespace, but of a large variable only the
 // beginning. No attempt in the namespace starts before that.
 func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespace) {
@@ -78,7 +90,8 @@ func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespac
 				checked = held
 			}
 		}
-		if (transfer.IsLost(err) || headroom.IsRefusal(err)) && g.refuseWaiting(ns, key, m, err) {
+		neverFits := headroom.IsRefusal(err) && !g.IsCrowded(ns, err)
+		if (transfer.IsLost(err) || neverFits) && g.refuseWaiting(ns, key, m, err) {
 			delay = TransferDelayMin
 			continue
 		}

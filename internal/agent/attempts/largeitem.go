@@ -21,6 +21,7 @@ type LargeItem struct {
 	manifest  chunk.Manifest
 	beginning []byte
 	chunks    atomic.Pointer[[]chunk.Chunk] // nil before Fetch
+	arriving  atomic.Int64                  // bytes that a running Fetch has received
 	inherited []bool                        // for each chunk: whether the base of the patch had it; nil without a patch
 
 	// After SplitItem or Fetch, chunks share buffers, in which a replaced chunk keeps using memory.
@@ -78,6 +79,14 @@ func (x *LargeItem) Chunks() []chunk.Chunk {
 	return nil
 }
 
+// loadedBytes returns the bytes of the item that are in memory.
+func (x *LargeItem) loadedBytes() int64 {
+	if x.Chunks() != nil {
+		return int64(x.Size())
+	}
+	return x.arriving.Load()
+}
+
 // Fetch gets the chunks of the item, unless it has them. get is like ChunkStore.Get of package agent.
 func (x *LargeItem) Fetch(get func([]chunk.Hash, func(chunk.Hash, []byte)) error) error {
 	if x.Chunks() != nil {
@@ -87,7 +96,12 @@ func (x *LargeItem) Fetch(get func([]chunk.Hash, func(chunk.Hash, []byte)) error
 	for _, h := range x.manifest.Chunks {
 		found[h] = nil
 	}
-	if err := get(slices.Collect(maps.Keys(found)), func(h chunk.Hash, b []byte) { found[h] = b }); err != nil {
+	defer x.arriving.Store(0)
+	have := func(h chunk.Hash, b []byte) {
+		found[h] = b
+		x.arriving.Add(int64(len(b)))
+	}
+	if err := get(slices.Collect(maps.Keys(found)), have); err != nil {
 		return err
 	}
 	chunks, size := make([]chunk.Chunk, len(x.manifest.Chunks)), 0

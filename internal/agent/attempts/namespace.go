@@ -302,6 +302,22 @@ func (t *Tracker) updateMemory(ns *CachedNamespace) {
 // CountNamespaces returns the number of namespaces in memory.
 func (t *Tracker) CountNamespaces() int { return len(t.namespaces) }
 
+// BusyBytes returns the size of the loaded variables in all namespaces but one, as far as running or unsettled
+// attempts keep them in memory.
+func (t *Tracker) BusyBytes(except *CachedNamespace) (bytes int64) {
+	for _, ns := range t.namespaces {
+		isBusy := ns.running != nil || len(ns.unsettled) > 0
+		if ns == except || !isBusy {
+			continue
+		}
+		bytes += ns.SmallBytes
+		for _, x := range ns.Large {
+			bytes += x.loadedBytes()
+		}
+	}
+	return bytes
+}
+
 // Evict removes the least recently used namespaces without attempts until the others fit
 // into a number of bytes.
 func (t *Tracker) Evict(limit int64) {

@@ -29,7 +29,10 @@ func SetCheck(f func(size int64) *Error) {
 }
 
 // Error is the refusal of an allocation.
-type Error struct{ Reason string }
+type Error struct {
+	Reason  string
+	Missing int64 // the bytes that the process must free to permit it
+}
 
 func (e *Error) Error() string {
 	return "the node has too little memory for this value: " + e.Reason + "; divide the value, or give the nodes more memory"

@@ -21,7 +21,7 @@ import (
 //	fault                                                   before the code runs  afterwards
 //	a signal to all processes                               passing               passing
 //	no processes, memory or descriptors                     passing               doubtful
-//	no room, while other attempts hold space                passing               doubtful
+//	no room or memory, while other attempts hold it         passing               doubtful
 //	no room otherwise; a disk that refuses writes; Lasting  lasting               lasting
 //	values that do not fit into the worker's own process    doubtful              doubtful
 //	all others, such as a vanished folder or a late mount   doubtful              doubtful
@@ -109,7 +109,11 @@ func courseOf(err error) course {
 
 // lasts reports whether a fault makes the worker unfit for the task. It counts a doubtful one.
 func (r *Attempt) lasts(err error) bool {
-	switch c := courseOf(err); {
+	c := courseOf(err)
+	if headroom.IsRefusal(err) && r.base.Agent.IsCrowded(r.Namespace, err) {
+		c = passing
+	}
+	switch {
 	case c == lasting:
 		return true
 	case c == passing && !r.Ran, r.base.Stops():
@@ -151,6 +155,9 @@ func (r *Attempt) unfitFailure(err error) *outcome.Failure {
 	where := " on worker " + r.base.Worker
 	if f := Blame(err); f != nil {
 		f.Message += where
+		if isFold := r.Assign.LargeResult != nil; isFold && headroom.IsRefusal(err) {
+			f.Advice = "choose smaller batches with --chunk, or add a worker with more memory"
+		}
 		return f
 	}
 	cause, remedy := advice.Split(err)

@@ -52,10 +52,12 @@ func (l memoryLimits) check(size int64) *headroom.Error {
 		runtime.GC()
 	}
 	if needed := heapBytes("objects") + 2*size; needed > l.heap {
-		return &headroom.Error{Reason: fmt.Sprintf("with its other work it would need more than %d MiB, and it can use %d MiB", needed>>20, l.heap>>20)}
+		reason := fmt.Sprintf("with its other work it would need more than %d MiB, and it can use %d MiB", needed>>20, l.heap>>20)
+		return &headroom.Error{Reason: reason, Missing: needed - l.heap}
 	}
 	if !l.canPlace(size) {
-		return &headroom.Error{Reason: fmt.Sprintf("its ulimit of %d MiB leaves no room for %d MiB in one piece", l.mapped>>20, size>>20)}
+		reason := fmt.Sprintf("its ulimit of %d MiB leaves no room for %d MiB in one piece", l.mapped>>20, size>>20)
+		return &headroom.Error{Reason: reason, Missing: gapPart*size - gapBytes()}
 	}
 	return nil
 }
@@ -63,12 +65,17 @@ func (l memoryLimits) check(size int64) *headroom.Error {
 // canPlace reports whether a block fits below the limit of mapped memory. Go never unmaps its heap, and does not show the sizes of the
 // gaps in it. So the block must fit behind the heap, or be a small part of all gaps. The reserve is for a block that still finds no gap.
 func (l memoryLimits) canPlace(size int64) bool {
-	const gapPart, reservePart = 5, 8
-	if l.mapped == 0 || size <= (heapBytes("free")+heapBytes("released"))/gapPart {
+	const reservePart = 8
+	if l.mapped == 0 || size <= gapBytes()/gapPart {
 		return true
 	}
 	return mappedBytes()+size <= l.mapped-l.mapped/reservePart
 }
+
+// gapPart divides the size of all gaps to give the largest block that probably finds one.
+const gapPart = 5
+
+func gapBytes() int64 { return heapBytes("free") + heapBytes("released") }
 
 // heapBytes returns the size of a class of the heap. The class "objects" includes garbage.
 func heapBytes(class string) int64 {
