@@ -66,12 +66,8 @@ var mutations = append([]mutation{
 		edits: []edit{{"replica/leases/leases.go", "s.HasCheckpoint(t.ID)", "false"}},
 	},
 	{
-		name: "old-save", what: "a replaced attempt can still save checkpoints", promise: "keep their work", scenario: "workers",
-		edits: []edit{
-			{"scheduler/checkpoint.go", "!t.LiveAttempt(a.Attempt).runsOn(a.Worker, a.Incarnation):", "t == nil || t.State != Running:"},
-			{"scheduler/checkpoint.go", "n.Epoch != a.Epoch || n.Version != a.BaseVersion:", "n.Version != a.BaseVersion:"},
-			{"replica/leases/leases.go", "x.revokedAtStart = len(held)", "clear(held)"},
-		},
+		name: "old-save", what: "a replaced attempt can still save checkpoints", test: "TestOnlyTheCurrentAttemptSaves", pkg: "./scheduler",
+		edits: []edit{{"scheduler/checkpoint.go", "!t.LiveAttempt(a.Attempt).runsOn(a.Worker, a.Incarnation):", "t == nil || t.State != Running:"}},
 	},
 	{
 		name: "hoard", what: "the farm keeps the files of a dropped task", promise: "resource usage", scenario: "files",
@@ -148,7 +144,7 @@ var mutations = append([]mutation{
 		edits: []edit{{"replica/leases/leases.go", "			if nodeDead || now.Sub(r.leadingSince) > times.Lease {\n", "			if nodeDead || now.Sub(r.leadingSince) > 0 {\n"}},
 	},
 	{
-		name: "encoding", what: "text that is not UTF-8 breaks the stream of a client", promise: "goes on", scenario: "nodes",
+		name: "encoding", what: "text that is not UTF-8 breaks the stream of a client", test: "TestInvalidTextInCalls", pkg: "./tasks/internal/conn",
 		edits: []edit{{"tasks/internal/conn/session.go", ".Do(c.WithCluster(s.ctx), grpc.ForceCodecV2(text.NewCodec(c.refuseInvalid)))", ".Do(c.WithCluster(s.ctx))"}},
 	},
 	{
