@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
 	"farm/internal/leaderstream/uplink"
@@ -73,6 +76,18 @@ func TestSlowAndSilentConnectionOutlastsTheLongestLease(t *testing.T) {
 		_, err = io.Copy(io.Discard, conn)
 		if stayed := time.Since(began); stayed <= pace.MaxFactor*LeaseTime || errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("the connection has stayed for %v: %v", stayed, err)
+		}
+	})
+}
+
+// The goroutines of a node can still ask other nodes while it stops. faketime.Test fails if a connection remains.
+func TestStoppedNodeOpensNoConnection(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		c := startFakeCluster(t)
+		stopped := c.nodes[0]
+		c.stop(0)
+		if _, err := stopped.peers.Info(t.Context(), c.cfg[1].Listen, false); status.Code(err) != codes.Unavailable {
+			t.Errorf("the question of a stopped node: %v, want the code Unavailable", err)
 		}
 	})
 }

@@ -7,8 +7,10 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"farm/api"
 	"farm/internal/credential"
@@ -30,21 +32,27 @@ type Pool struct {
 	handshake credential.HandshakeFunc
 
 	mu    sync.Mutex
-	conns map[string]*credential.Channel
+	conns map[string]*credential.Channel // nil after Close
 }
+
+// errClosed lets the callers of a stopping node try another node.
+var errClosed = status.Error(codes.Unavailable, "the node is stopping")
 
 // Timeout limits the wait for the answer of another node.
 const Timeout = time.Second
 
 // NewPool returns a pool without connections.
 func NewPool(cluster func() string, handshake credential.HandshakeFunc) *Pool {
-	return &Pool{cluster: cluster, handshake: handshake}
+	return &Pool{cluster: cluster, handshake: handshake, conns: map[string]*credential.Channel{}}
 }
 
 // Conn returns the connection to an API address.
 func (p *Pool) Conn(addr string) (*credential.Channel, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.conns == nil {
+		return nil, errClosed
+	}
 	if c := p.conns[addr]; c != nil {
 		return c, nil
 	}
@@ -54,13 +62,11 @@ func (p *Pool) Conn(addr string) (*credential.Channel, error) {
 		grpc.WithConnectParams(ReconnectParams),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}))
 	c, err := credential.Dial(addr, p.handshake, options...)
-	if err == nil {
-		if p.conns == nil {
-			p.conns = map[string]*credential.Channel{}
-		}
-		p.conns[addr] = c
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	p.conns[addr] = c
+	return c, nil
 }
 
 // Reconnect makes broken connections try again at once.
@@ -72,7 +78,7 @@ func (p *Pool) Reconnect() {
 	}
 }
 
-// Close closes all connections.
+// Close closes all connections. Later calls of Conn fail, because nobody would close their connections.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
