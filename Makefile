@@ -3,7 +3,7 @@
 # everything else, in the versions that go.mod, tools/go.mod and tools/dist/go.mod name.
 
 GO     ?= go
-# Flags of "go test" for "make test", test-long, test-gate, test-rest and test-search, such as "-p 4".
+# Flags of "go test" for "make test", test-outer, test-long, test-gate, test-rest and test-search, such as "-p 4".
 TEST   ?=
 # The race detector is slow, so "make test-race" checks only the packages in these folders that start goroutines.
 FOLDERS = fsm replica worker tasks $(filter-out %/frontend %/httpapi %/jupyter %/tables,$(wildcard internal/*)) cmd/farm/internal/lineedit
@@ -127,8 +127,12 @@ program-runtime: deps # put the packages that every program imports into the bui
 	CGO_ENABLED=0 $(GO) build $(LAZY) -trimpath ./internal/program/host
 
 .PHONY: test
-test: command ## run the short tests
+test: command ## run the short tests of the core, and kill real nodes
 	$(GO) run ./internal/dev/suite short $(LAZY) $(TEST)
+
+.PHONY: test-outer
+test-outer: command ## run the short tests of all other packages
+	$(GO) run ./internal/dev/suite outer $(LAZY) $(TEST)
 
 .PHONY: test-long
 test-long: command program-runtime ## run the tests that start nodes, the go command or a browser, and all generated cases
@@ -156,7 +160,7 @@ test-search: command program-runtime ## run the generated cases with a new seed;
 # hashicorp/raft writes its record of the member again, which its function updateLastAppended and a log message read without the lock.
 # TestConformanceOfLimits and TestOldKernelWithoutTheSandbox exhaust the memory, where the race detector ends a process by itself.
 # The budgets of large chunks and entries rely on sync.Pool, which drops memory at random under the race detector.
-# The others in this list mostly wait, or repeat one path with many values. "make test" and "make test-long" run them.
+# The others in this list mostly wait, or repeat one path with many values. The targets without the race detector run them.
 NO_RACE := TestAllNodesMove|TestMovedNodeRemovesNoMember|TestBudgetOfLargeChunks|TestBudgetsOfLargeEntries|TestConformanceOfLimits|TestOldestKernel|TestOldKernelWithoutTheSandbox|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestFullFarmRecoversAfterARemoval|TestLargeValue|TestMachineRunsEveryCell
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector

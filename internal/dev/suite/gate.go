@@ -2,27 +2,26 @@ package main
 
 import "slices"
 
-// costlyPackages lists the packages whose short tests take much longer to build than to run, because they link
-// most of farm or need large modules. The gate runs these tests in place of the part short.
-var costlyPackages = []string{
-	"farm/bench",
-	"farm/chaos/sshd",
-	"farm/cmd/farm",
-	"farm/cmd/farm/internal/node",
-	"farm/compat",
-	"farm/compat/oracle",
-	"farm/dashboard",
-	"farm/embedded",
-	"farm/engine/bench",
-	"farm/engine/fuzzgen",
-	"farm/internal/frontend/assist",
-	"farm/internal/httpapi",
-	"farm/internal/jupyter",
-	"farm/internal/tables/tablefile",
-	"farm/localfarm",
-	"farm/namespace/gotest",
-	"farm/worker/internal/comparison",
-	"farm/worker/internal/program",
+// corePackages lists the packages whose short tests are in "make test". Most tests take longer to build than to
+// run, so the number of packages decides its time. The part outer has the short tests of all other packages.
+var corePackages = []string{
+	"farm/chaos",
+	"farm/chaos/features",
+	"farm/chaos/sim",
+	"farm/engine/cell",
+	"farm/engine/vm",
+	"farm/engine/yaegi",
+	"farm/examples",
+	"farm/fsm",
+	"farm/namespace",
+	"farm/namespace/live",
+	"farm/namespace/value",
+	"farm/replica",
+	"farm/replica/consensus",
+	"farm/scheduler",
+	"farm/scheduler/internal/placement",
+	"farm/tasks",
+	"farm/worker",
 }
 
 // choice selects the long tests of a package that the gate runs. It has one of its two lists.

@@ -25,9 +25,10 @@ func testsByPackage(t *testing.T, p part) map[string][]string {
 func TestTablesNameExistingTests(t *testing.T) {
 	t.Chdir("../../..")
 	inGate, inRest := testsByPackage(t, gate), testsByPackage(t, rest)
-	for _, pkg := range costlyPackages {
-		if len(inGate[pkg]) == 0 {
-			t.Errorf("the gate has no test of %s", pkg)
+	inShort := testsByPackage(t, short)
+	for _, pkg := range corePackages {
+		if len(inShort[pkg]) == 0 {
+			t.Errorf("the part short has no test of %s", pkg)
 		}
 	}
 	for pkg, c := range gateChoices {

@@ -1,16 +1,16 @@
 // Suite runs one part of the tests, for the Makefile, and prints a line for each package as it ends.
 //
-//	go run ./internal/dev/suite short|long|gate|rest|search [flags of go test]
-//	go run ./internal/dev/suite list short|long|gate|rest|search
+//	go run ./internal/dev/suite short|outer|long|gate|rest|search [flags of go test]
+//	go run ./internal/dev/suite list short|outer|long|gate|rest|search
 //
 // One rule divides the tests, by the calls that they and their helpers in test files make:
 //
 //   - A test is long if it starts real nodes, the go command or a browser, unless it runs under
 //     testing/synctest. All other tests are short.
-//   - A test that calls testing.Short, or gets cases from rapid or package seeds, is scaled. The parts short and
-//     gate run it with the flag -short, and the other parts run it in full.
-//   - The parts gate and rest together run what the part long runs. The tables in gate.go divide these
-//     tests, and add the short tests of some packages to them.
+//   - The part short has the short tests of the core packages, and the part outer has the other short tests.
+//   - A test that calls testing.Short, or gets cases from rapid or package seeds, is scaled. The parts short, outer
+//     and gate run it with the flag -short, and the other parts run it in full.
+//   - The parts gate and rest together run what the part long runs. The tables in gate.go divide the tests.
 //
 // The last line of a doc comment can make an exception:
 //
@@ -31,8 +31,8 @@ import (
 	"sync"
 )
 
-const usage = `usage: go run ./internal/dev/suite short|long|gate|rest|search [flags of go test]
-       go run ./internal/dev/suite list short|long|gate|rest|search`
+const usage = `usage: go run ./internal/dev/suite short|outer|long|gate|rest|search [flags of go test]
+       go run ./internal/dev/suite list short|outer|long|gate|rest|search`
 
 // lastPackage starts hundreds of workers at once. Beside the fault tests, which come first, it can
 // starve their nodes and its own.
@@ -65,7 +65,7 @@ func main() {
 }
 
 func isPart(name string) bool {
-	return slices.Contains([]part{short, long, gate, rest, search}, part(name))
+	return slices.Contains([]part{short, outer, long, gate, rest, search}, part(name))
 }
 
 // list prints the tests of a part.
@@ -112,7 +112,7 @@ func run(out io.Writer, p part, flags []string) error {
 
 // flags returns the flags of "go test" for a part.
 func (p part) flags(processors int) []string {
-	if p == short {
+	if p == short || p == outer {
 		// One more package than processors fills the time in which a test waits.
 		return []string{"-short", fmt.Sprint("-p=", processors+1)}
 	}

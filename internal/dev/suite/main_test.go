@@ -45,7 +45,7 @@ func TestB(t *testing.T) {
 // enterSample makes a module the current folder. It has a package for each source, by name.
 func enterSample(t *testing.T, sources map[string]string) {
 	t.Chdir(t.TempDir())
-	files := map[string]string{"go.mod": "module sample\n\ngo 1.26\n"}
+	files := map[string]string{"go.mod": "module farm\n\ngo 1.26\n"}
 	for pkg, source := range sources {
 		files[pkg+"/p_test.go"] = source
 	}
@@ -61,13 +61,15 @@ func enterSample(t *testing.T, sources map[string]string) {
 
 //farm:long
 func TestEachPartRunsItsTests(t *testing.T) {
-	enterSample(t, map[string]string{"p": sampleTests, "q": strings.Replace(sampleTests, "func TestA", "//farm:long\nfunc TestA", 1)})
+	withLongTest := strings.Replace(sampleTests, "func TestA", "//farm:long\nfunc TestA", 1)
+	enterSample(t, map[string]string{"fsm": withLongTest, "p": sampleTests, "q": withLongTest})
 	for p, want := range map[part][]string{
-		short:  {"p.TestA", "p.TestB", "p.TestScaled-true", "q.TestB", "q.TestScaled-true"},
-		long:   {"p.TestScaled-false", "q.TestA", "q.TestScaled-false"},
-		gate:   {"q.TestA"},
-		rest:   {"p.TestScaled-false", "q.TestScaled-false"},
-		search: {"p.TestScaled-false", "q.TestScaled-false"},
+		short:  {"fsm.TestB", "fsm.TestScaled-true"},
+		outer:  {"p.TestA", "p.TestB", "p.TestScaled-true", "q.TestB", "q.TestScaled-true"},
+		long:   {"fsm.TestA", "fsm.TestScaled-false", "p.TestScaled-false", "q.TestA", "q.TestScaled-false"},
+		gate:   {"fsm.TestA", "q.TestA"},
+		rest:   {"fsm.TestScaled-false", "p.TestScaled-false", "q.TestScaled-false"},
+		search: {"fsm.TestScaled-false", "p.TestScaled-false", "q.TestScaled-false"},
 	} {
 		os.Remove("ran")
 		var out strings.Builder
@@ -78,7 +80,8 @@ func TestEachPartRunsItsTests(t *testing.T) {
 		if got := slices.Sorted(strings.FieldsSeq(string(ran))); !slices.Equal(got, want) {
 			t.Errorf("%s ran %q, want %q", p, got, want)
 		}
-		if text := out.String(); !strings.Contains(text, "ok  \tsample/q\t") || !strings.Contains(text, " passed, 0 failed") || strings.Contains(text, "needless") {
+		pkg, _, _ := strings.Cut(want[0], ".")
+		if text := out.String(); !strings.Contains(text, "ok  \tfarm/"+pkg+"\t") || !strings.Contains(text, " passed, 0 failed") || strings.Contains(text, "needless") {
 			t.Errorf("%s prints\n%s", p, text)
 		}
 	}
@@ -93,7 +96,7 @@ func TestSuiteFails(t *testing.T) {
 		{name: "directive", source: sampleTests + "//farm:slow\nfunc TestC(*testing.T) {}\n", want: "TestC has the directive //farm:slow"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			enterSample(t, map[string]string{"p": c.source})
+			enterSample(t, map[string]string{"fsm": c.source})
 			t.Setenv("FAULT", c.fault)
 			var out strings.Builder
 			if err := run(&out, short, nil); err == nil || !strings.Contains(out.String()+err.Error(), c.want) {

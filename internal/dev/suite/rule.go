@@ -10,6 +10,7 @@ type part string
 
 const (
 	short  part = "short"  // "make test"
+	outer  part = "outer"  // "make test-outer"
 	long   part = "long"   // "make test-long"
 	gate   part = "gate"   // "make test-gate"
 	rest   part = "rest"   // "make test-rest"
@@ -78,10 +79,12 @@ func (s *source) partsOf(test string) ([]part, error) {
 	switch {
 	case isLong && !gateChoices[s.pkg].has(test):
 		parts = []part{long, rest}
-	case isLong || slices.Contains(costlyPackages, s.pkg):
+	case isLong:
 		parts = []part{long, gate}
-	default:
+	case slices.Contains(corePackages, s.pkg):
 		parts = []part{short}
+	default:
+		parts = []part{outer}
 	}
 	if reachesAny(scaled) {
 		parts = append(parts, long, rest, search) // it must run at its full size somewhere
