@@ -43,19 +43,17 @@ func (e *cellExecutor) supplyValues(p *process, cr *childRequest, exchange func(
 			if item == nil || supplied[name.Key] {
 				return result{response: brokenChild(fmt.Errorf("the cell's process has made an invalid request for %.64q", name.Key))}
 			}
-			err := e.Agent.FetchItem(e.runContext, req.namespace, name.Key, item, interrupted)
-			if headroom.IsRefusal(err) {
-				return p.lackMemory(err, false)
-			}
-			if transfer.IsLost(err) {
-				res.response = &response{failure: outcome.FailureOf(outcome.Internal, err, true)}
-				return res
-			}
-			if err != nil {
-				return result{interruption: p.link.End()}
-			}
 			req.large = putItem(req.large, name.Key, item)
 			supplied = putItem(supplied, name.Key, true)
+		}
+		switch err := e.Agent.FetchItems(e.runContext, cr.attempt.Attempt, req.large, interrupted); {
+		case headroom.IsRefusal(err):
+			return p.lackMemory(err, false)
+		case transfer.IsLost(err):
+			res.response = &response{failure: outcome.FailureOf(outcome.Internal, err, true)}
+			return res
+		case err != nil:
+			return result{interruption: p.link.End()}
 		}
 	}
 }

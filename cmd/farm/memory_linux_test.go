@@ -310,6 +310,59 @@ func TestCellsWaitForMemory(t *testing.T) {
 	f.must(g.Wait())
 }
 
+// fillShards creates namespaces with the variables A to L. Each has 10 MiB, and byte 1 is its position from 1 on.
+func (f cappedFarm) fillShards(names []string) {
+	first := f.Namespace(names[0])
+	for i, name := range "ABCDEFGHIJKL" {
+		const distinctChunks = "%c := make([]byte, 10<<20); for i := range 160 { %[1]c[i<<16], %[1]c[i<<16+1] = byte(i), %d }"
+		_, err := first.Exec(f.Context(), fmt.Sprintf(distinctChunks, name, i+1))
+		f.must(err)
+	}
+	for _, name := range names[1:] {
+		f.must(first.Fork(f.Context(), name))
+	}
+}
+
+// Tasks that need several large variables must not each load a part, and then wait for each other.
+func TestPartlyLoadedTasksDoNotWaitForEachOther(t *testing.T) {
+	f := startCappedFarm(t, 1, "GOMEMLIMIT=112MiB", "FARM_NODE_SLOTS=4")
+	names := []string{"c0", "c1", "c2", "c3"}
+	f.fillShards(names)
+	program, err := f.Build(t.Context(), "./testdata/shard", tasks.BuildOptions{})
+	f.must(err)
+	const half = "A[1] + B[1] + C[1] + D[1] + E[1] + F[1]"
+	for _, c := range []struct {
+		name string
+		task tasks.Task
+		fits bool
+	}{
+		{name: "cells", task: tasks.Task{Source: half}, fits: true},
+		{name: "methods", task: program.Method("Shard.Sum"), fits: true},
+		{name: "too large", task: tasks.Task{Source: half + " + G[1] + H[1] + I[1] + J[1] + K[1] + L[1]"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+			defer cancel()
+			var ids []string
+			for _, name := range names {
+				c.task.Namespace = name
+				submitted, err := f.Submit(ctx, c.task)
+				if err != nil {
+					t.Fatal(err)
+				}
+				ids = append(ids, submitted.ID)
+			}
+			for _, id := range ids {
+				sum, err := tasks.Result[byte](ctx, f.Client, id)
+				isRefused := err != nil && strings.Contains(err.Error(), "add a worker with more memory")
+				if (c.fits && sum != 21) || (!c.fits && !isRefused) {
+					t.Errorf("the result is %d, %v", sum, err)
+				}
+			}
+		})
+	}
+}
+
 // The sets behind a cell have limited memory, which they give back. They do not hold up other namespaces.
 func TestWaitingSetsAreLimited(t *testing.T) {
 	const fitting = 41 // documents in a sixteenth of the memory

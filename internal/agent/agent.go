@@ -71,6 +71,7 @@ type Agent struct {
 	// uploadSignals has a channel for each lane. It contains a token if uploads wait there.
 	uploadSignals [attempts.Lanes]chan struct{}
 	largeUpload   chan struct{} // contains a token during an upload of the large lane, also of a checkpoint
+	loads         loads
 
 	mu        sync.Mutex // guards the fields below, and the state of the executors
 	tracker   *attempts.Tracker

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"farm/api"
@@ -54,18 +53,6 @@ func DescribeShortage(err error) string {
 		return "too little memory for the values of the task (" + e.Reason + ")"
 	}
 	return ""
-}
-
-// IsCrowded reports whether err is a lack of memory that ends with the attempts of other namespaces. own can be nil.
-// The caller must not hold the lock.
-func (g *Agent) IsCrowded(own *attempts.CachedNamespace, err error) bool {
-	e, ok := errors.AsType[*headroom.Error](err)
-	if !ok {
-		return false
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.tracker.BusyBytes(own) > e.Missing
 }
 
 // fetchLargeItems fetches the values in chunks of a namespace, but of a large variable only the
@@ -138,44 +125,4 @@ func (g *Agent) fetchForStart(ctx context.Context, key string, m *chunk.Manifest
 		err = chunk.ErrMismatch
 	}
 	return b, err
-}
-
-// fetchBatch is the number of chunks after which FetchItem asks whether to stop, and checks the memory again.
-const fetchBatch = 64
-
-var errStopped = errors.New("the attempt has ended")
-
-// FetchItem fetches the rest of a large variable for a running attempt. It repeats failed transfers until ctx ends or
-// stop returns true. It returns an error only then, or at once for a lost chunk or a lack of memory.
-// The caller must not hold the lock.
-func (g *Agent) FetchItem(ctx context.Context, namespace, key string, x *attempts.LargeItem, stop func() bool) error {
-	get := func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-		left, chunkBytes := len(hashes), x.Size()/max(len(hashes), 1)
-		for batch := range slices.Chunk(hashes, fetchBatch) {
-			if stop() {
-				return errStopped
-			}
-			if err := headroom.Check(int64(left * chunkBytes)); err != nil {
-				return err
-			}
-			left -= len(batch)
-			if err := g.cfg.Chunks.Get(ctx, batch, have); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	for delay := TransferDelayMin; ; {
-		err := x.Fetch(get)
-		if transfer.IsLost(err) || headroom.IsRefusal(err) {
-			return fmt.Errorf("cannot fetch %s of namespace %s: %w", key, namespace, err)
-		}
-		if err == nil || stop() {
-			return err
-		}
-		g.cfg.Log.Warn("cannot fetch a large value of a namespace; retrying", "namespace", namespace, "item", key, "error", err, "retry_in", delay)
-		if !WaitAndDouble(ctx, &delay) {
-			return ctx.Err()
-		}
-	}
 }

@@ -46,6 +46,8 @@ type Attempt struct {
 	Started   time.Time
 	Base      uint64 // version of the namespace before the attempt; for a transaction, the sum of its versions
 
+	LacksMemory bool // the worker has refused it memory, so its task will probably start again
+
 	execution    Execution // nil before the start
 	report       Report
 	undo         *ItemDelta // restores the namespace to Base; nil if nothing changed

@@ -20,11 +20,10 @@ import (
 type LargeItem struct {
 	manifest  chunk.Manifest
 	beginning []byte
-	chunks    atomic.Pointer[[]chunk.Chunk] // nil before Fetch
-	arriving  atomic.Int64                  // bytes that a running Fetch has received
+	chunks    atomic.Pointer[[]chunk.Chunk] // nil before SetChunks
 	inherited []bool                        // for each chunk: whether the base of the patch had it; nil without a patch
 
-	// After SplitItem or Fetch, chunks share buffers, in which a replaced chunk keeps using memory.
+	// After SplitItem or SetChunks, chunks share buffers, in which a replaced chunk keeps using memory.
 	separate bool // each chunk has its own memory
 	replaced int  // bytes of all replaced chunks
 }
@@ -71,7 +70,7 @@ func (x *LargeItem) Equal(other *LargeItem) bool {
 	return x == other || (x != nil && other != nil && slices.Equal(x.manifest.Chunks, other.manifest.Chunks))
 }
 
-// Chunks returns the chunks of the item, or nil if it needs a Fetch.
+// Chunks returns the chunks of the item, or nil if it needs a Download.
 func (x *LargeItem) Chunks() []chunk.Chunk {
 	if chunks := x.chunks.Load(); chunks != nil {
 		return *chunks
@@ -79,44 +78,30 @@ func (x *LargeItem) Chunks() []chunk.Chunk {
 	return nil
 }
 
-// loadedBytes returns the bytes of the item that are in memory.
-func (x *LargeItem) loadedBytes() int64 {
-	if x.Chunks() != nil {
-		return int64(x.Size())
-	}
-	return x.arriving.Load()
-}
+// SetChunks keeps the result of Download in the item.
+func (x *LargeItem) SetChunks(chunks []chunk.Chunk) { x.chunks.Store(&chunks) }
 
-// Fetch gets the chunks of the item, unless it has them. get is like ChunkStore.Get of package agent.
-func (x *LargeItem) Fetch(get func([]chunk.Hash, func(chunk.Hash, []byte)) error) error {
-	if x.Chunks() != nil {
-		return nil
-	}
+// Download returns the chunks of the item from the farm. get is like ChunkStore.Get of package agent.
+func (x *LargeItem) Download(get func([]chunk.Hash, func(chunk.Hash, []byte)) error) ([]chunk.Chunk, error) {
 	found := make(map[chunk.Hash][]byte, len(x.manifest.Chunks))
 	for _, h := range x.manifest.Chunks {
 		found[h] = nil
 	}
-	defer x.arriving.Store(0)
-	have := func(h chunk.Hash, b []byte) {
-		found[h] = b
-		x.arriving.Add(int64(len(b)))
-	}
-	if err := get(slices.Collect(maps.Keys(found)), have); err != nil {
-		return err
+	if err := get(slices.Collect(maps.Keys(found)), func(h chunk.Hash, b []byte) { found[h] = b }); err != nil {
+		return nil, err
 	}
 	chunks, size := make([]chunk.Chunk, len(x.manifest.Chunks)), 0
 	for i, h := range x.manifest.Chunks {
 		if len(found[h]) == 0 {
-			return fmt.Errorf("%w: chunk %x is missing", chunk.ErrMismatch, h[:6])
+			return nil, fmt.Errorf("%w: chunk %x is missing", chunk.ErrMismatch, h[:6])
 		}
 		chunks[i] = chunk.Chunk{Hash: h, Bytes: found[h]}
 		size += len(found[h])
 	}
 	if size != x.Size() {
-		return fmt.Errorf("%w: the value has %d bytes, but its chunks have %d", chunk.ErrMismatch, x.Size(), size)
+		return nil, fmt.Errorf("%w: the value has %d bytes, but its chunks have %d", chunk.ErrMismatch, x.Size(), size)
 	}
-	x.chunks.Store(&chunks)
-	return nil
+	return chunks, nil
 }
 
 // PatchBytes estimates the memory for the chunks that a patch touches, without its new bytes.
@@ -125,7 +110,7 @@ func (x *LargeItem) PatchBytes(edits changes.Patch) int64 {
 }
 
 // Patch returns the patched item, with the same chunks as chunk.Split would give it. It returns nil if the
-// patch does not fit, or if x is nil or needs a Fetch.
+// patch does not fit, or if x is nil or needs a Download.
 func (x *LargeItem) Patch(edits changes.Patch) *LargeItem {
 	if x == nil || x.Chunks() == nil || !edits.Fits(x.Size()) {
 		return nil

@@ -303,16 +303,19 @@ func (t *Tracker) updateMemory(ns *CachedNamespace) {
 func (t *Tracker) CountNamespaces() int { return len(t.namespaces) }
 
 // BusyBytes returns the size of the loaded variables in all namespaces but one, as far as running or unsettled
-// attempts keep them in memory.
+// attempts keep them in memory. Attempts that lack memory do not count.
 func (t *Tracker) BusyBytes(except *CachedNamespace) (bytes int64) {
+	proceeds := func(a *Attempt) bool { return a != nil && !a.LacksMemory }
 	for _, ns := range t.namespaces {
-		isBusy := ns.running != nil || len(ns.unsettled) > 0
+		isBusy := proceeds(ns.running) || slices.ContainsFunc(ns.unsettled, proceeds)
 		if ns == except || !isBusy {
 			continue
 		}
 		bytes += ns.SmallBytes
 		for _, x := range ns.Large {
-			bytes += x.loadedBytes()
+			if x.Chunks() != nil {
+				bytes += int64(x.Size())
+			}
 		}
 	}
 	return bytes

@@ -121,7 +121,7 @@ func (c *exchange) sendField() error {
 	item, large := m.items[key], m.large[key]
 	parts, size := []chunk.Chunk{{Bytes: item}}, len(item)
 	if large != nil {
-		if err := c.fetchField(key); err != nil {
+		if err := c.fetchFields(); err != nil {
 			return err
 		}
 		parts, size = large.Chunks(), large.Size()
@@ -142,15 +142,22 @@ func (c *exchange) sendField() error {
 	return nil
 }
 
-// fetchField fetches a large variable unless the worker has it. The time does not count towards the timeout.
-func (c *exchange) fetchField(key string) error {
+// fetchFields fetches the large variables that both the process and the worker lack. The time does not count towards the timeout.
+func (c *exchange) fetchFields() error {
+	items := largeItems{}
+	for _, name := range c.method.lacking {
+		if large := c.method.large[keyOf(name)]; large != nil {
+			items[keyOf(name)] = large
+		}
+	}
 	began := time.Now()
 	stop := func() bool { return c.ctx.Err() != nil }
-	err := c.Agent.FetchItem(c.ctx, c.request.Method.Namespace, key, c.method.large[key], stop)
+	err := c.Agent.FetchItems(c.ctx, c.attempt.Attempt, items, stop)
 	if transfer.IsLost(err) {
 		return &refusal{failure: outcome.FailureOf(outcome.Internal, err, true)}
 	}
 	if headroom.IsRefusal(err) {
+		c.attempt.Ran = false // the process loads its fields before it calls the method
 		return err
 	}
 	if err != nil {
@@ -170,7 +177,7 @@ func (c *exchange) patchField(key string, edits changes.Patch) (item []byte, siz
 		item = edits.Apply(m.items[key])
 		return item, len(item), nil
 	}
-	if err := c.fetchField(key); err != nil { // the worker may have loaded the namespace again
+	if err := c.fetchFields(); err != nil { // the worker may have loaded the namespace again
 		return nil, 0, err
 	}
 	if err := headroom.Check(m.large[key].PatchBytes(edits)); err != nil {

@@ -110,8 +110,11 @@ func courseOf(err error) course {
 // lasts reports whether a fault makes the worker unfit for the task. It counts a doubtful one.
 func (r *Attempt) lasts(err error) bool {
 	c := courseOf(err)
-	if headroom.IsRefusal(err) && r.base.Agent.IsCrowded(r.Namespace, err) {
-		c = passing
+	if headroom.IsRefusal(err) && !r.Ran { // later refusals count, so others can wait for such a task
+		r.base.Agent.SetLacksMemory(r.Attempt, true)
+		if r.base.Agent.IsCrowded(r.Namespace, err) {
+			c = passing
+		}
 	}
 	switch {
 	case c == lasting:
