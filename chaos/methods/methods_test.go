@@ -69,6 +69,20 @@ func TestProcessStaysWarm(t *testing.T) {
 	}
 }
 
+// After a removal the worker loads the namespace again, and then lacks the bytes that the warm process patches.
+func TestWarmProcessPatchesAReloadedField(t *testing.T) {
+	u := newUser(t)
+	task := u.task("Buffer.Bump")
+	task.Labels = map[string]string{"node": "a"}
+	for _, want := range []string{"[1,1]", "[2,2]", "[3,3]"} {
+		if got := u.run(task).Value; string(got) != want {
+			t.Fatalf("the byte and the calls of the process are %s, want %s", got, want)
+		}
+		u.must(u.ns.Set(t.Context(), "other", 1))
+		u.must(u.ns.Delete(t.Context(), "other"))
+	}
+}
+
 func TestFilesAndForeignTypes(t *testing.T) {
 	for _, engine := range []string{"vm", "yaegi"} {
 		u := newUser(t)

@@ -103,3 +103,19 @@ type Tree struct {
 
 // Step creates that pointer.
 func (t *Tree) Step() { t.Parent = t }
+
+// Buffer has a field that is large enough for patches.
+type Buffer struct {
+	Data  []byte
+	calls int `farm:"-"`
+}
+
+// Bump changes one byte. It returns that byte, and the number of calls in this process.
+func (b *Buffer) Bump() [2]int {
+	if b.Data == nil {
+		b.Data = make([]byte, 2<<20)
+	}
+	b.Data[0]++
+	b.calls++
+	return [2]int{int(b.Data[0]), b.calls}
+}

@@ -121,7 +121,7 @@ func (c *exchange) sendField() error {
 	item, large := m.items[key], m.large[key]
 	parts, size := []chunk.Chunk{{Bytes: item}}, len(item)
 	if large != nil {
-		if err := c.fetchFields(); err != nil {
+		if err := c.fetchLacking(); err != nil {
 			return err
 		}
 		parts, size = large.Chunks(), large.Size()
@@ -142,14 +142,23 @@ func (c *exchange) sendField() error {
 	return nil
 }
 
-// fetchFields fetches the large variables that both the process and the worker lack. The time does not count towards the timeout.
-func (c *exchange) fetchFields() error {
+// fetchLacking fetches all large variables that the process lacks.
+func (c *exchange) fetchLacking() error {
 	items := largeItems{}
 	for _, name := range c.method.lacking {
 		if large := c.method.large[keyOf(name)]; large != nil {
 			items[keyOf(name)] = large
 		}
 	}
+	err := c.fetchFields(items)
+	if headroom.IsRefusal(err) {
+		c.attempt.Ran = false // the process loads its fields before it calls the method
+	}
+	return err
+}
+
+// fetchFields fetches large variables unless the worker has them. The time does not count towards the timeout.
+func (c *exchange) fetchFields(items largeItems) error {
 	began := time.Now()
 	stop := func() bool { return c.ctx.Err() != nil }
 	err := c.Agent.FetchItems(c.ctx, c.attempt.Attempt, items, stop)
@@ -157,7 +166,6 @@ func (c *exchange) fetchFields() error {
 		return &refusal{failure: outcome.FailureOf(outcome.Internal, err, true)}
 	}
 	if headroom.IsRefusal(err) {
-		c.attempt.Ran = false // the process loads its fields before it calls the method
 		return err
 	}
 	if err != nil {
@@ -177,7 +185,7 @@ func (c *exchange) patchField(key string, edits changes.Patch) (item []byte, siz
 		item = edits.Apply(m.items[key])
 		return item, len(item), nil
 	}
-	if err := c.fetchFields(); err != nil { // the worker may have loaded the namespace again
+	if err := c.fetchFields(largeItems{key: m.large[key]}); err != nil { // the worker may have loaded the namespace again
 		return nil, 0, err
 	}
 	if err := headroom.Check(m.large[key].PatchBytes(edits)); err != nil {
