@@ -28,18 +28,18 @@ type loads struct {
 	arriving atomic.Int64 // bytes that unfinished loads have received
 }
 
-// refusedLoad is a lack of memory that no other load has caused.
-type refusedLoad struct {
+// loadError is a lack of memory that no other load has caused.
+type loadError struct {
 	error
 	crowded bool
 }
 
-func (e refusedLoad) Unwrap() error { return e.error }
+func (e loadError) Unwrap() error { return e.error }
 
 // IsCrowded reports whether err is a lack of memory that ends with the attempts of other namespaces. own can be nil.
 // The caller must not hold the lock.
 func (g *Agent) IsCrowded(own *attempts.CachedNamespace, err error) bool {
-	if refused, ok := errors.AsType[refusedLoad](err); ok {
+	if refused, ok := errors.AsType[loadError](err); ok {
 		return refused.crowded
 	}
 	e, ok := errors.AsType[*headroom.Error](err)
@@ -113,11 +113,11 @@ func (l load) alone(ctx context.Context, refusal error) error {
 	g.loads.turn.Lock()
 	defer g.loads.turn.Unlock()
 	if g.IsCrowded(ns, refusal) {
-		return refusedLoad{error: refusal, crowded: true}
+		return loadError{error: refusal, crowded: true}
 	}
 	err := l.fetch(ctx)
 	if headroom.IsRefusal(err) {
-		return refusedLoad{error: err, crowded: g.IsCrowded(ns, err)}
+		return loadError{error: err, crowded: g.IsCrowded(ns, err)}
 	}
 	g.SetLacksMemory(l.attempt, false)
 	return err
