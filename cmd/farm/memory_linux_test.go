@@ -355,8 +355,11 @@ func TestPartlyLoadedTasksDoNotWaitForEachOther(t *testing.T) {
 			for _, id := range ids {
 				sum, err := tasks.Result[byte](ctx, f.Client, id)
 				isRefused := err != nil && strings.Contains(err.Error(), "add a worker with more memory")
-				if (c.fits && sum != 21) || (!c.fits && !isRefused) {
-					t.Errorf("the result is %d, %v", sum, err)
+				if c.fits && sum != 21 {
+					t.Errorf("the result is %d, %v; want 21", sum, err)
+				}
+				if !c.fits && !isRefused {
+					t.Errorf("the result is %d, %v; want a refusal", sum, err)
 				}
 			}
 		})
