@@ -230,7 +230,7 @@ type connection struct {
 	out *os.File      // responses and progress
 
 	large    map[string][]byte // items of the next request
-	heap     [2]metrics.Sample // for beforeStoring
+	heap     [2]metrics.Sample // for hasLargeHeap
 	mayStore chan struct{}     // gets a token for each frameMayStore
 	tidy     *time.Timer       // see tidyAfter
 

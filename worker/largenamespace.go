@@ -38,11 +38,16 @@ const (
 	storingShare  = 8 // a heap is large from an eighth of the limit
 )
 
-// beforeStoring gets the child the memory for encoding its variables.
-func (c *connection) beforeStoring() {
+// hasLargeHeap reports whether the heap of the child, with its garbage, is large.
+func (c *connection) hasLargeHeap() bool {
 	c.heap = [2]metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/gomemlimit:bytes"}}
 	metrics.Read(c.heap[:])
-	if c.heap[0].Value.Uint64() < c.heap[1].Value.Uint64()/storingShare {
+	return c.heap[0].Value.Uint64() >= c.heap[1].Value.Uint64()/storingShare
+}
+
+// beforeStoring gets the child the memory for encoding its variables.
+func (c *connection) beforeStoring() {
+	if !c.hasLargeHeap() {
 		return
 	}
 	if c.send(frameStoring, func(b []byte) []byte { return b }) == nil {
@@ -75,14 +80,19 @@ func (c *child) allowStoring(cr *childRequest) error {
 // Small steps allocate too little to start a collection, so the garbage of a large step would stay for minutes.
 const (
 	largeStepBytes = 16 << 20    // allocated by a large step
+	spareBytes     = 64 << 20    // garbage that a step can leave to the next one in a child without room
 	tidyDelay      = time.Second // time without a large step after which the child frees its garbage
 )
 
-// tidyAfter frees the garbage of a request in a large namespace: soon, or at once if the room cannot hold it. The runtime
-// would map the memory for the next step before it collects.
+// tidyAfter collects the garbage of a request at once if the next request could lack that memory, because the runtime
+// allocates a buffer before it collects. In a large namespace, it also plans to return the memory to the system.
 func (c *connection) tidyAfter(req *request, resp *response) {
 	isLarge := req.allotment.room > 0 || len(resp.following) > 0
-	if isLarge && resp.allocated >= baseRoom {
+	harmless := int64(spareBytes)
+	if isLarge {
+		harmless = baseRoom
+	}
+	if resp.allocated >= harmless && c.hasLargeHeap() {
 		runtime.GC()
 	}
 	switch {

@@ -22,7 +22,8 @@ import (
 // heap has gaps, and garbage that was never written.
 //
 // The Go runtime never unmaps its heap, so a lower limit does not take back what earlier attempts have used. An attempt
-// that asks for memory therefore runs only in a child that has hardly grown since its start.
+// that asks for memory therefore runs only in a child that has hardly grown since its start. Other attempts can map their
+// memory in addition to those remains, because the runtime may find no gap in them that is large enough.
 
 // allotment is what the task of an attempt has asked for. A zero means the default.
 type allotment struct {
@@ -39,13 +40,24 @@ const (
 )
 
 // memoryCeiling returns a number of bytes that no limit of a child exceeds, on a worker with this offer.
-func memoryCeiling(offered int64) int64 { return subprocess.Mappable(offered) + DefaultMemoryBytes }
+// Half of it is for the remains of earlier attempts.
+func memoryCeiling(offered int64) int64 {
+	return 2 * (subprocess.Mappable(offered) + DefaultMemoryBytes)
+}
 
 // processors returns the number of threads that run Go code in a child. usual applies if the task does not say.
 func (a allotment) processors(usual int) int { return cmp.Or(min(a.cpus, runtime.NumCPU()), usual) }
 
 // kernelLimit returns the bytes that the kernel lets the child map during an attempt.
 func (p *process) kernelLimit(a allotment, l Limits) int64 {
+	if a.memory > 0 {
+		return p.freshKernelLimit(a, l)
+	}
+	return p.freshKernelLimit(a, l) + p.meter.Remains()
+}
+
+// freshKernelLimit is kernelLimit for an unused child.
+func (p *process) freshKernelLimit(a allotment, l Limits) int64 {
 	memory := l.MemoryBytes + a.room
 	if a.memory > 0 {
 		memory = p.meter.Fresh.Mapped + subprocess.Mappable(a.memory)
@@ -87,10 +99,10 @@ func (e *cellExecutor) afterAttempt(cr *childRequest, resp *response) (size int6
 	return size, next
 }
 
-// bloated reports whether the attempt that has just ended leaves so much behind that the next one could lack memory.
+// bloated reports whether the attempt that has just ended leaves so much behind that the child must be replaced.
 func (e *cellExecutor) bloated(p *process, cr *childRequest, resp *response) bool {
 	_, next := e.afterAttempt(cr, resp)
-	return p.meter.Bloated(p.kernelLimit(next, e.cfg.Limits), DefaultRecycleBytes+e.footprint(cr, resp)) || !p.meter.Suits(next.memory)
+	return p.meter.Bloated(p.freshKernelLimit(next, e.cfg.Limits), DefaultRecycleBytes+e.footprint(cr, resp)) || !p.meter.Suits(next.memory)
 }
 
 // runtimeLimits are the limits of the Go runtime in a child.

@@ -55,7 +55,7 @@ var memoryKills = confine.MemoryKills
 func startProcess(command []string, l Limits, last int) (*process, error) {
 	p := &process{grace: l.Grace, maxResponse: uint32(maxResponse + l.DeltaBytes)}
 	p.processors = runtime.GOMAXPROCS(0)
-	p.mappable = p.kernelLimit(allotment{}, l)
+	p.mappable = p.freshKernelLimit(allotment{}, l)
 	p.cmd = exec.Command(command[0], command[1:]...)
 	p.cmd.Env = childEnvironment(l)
 	p.cmd.ExtraFiles = make([]*os.File, last-requestFD+1) // nil entries are closed in the child

@@ -99,15 +99,32 @@ func TestMemoryLimitInANamespace(t *testing.T) {
 	}
 }
 
-// The buffer of one step must not count against the next step.
+// The buffer of one step must not count against the next step. A larger buffer never fits into the gap that it has left.
 func TestStepsReuseTheirMemory(t *testing.T) {
-	l := startOffering(t, func(c *Setup) { withRealChildren(c); c.Parts = newMemoryParts() })
+	const step = `func step(mib int) int {
+	b := make([]byte, mib<<20)
+	for i := 0; i < len(b); i += 4096 {
+		b[i] = 1
+	}
+	return copy(b, data)
+}`
 	in := func(load *api.Load) func(*api.Assign) {
 		return func(a *api.Assign) { a.Namespace, a.Epoch, a.Load = "s", 1, load }
 	}
-	wantLimit(t, l.ask(nil, "data := make([]byte, 20<<20); func step() int { return copy(make([]byte, 700<<20), data) }", in(loadOf(0, 0))), "")
-	for range 4 {
-		wantLimit(t, l.ask(nil, "step()", in(nil)), "")
+	for name, c := range map[string]struct {
+		data    int64
+		buffers []int // MiB
+	}{
+		"small namespace": {1, []int{230, 850}},
+		"large namespace": {20 * mib, []int{650, 650, 800}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := startOffering(t, func(c *Setup) { withRealChildren(c); c.Parts = newMemoryParts() })
+			wantLimit(t, l.ask(nil, fmt.Sprintf("data := make([]byte, %d)\n%s", c.data, step), in(loadOf(0, 0))), "")
+			for _, size := range c.buffers {
+				wantLimit(t, l.ask(nil, fmt.Sprintf("step(%d)", size), in(nil)), "")
+			}
+		})
 	}
 }
 

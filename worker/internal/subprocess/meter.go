@@ -97,6 +97,9 @@ func (m *Meter) AllocatedBytes() int64 { return m.allocated }
 // Resident estimates the resident memory of an idle child.
 func (m *Meter) Resident() int64 { return m.floor + m.unread }
 
+// Remains returns the bytes that ended attempts have mapped.
+func (m *Meter) Remains() int64 { return max(m.mapped-m.Fresh.Mapped, 0) }
+
 // SizeLimit returns the size of the child beyond which the worker lets an attempt fail. asked is the memory for which
 // its task has asked; usual applies if that is 0. kernel is the kernel's limit. An unused child does not count.
 func (m *Meter) SizeLimit(asked, usual, kernel int64) Size {
