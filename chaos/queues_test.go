@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -40,6 +41,9 @@ func TestCheckUnique(t *testing.T) {
 			r.checkUnique(ends)
 			if n := len(r.report.Violations); n != x.broken {
 				t.Errorf("%d violations, want %d: %v", n, x.broken, r.report.Violations)
+			}
+			if claim := r.report.Checks[0]; strings.Contains(claim, "broken") != (x.broken > 0) {
+				t.Errorf("after %d violations, the report says %q", x.broken, claim)
 			}
 		})
 	}

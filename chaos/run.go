@@ -141,8 +141,14 @@ func (x *run) recordOutage(d time.Duration) {
 	x.report.Outages[x.currentFault] = append(x.report.Outages[x.currentFault], d)
 }
 
+// checked records what a check has shown.
 func (x *run) checked(format string, args ...any) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
 	what := fmt.Sprintf(format, args...)
+	if len(x.report.Violations) > 0 {
+		what += " (apart from the broken promises)"
+	}
 	x.report.Checks = append(x.report.Checks, what)
 	x.logf("checked: %s", what)
 }
