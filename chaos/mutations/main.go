@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -102,6 +103,7 @@ func (m mutation) try(buildFlags, args []string) error {
 	if m.minutes > 0 {
 		args = append([]string{"--minutes", strconv.Itoa(m.minutes)}, args...)
 	}
+	promise := regexp.MustCompile(m.promise)
 	for seed := 1; seed <= tries; seed++ {
 		cmd := exec.Command(farm, append([]string{"chaos", "--scenario", m.scenario, "--seed", strconv.Itoa(seed), "--dir", dir}, args...)...)
 		cmd.Stderr = os.Stderr
@@ -111,7 +113,7 @@ func (m mutation) try(buildFlags, args []string) error {
 			continue
 		}
 		for line := range strings.Lines(string(out)) {
-			if strings.HasPrefix(line, "BROKEN") && strings.Contains(line, m.promise) {
+			if strings.HasPrefix(line, "BROKEN") && promise.MatchString(line) {
 				fmt.Printf("%s: found with seed %d: %s", m.name, seed, line)
 				return nil
 			}

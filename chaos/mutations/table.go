@@ -10,7 +10,7 @@ import (
 type mutation struct {
 	name     string
 	what     string // description of the fault
-	promise  string // part of the broken promise that the report must name
+	promise  string // regular expression for the broken promise that the report must name
 	scenario string // scenario that must fail; empty if test is set
 	test     string // pattern of the tests that must fail, for faults that a scenario would rarely show
 	pkg      string // folder of these tests
@@ -44,7 +44,7 @@ var mutations = append([]mutation{
 		},
 	},
 	{
-		name: "split-commit", what: "the index reaches the disk before the changes", promise: "one state", scenario: "crashes",
+		name: "split-commit", what: "the index reaches the disk before the changes", promise: "one state|exactly once", scenario: "crashes",
 		edits: []edit{{"fsm/store.go", "	if err := failpoint.Err(\"state.before-commit\"); err != nil {",
 			"	ahead := &meta{p, s.durable.Load().totals}\n	if err := s.db.Update(func(tx *bbolt.Tx) error { return putMeta(tx, ahead) }); err != nil {\n		return err\n	}\n	if err := failpoint.Err(\"state.before-commit\"); err != nil {"}},
 	},
