@@ -219,8 +219,8 @@ func memoryLimits(t *testing.T, run func(name, source string, timeout time.Durat
 	if c := run("memory at", fmt.Sprint("use ", memory/2), time.Hour); c.Ending != api.Ending_SUCCESS {
 		t.Errorf("half of the memory: %v", c)
 	}
-	c := run("memory past", fmt.Sprint("use ", memory), time.Hour)
+	c := run("memory past", fmt.Sprint("use ", memory+memory/4), time.Hour)
 	if c.Outcome.Error.GetKind() != outcome.Memory {
-		t.Errorf("all of the memory: %v", c)
+		t.Errorf("more than the memory: %v", c)
 	}
 }

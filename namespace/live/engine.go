@@ -240,6 +240,16 @@ func (inst *instance) load(u *cell.Unit) error {
 	return nil
 }
 
+// releaseVars drops the decoded variables. A run that needs them decodes them again.
+func (inst *instance) releaseVars() {
+	for name, v := range inst.vars {
+		if v.item != nil {
+			v.clear()
+			inst.tracker.Forget(name)
+		}
+	}
+}
+
 // orDiscard returns w, or io.Discard if w is nil.
 func orDiscard(w io.Writer) io.Writer {
 	if w == nil {

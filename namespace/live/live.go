@@ -330,6 +330,9 @@ func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 	} else if err != nil {
 		t.invalidateChanged()
 	}
+	if r.Discard || err != nil {
+		t.releaseInvalid()
+	}
 	if err != nil && t.broken || t.inst.eng.Broken() {
 		l.closeInstance(t.inst)
 	}
@@ -426,6 +429,9 @@ func (l *Loaded) compatibleInstance(units []*unit) (*instance, error) {
 		if l.engine == ns.EngineVM && vm.FreeMethodEntries() < minMethodsLeft {
 			l.closeInstances() // they hold method entries that the new instance may need
 		}
+		for _, old := range l.instances {
+			old.releaseVars() // otherwise each edit of a function would add a copy of them
+		}
 		inst, err := newInstance(l.engine, l.comp, l.opt)
 		if err != nil {
 			return nil, err
@@ -436,21 +442,15 @@ func (l *Loaded) compatibleInstance(units []*unit) (*instance, error) {
 	inst := l.instances[at]
 	copy(l.instances[1:at+1], l.instances[:at])
 	l.instances[0] = inst
-	for _, old := range l.instances[min(len(l.instances), maxInstances):] {
-		old.close()
+	if len(l.instances) > maxInstances {
+		l.closeInstance(l.instances[maxInstances])
 	}
-	l.instances = l.instances[:min(len(l.instances), maxInstances)]
 	return inst, nil
 }
 
 func (c *engineCache) closeInstance(inst *instance) {
 	inst.close()
-	for i, e := range c.instances {
-		if e == inst {
-			c.instances = append(c.instances[:i:i], c.instances[i+1:]...)
-			return
-		}
-	}
+	c.instances = slices.DeleteFunc(c.instances, func(other *instance) bool { return other == inst })
 }
 
 var errBug = errors.New("namespace/live: inconsistent state")

@@ -116,12 +116,71 @@ func leftForGood(l *Loaded) uint64 {
 		c.reset()
 	}
 	l.env = nil
+	return liveHeap()
+}
+
+// liveHeap returns the bytes in use, without garbage.
+func liveHeap() uint64 {
 	var m runtime.MemStats
 	for range 2 { // the second collection frees the content of pools
 		runtime.GC()
 	}
 	runtime.ReadMemStats(&m)
 	return m.HeapAlloc
+}
+
+// Values that no later cell can reach must not take its memory.
+func TestUnreachableValuesAreReleased(t *testing.T) {
+	const size = 16 << 20
+	buffer := fmt.Sprintf(`"7" + string(make([]byte, %d))`, size)
+	onEngines(t, func(t *testing.T, engine string) {
+		if !inOwnProcess(t) {
+			return
+		}
+		l := newOn(t, engine, LoadOptions{})
+		mustRun(t, l, "var small string; data := "+buffer)
+		mustRun(t, l, "func f() byte { return data[0] }; f()")
+		for _, r := range []ns.Run{
+			{Source: "func f() byte { return data[0] + 1 }; f()"},
+			{Source: "func f() byte { return data[0] + 2 }; f()"},
+			{Source: "b := " + buffer + "; panic(len(b))"},
+			{Source: "small = " + buffer + "; panic(1)"},
+			{Source: "c := " + buffer + "; len(c)", Discard: true},
+		} {
+			before := liveHeap()
+			if _, err := l.Run(t.Context(), r); (err != nil) != strings.Contains(r.Source, "panic") {
+				t.Fatalf("%s: %v", r.Source, err)
+			}
+			if after := liveHeap(); after > before+size/2 {
+				t.Errorf("%s keeps %d MiB", r.Source, (after-before)>>20)
+			}
+		}
+		if r := mustRun(t, l, "func f() byte { return data[0] }; int(f()-'0') + len(small)"); string(r.JSON) != "7" {
+			t.Errorf("the first function returns %s, want 7", r.JSON)
+		}
+	})
+}
+
+// A variable that equals its item can still refer to a variable of a failed cell.
+func TestReleaseKeepsEqualValues(t *testing.T) {
+	onEngines(t, func(t *testing.T, engine string) {
+		for _, c := range []struct{ first, failing, read string }{
+			{"d := make([]int, 5000); d[9] = 7", "var a [5000]int; a[9] = 7; d = a[:]", "d[9]"},
+			{"d := make([]*int, 5000); d[9] = new(int); *d[9] = 7", "x := 7; d[9] = &x", "*d[9]"},
+			{"x := 7; d := make([]*int, 5000); d[9] = new(int); *d[9] = 7", "d[9] = &x", "*d[9]"},
+			{"x := 7; d := make([]*int, 5000); d[9] = &x", "_ = d", "*d[9]"},
+		} {
+			l := newOn(t, engine, LoadOptions{})
+			mustRun(t, l, c.first)
+			mustRun(t, l, c.read)
+			if _, err := l.Run(t.Context(), ns.Run{Source: c.failing + "; panic(`on purpose`)"}); !strings.Contains(fmt.Sprint(err), "on purpose") {
+				t.Fatalf("%s: %v", c.failing, err)
+			}
+			if r := mustRun(t, l, c.read); string(r.JSON) != "7" {
+				t.Errorf("after %s, %s is %s, want 7", c.failing, c.read, r.JSON)
+			}
+		}
+	})
 }
 
 // processMemory describes the memory of the process, including caches and garbage.

@@ -438,13 +438,27 @@ func (t *tx) invalidate(name string) {
 // invalidateChanged is like invalidateVars, but spares the large variables that certainly equal their items.
 func (t *tx) invalidateChanged() {
 	var unchanged []string
-	mayStillRun := t.broken || t.live.spent || t.inst.eng.Broken()
-	if !mayStillRun && !t.moved {
+	if !t.mayStillRun() && !t.moved {
 		unchanged = t.inst.tracker.Unchanged(t.codec(t.env, t.live.lim.variable), t.touchedRoots())
 	}
 	for n := range t.touched {
 		if !slices.Contains(unchanged, n) || !sameItem(t.inst.vars[n].item, t.live.items[item.VarPrefix+n]) {
 			t.invalidate(n)
+		}
+	}
+}
+
+// mayStillRun reports whether code of the run can still access its variables.
+func (t *tx) mayStillRun() bool { return t.broken || t.live.spent || t.inst.eng.Broken() }
+
+// releaseInvalid drops the values that no later run will use, so that they do not take its memory.
+func (t *tx) releaseInvalid() {
+	if t.mayStillRun() {
+		return
+	}
+	for n := range t.touched {
+		if v := t.inst.vars[n]; v.item == nil {
+			v.clear()
 		}
 	}
 }
