@@ -169,6 +169,7 @@ func TestReleaseKeepsEqualValues(t *testing.T) {
 			{"d := make([]*int, 5000); d[9] = new(int); *d[9] = 7", "x := 7; d[9] = &x", "*d[9]"},
 			{"x := 7; d := make([]*int, 5000); d[9] = new(int); *d[9] = 7", "d[9] = &x", "*d[9]"},
 			{"x := 7; d := make([]*int, 5000); d[9] = &x", "_ = d", "*d[9]"},
+			{`import "math/big"; w := [1]big.Word{7}; p := new(big.Int).SetBits(w[:])`, "_ = w", "p.Int64()"},
 		} {
 			l := newOn(t, engine, LoadOptions{})
 			mustRun(t, l, c.first)

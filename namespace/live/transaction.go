@@ -451,13 +451,14 @@ func (t *tx) invalidateChanged() {
 // mayStillRun reports whether code of the run can still access its variables.
 func (t *tx) mayStillRun() bool { return t.broken || t.live.spent || t.inst.eng.Broken() }
 
-// releaseInvalid drops the values that no later run will use, so that they do not take its memory.
+// releaseInvalid drops the values that no later run will use, so that they do not take its memory. Arrays stay,
+// because zeros take as much, and an opaque value such as a big.Int can refer to them.
 func (t *tx) releaseInvalid() {
 	if t.mayStillRun() {
 		return
 	}
 	for n := range t.touched {
-		if v := t.inst.vars[n]; v.item == nil {
+		if v := t.inst.vars[n]; v.item == nil && v.v.Kind() != reflect.Array {
 			v.clear()
 		}
 	}
