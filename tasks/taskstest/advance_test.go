@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"farm/internal/dev/faketime"
@@ -157,6 +158,7 @@ func TestAdvanceIsLikeARealFarm(t *testing.T) {
 		})
 		faketime.Test(t, func(t *testing.T) {
 			farm, over := taskstest.New(t), make(chan struct{})
+			defer synctest.Wait() // Serve does not wait for handlers whose Grace is over, but reports them
 			defer close(over)
 			farm.Serve(scriptedHandlers(over), options)
 			got = history(t, seed, farm.Client(), func(at time.Time) { farm.Advance(at.Sub(farm.Now())) })
