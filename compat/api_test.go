@@ -19,7 +19,7 @@ import (
 // harmless lists the changes of the API that apidiff calls incompatible, each with the reason why no
 // caller can break. A new release empties the list.
 var harmless = map[string]string{
-	"farm/scheduler: NewestLevel: value changed from 5 to 6": "it is defined as the highest level of the build",
+	"farm/scheduler: NewestLevel: value changed from 6 to 7": "it is defined as the highest level of the build",
 
 	"farm/namespace: DefaultMaxDelta: value changed from 268435456 to 1073741824": raisedLimit,
 	"farm/namespace: DefaultMaxValue: value changed from 67108864 to 537919488":   raisedLimit,

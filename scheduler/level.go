@@ -7,8 +7,8 @@ import "farm/internal/wire"
 // level that introduces them, and the leader raises the level only when every member supports
 // the new one.
 //
-// Levels 1 to 5 are released, and therefore closed: never add, change or remove one of their rules,
-// commands or records. New ones start at level 6, which stays open until a release has it.
+// Levels 1 to 6 are released, and therefore closed: never add, change or remove one of their rules,
+// commands or records. New ones start at level 7, which stays open until a release has it.
 //
 // To change a rule of Step, add a constant with the open level to the end of this list, and write
 // the new rule beside the old one:
@@ -22,7 +22,7 @@ const (
 	// FirstLevel is the level of a new state. It has all rules of release bd744d1.
 	FirstLevel = 1
 	// NewestLevel is the highest level that this build supports. No release has it yet.
-	NewestLevel = 6
+	NewestLevel = 7
 
 	// OrderedFolds is the level from which jobs can be ordered. From this level on, results
 	// that are not folded yet do not expire.
@@ -231,6 +231,20 @@ const (
 	LargeVariables = 6
 	// earlierCommands is the level from which commandLookahead applies, see worker.go.
 	earlierCommands = 6
+
+	// endlessTimers is the level from which a chain with delays has no limit of depth, and from which all other chains
+	// have the limit MaxMessageDepth. See task_children.go.
+	endlessTimers = 7
+	// passedKeys is the level from which a finishing task passes its unique key to its subtask, and from which a subtask
+	// that loses its key to another handler is dropped. See task_duplicates.go.
+	passedKeys = 7
+	// heldTransactions is the level from which a task keeps no reserved place while its queue holds it back. See
+	// transaction_stranded.go.
+	heldTransactions = 7
+	// confinedSubtasks is the level from which the namespaces of a worker's token also limit the subtasks of its handlers.
+	confinedSubtasks = 7
+	// RemovingCommits is the level from which a transaction can remove namespaces.
+	RemovingCommits = 7
 )
 
 // RaiseLevel raises the feature level.
