@@ -155,6 +155,22 @@ type link struct {
 	hold        chan struct{} // if set, successful answers to AppendEntries wait for it
 	heldAnswers int           // number of waiting answers
 	onSnapshot  func()        // if set, it is called before a snapshot is sent
+	// beforeData, if set, is called before each read of a snapshot, with the number of bytes that were sent.
+	beforeData func(sent int)
+}
+
+// observedData is the data of a snapshot on a link with beforeData.
+type observedData struct {
+	data   io.Reader
+	before func(sent int)
+	sent   int
+}
+
+func (o *observedData) Read(p []byte) (int, error) {
+	o.before(o.sent)
+	n, err := o.data.Read(p)
+	o.sent += n
+	return n, err
 }
 
 func (l *link) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
@@ -207,6 +223,9 @@ func (l *link) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, req *raf
 	}
 	l.mu.Lock()
 	on := l.onSnapshot
+	if l.beforeData != nil {
+		data = &observedData{data: data, before: l.beforeData}
+	}
 	l.mu.Unlock()
 	if on != nil {
 		on()
@@ -439,10 +458,16 @@ func (c *cluster) propose(id, add uint64) toyResult {
 // eventually waits until the condition is true.
 func eventually(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(testTimeout)
+	eventuallyWithin(t, testTimeout, what, condition)
+}
+
+// eventuallyWithin is eventually with another limit.
+func eventuallyWithin(t testing.TB, limit time.Duration, what string, condition func() bool) {
+	t.Helper()
+	deadline := time.Now().Add(limit)
 	for !condition() {
 		if time.Now().After(deadline) {
-			t.Fatalf("waited %v for %s", testTimeout, what)
+			t.Fatalf("waited %v for %s", limit, what)
 		}
 		time.Sleep(2 * time.Millisecond)
 	}

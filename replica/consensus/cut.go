@@ -101,9 +101,12 @@ func (r *Raft) cutLog() error {
 }
 
 // releaseFollowers stops holding entries for followers that are more than hold bytes behind, and for
-// all followers if this node does not lead.
+// all followers if another node leads.
+//
+// A node that has only stepped down lets its snapshots continue. The election may need their receivers, which
+// do not vote before the end. Such a receiver answers no heartbeats if it runs an earlier release.
 func (r *Raft) releaseFollowers(hold uint64) {
-	if _, leads := r.leads(); !leads {
+	if leader, _, _ := r.Leader(); leader != "" && leader != r.config.ID {
 		r.outbound.release(math.MaxUint64)
 		return
 	}

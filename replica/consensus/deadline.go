@@ -52,6 +52,7 @@ type scaledConn struct {
 
 	mu                sync.Mutex
 	read, write       time.Time // deadlines that raft has set
+	stuck             time.Time // end of the time for the newest call of Write
 	current, previous int       // written bytes of the newest message and of the one before it
 }
 
@@ -78,11 +79,21 @@ func (c *scaledConn) update(change func()) error {
 		}
 		return t.Add(slowlink.Allowance(c.current + c.previous))
 	}
-	return errors.Join(c.Conn.SetReadDeadline(extend(c.read)), c.Conn.SetWriteDeadline(extend(c.write)))
+	write := extend(c.write)
+	if write.After(c.stuck) {
+		write = c.stuck
+	}
+	return errors.Join(c.Conn.SetReadDeadline(extend(c.read)), c.Conn.SetWriteDeadline(write))
 }
 
+// Write fails if the peer takes no data. The deadline of a snapshot can be hours away, and raft sends no entries
+// before it, even if the peer has restarted meanwhile.
 func (c *scaledConn) Write(b []byte) (int, error) {
-	if err := c.update(func() { c.current += len(b) }); err != nil {
+	err := c.update(func() {
+		c.current += len(b)
+		c.stuck = time.Now().Add(stuckAfter + slowlink.Allowance(len(b)))
+	})
+	if err != nil {
 		return 0, err
 	}
 	return c.Conn.Write(b)

@@ -26,7 +26,10 @@
 // # Differences from plain hashicorp/raft
 //
 //   - raft's main loop handles heartbeats. By default the goroutine of the connection handles
-//     them, which races with the main loop (see acks.SetHeartbeatHandler).
+//     them, which races with the main loop (see acks.SetHeartbeatHandler). While that loop is
+//     busy with entries or a snapshot, the transport confirms only the current term (see busy.go).
+//   - A node votes for candidates that joined while it was away (see inbound.passCandidate).
+//   - A snapshot ends if its sender or receiver stands still (see snapshotData and scaledConn).
 //   - VerifyLeader only triggers heartbeats, and its result is ignored, because it counts answers
 //     to messages that were sent before the call (see reads).
 //   - tracker counts applied entries, because raft's AppliedIndex counts entries before the state

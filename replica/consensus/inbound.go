@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -28,12 +29,18 @@ type inbound struct {
 	log       *sizedLog
 	logger    *slog.Logger
 	unapplied func() uint64 // returns the size of the committed entries that are not applied
+	term      func() uint64 // returns the term that raft has stored
+	servers   func() []raft.Server
 	space     func() (free, reserve uint64)
 	spawn     func(func()) // starts a goroutine for which Shutdown waits
 	stop      <-chan struct{}
 
 	delayed  chan raft.RPC
 	prepared chan raft.RPC
+
+	// passLong uses these for one message after the other.
+	answers chan raft.RPCResponse
+	busy    *time.Timer
 }
 
 // newInbound returns the transport of a node whose state begins at an index.
@@ -41,7 +48,9 @@ func (r *Raft) newInbound(state uint64) *inbound {
 	return &inbound{
 		outbound: r.outbound, log: r.log, logger: r.config.Logger, space: r.config.Space, spawn: r.loops.Go, stop: r.stopping,
 		unapplied: func() uint64 { return r.log.bytes(max(state, r.tracker.applied.Load()), r.raft.CommitIndex()) },
-		delayed:   make(chan raft.RPC), prepared: make(chan raft.RPC),
+		term:      func() uint64 { return r.raft.CurrentTerm() }, servers: r.servers,
+		delayed: make(chan raft.RPC), prepared: make(chan raft.RPC),
+		answers: make(chan raft.RPCResponse, 1), busy: time.NewTimer(busyAfter),
 	}
 }
 
@@ -64,10 +73,27 @@ func (in *inbound) run() {
 			in.passEntries(rpc, req)
 		case *raft.InstallSnapshotRequest:
 			in.passSnapshot(rpc, req)
+		case *raft.RequestPreVoteRequest:
+			in.passCandidate(rpc, &req.RPCHeader)
+		case *raft.RequestVoteRequest:
+			in.passCandidate(rpc, &req.RPCHeader)
 		default:
 			in.send(in.prepared, rpc)
 		}
 	}
+}
+
+// passCandidate passes a request for a vote to raft, also if this node does not know the candidate as a voter. raft
+// would refuse it. But the candidate may have joined while this node was away, and only a leader could say so.
+//
+// The safety of Raft does not depend on that check. raft still compares the logs, and refuses while it knows a leader. It
+// records a vote under the address of the candidate, and uses the ID for nothing else, so the ID of any voter will do.
+func (in *inbound) passCandidate(rpc raft.RPC, candidate *raft.RPCHeader) {
+	servers := in.servers()
+	if i := slices.IndexFunc(servers, func(s raft.Server) bool { return s.Suffrage == raft.Voter }); i >= 0 {
+		candidate.ID = []byte(servers[i].ID)
+	}
+	in.send(in.prepared, rpc)
 }
 
 func (in *inbound) send(to chan<- raft.RPC, rpc raft.RPC) {
@@ -87,7 +113,7 @@ func (in *inbound) passEntries(rpc raft.RPC, req *raft.AppendEntriesRequest) {
 	}
 	base, _ := in.log.bounds()
 	skipCommitted(req, base)
-	in.send(in.prepared, rpc)
+	in.passLong(rpc, entriesStuck)
 }
 
 // skipCommitted removes all references to the entries up to base from a message. These entries are
@@ -107,18 +133,29 @@ func skipCommitted(req *raft.AppendEntriesRequest, base uint64) {
 // passSnapshot passes a snapshot to raft if this node needs it and has room for it. A node that has
 // the snapshot's last entry confirms the snapshot, and keeps its state and its log.
 func (in *inbound) passSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
-	var refusal error
-	has := in.hasEntry(req)
-	if free, _ := in.space(); !has && free < uint64(req.Size) {
-		refusal = fmt.Errorf("a copy of the state needs %d MiB, but the disk of the node has %d MiB free: make room on it", req.Size>>20, free>>20)
-	} else if !has {
+	free, _ := in.space()
+	switch {
+	// A heartbeat lets raft store the sender's term, which answerHeartbeat needs. raft would also refuse the snapshot
+	// of an earlier term, but read all of it first.
+	case !in.accepts(&raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}):
+		in.skipSnapshot(rpc, false, nil)
+	case in.hasEntry(req):
+		in.skipSnapshot(rpc, true, nil)
+	case free < uint64(req.Size):
+		in.skipSnapshot(rpc, false, fmt.Errorf("a copy of the state needs %d MiB, but the disk of the node has %d MiB free: make room on it", req.Size>>20, free>>20))
+	default:
 		in.logger.Info("this node receives a copy of the state, because it is far behind", "index", req.LastLogIndex, "bytes", req.Size)
-		in.send(in.prepared, rpc)
-		return
+		snapshot := &installation{data: rpc.Reader, size: req.Size}
+		rpc.Reader = snapshot
+		in.passLong(rpc, snapshot.stuck)
 	}
+}
+
+// skipSnapshot answers a snapshot that raft does not get.
+func (in *inbound) skipSnapshot(rpc raft.RPC, confirmed bool, refusal error) {
 	in.spawn(func() {
 		_, _ = io.Copy(io.Discard, rpc.Reader) // the leader reads the answer when it has sent all data
-		rpc.Respond(&raft.InstallSnapshotResponse{Term: req.Term, Success: has}, refusal)
+		rpc.Respond(&raft.InstallSnapshotResponse{Term: in.term(), Success: confirmed}, refusal)
 	})
 }
 
@@ -132,16 +169,22 @@ func (in *inbound) hasEntry(snapshot *raft.InstallSnapshotRequest) bool {
 		}
 		req := &raft.AppendEntriesRequest{RPCHeader: snapshot.RPCHeader, Term: snapshot.Term, PrevLogEntry: snapshot.LastLogIndex, PrevLogTerm: snapshot.LastLogTerm}
 		skipCommitted(req, base)
-		answer := make(chan raft.RPCResponse, 1)
-		in.send(in.prepared, raft.RPC{Command: req, RespChan: answer})
-		select {
-		case a := <-answer:
-			resp, ok := a.Response.(*raft.AppendEntriesResponse)
-			if now, _ := in.log.bounds(); now == base { // otherwise a cut may have removed the entry
-				return ok && resp.Success
-			}
-		case <-in.stop:
-			return false
+		has := in.accepts(req)
+		if now, _ := in.log.bounds(); now == base { // otherwise a cut may have removed the entry
+			return has
 		}
+	}
+}
+
+// accepts passes a message without entries to raft, and reports whether raft accepts it.
+func (in *inbound) accepts(req *raft.AppendEntriesRequest) bool {
+	answer := make(chan raft.RPCResponse, 1)
+	in.send(in.prepared, raft.RPC{Command: req, RespChan: answer})
+	select {
+	case a := <-answer:
+		resp, ok := a.Response.(*raft.AppendEntriesResponse)
+		return ok && resp.Success
+	case <-in.stop:
+		return false
 	}
 }

@@ -28,9 +28,13 @@ type need struct {
 	snapshot *transfer // the snapshot that is on its way, or nil
 }
 
+// setNeed replaces the position of a follower. A snapshot that is still on its way is from an earlier term, and ends.
 func (o *outbound) setNeed(id raft.ServerID, n need) {
 	o.needsMu.Lock()
 	defer o.needsMu.Unlock()
+	if earlier := o.needs[id].snapshot; earlier != nil {
+		earlier.close()
+	}
 	o.needs[id] = n
 }
 
@@ -73,10 +77,12 @@ func (o *outbound) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, req 
 	err := o.acks.InstallSnapshot(id, to, req, resp, snapshot)
 	o.needsMu.Lock()
 	defer o.needsMu.Unlock()
-	if _, held := o.needs[id]; held && err == nil && resp.Success {
-		o.recordAnswer(id) // a follower answers no heartbeats while it installs a snapshot
+	switch {
+	case o.needs[id].snapshot != snapshot: // it was given up or replaced
+	case err == nil && resp.Success:
+		o.recordAnswer(id) // a follower of an earlier release answers no heartbeats while it installs a snapshot
 		o.needs[id] = need{index: req.LastLogIndex}
-	} else {
+	default:
 		delete(o.needs, id)
 	}
 	return err

@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
+
+	"farm/internal/sys/watchdog"
 )
 
 const (
@@ -83,6 +85,9 @@ func (r *receiver) answerAll(c net.Conn) error {
 		if err != nil {
 			return err
 		}
+		if rpc.Reader != nil {
+			rpc.Reader = snapshotData{rpc.Reader, c}
+		}
 		answer, err := r.ask(rpc)
 		if err != nil {
 			return err
@@ -112,6 +117,21 @@ func readMessage(in *bufio.Reader, decoder *codec.Decoder) (rpc raft.RPC, err er
 		rpc.Reader = io.LimitReader(in, snapshot.Size)
 	}
 	return rpc, err
+}
+
+// snapshotData reads the bytes of a snapshot, and closes their connection if none arrive for rpcTimeout. raft takes
+// no part in elections while it reads them, so a leader that has frozen or lost its power would block this node too.
+type snapshotData struct {
+	data io.Reader
+	conn net.Conn
+}
+
+// Read implements io.Reader.
+func (s snapshotData) Read(p []byte) (int, error) {
+	// A deadline would also expire while this process is paused.
+	stop := watchdog.Watch(rpcTimeout, func() { _ = s.conn.Close() })
+	defer stop()
+	return s.data.Read(p)
 }
 
 // ask passes a message to raft, and waits for the answer.

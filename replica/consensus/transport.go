@@ -59,8 +59,8 @@ type ack struct{ term, round uint64 }
 
 // SetHeartbeatHandler ignores the handler, so that raft's main loop handles heartbeats. The
 // handler would run on the goroutine of the connection and race with the main loop, and logs could
-// diverge (hashicorp/raft #695). The disadvantage: if a follower's disk hangs for longer than the
-// election timeout, the follower starts an election.
+// diverge (hashicorp/raft #695). While that loop is busy, inbound answers heartbeats without
+// changing anything: see busy.go.
 func (a *acks) SetHeartbeatHandler(func(raft.RPC)) {}
 
 func (a *acks) LocalAddr() raft.ServerAddress { return a.address }

@@ -1,0 +1,106 @@
+package consensus
+
+import (
+	"io"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"farm/internal/sys/watchdog"
+)
+
+// raft's main loop answers no heartbeat while it stores entries, waits for the state machine, or receives and
+// restores a snapshot. A leader that needs this follower for its majority would step down after its lease.
+// So inbound answers heartbeats while raft is busy with such a message.
+//
+// That is not raft's fast path, which changes the term and the role beside the main loop. inbound changes nothing, and
+// accepts only heartbeats of the term that raft has stored. Such an answer confirms no entry. It says that this node
+// was in no later term when the heartbeat arrived, which is true, and is all that a read barrier needs (see reads).
+
+const (
+	// busyAfter is the time for which heartbeats wait for raft. Most messages take less.
+	busyAfter = 20 * time.Millisecond
+	// stuckAfter is the time without progress after which a follower counts as hung. It is more than the slowest disk
+	// needs for a message, or for one transaction of a restore.
+	stuckAfter = time.Minute
+)
+
+// passLong passes a message to raft, and answers heartbeats until raft has answered it. Other messages wait. So do
+// heartbeats while stuck returns true, and the leader then notices that this node hangs.
+func (in *inbound) passLong(rpc raft.RPC, stuck func(begun time.Time) bool) {
+	sender := rpc.RespChan
+	rpc.RespChan = in.answers
+	in.send(in.prepared, rpc)
+	begun := time.Now()
+	in.busy.Reset(busyAfter)
+	defer in.busy.Stop()
+	var arrived <-chan raft.RPC // nil until busyAfter is over
+	for {
+		select {
+		case answer := <-in.answers:
+			sender <- answer
+			return
+		case <-in.busy.C:
+			arrived = in.outbound.Consumer()
+		case other := <-arrived:
+			if stuck(begun) || !in.answerHeartbeat(other) {
+				in.postpone(other)
+			}
+		case <-in.stop:
+			return
+		}
+	}
+}
+
+// postpone lets run receive a message again when raft is free.
+func (in *inbound) postpone(rpc raft.RPC) {
+	in.spawn(func() { in.send(in.delayed, rpc) })
+}
+
+// answerHeartbeat accepts a message if it is a heartbeat of the current term, and reports whether it did.
+func (in *inbound) answerHeartbeat(rpc raft.RPC) bool {
+	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if !ok || !isHeartbeat(req) || req.Term != in.term() {
+		return false
+	}
+	rpc.Respond(&raft.AppendEntriesResponse{Term: req.Term, Success: true}, nil)
+	return true
+}
+
+// isHeartbeat reports whether a message says nothing about the log.
+func isHeartbeat(req *raft.AppendEntriesRequest) bool {
+	return lastEntryOf(req) == 0 && req.LeaderCommitIndex == 0
+}
+
+// entriesStuck reports whether a message with entries takes too long.
+func entriesStuck(begun time.Time) bool { return time.Since(begun) > stuckAfter }
+
+// installation observes how raft reads a snapshot.
+type installation struct {
+	data     io.Reader
+	size     int64
+	received atomic.Int64
+	lastRead atomic.Pointer[time.Time]
+}
+
+// Read implements io.Reader.
+func (s *installation) Read(p []byte) (int, error) {
+	n, err := s.data.Read(p)
+	s.received.Add(int64(n))
+	s.lastRead.Store(new(time.Now()))
+	return n, err
+}
+
+// stuck reports whether the installation makes no progress.
+func (s *installation) stuck(begun time.Time) bool {
+	progress, limit := begun, stuckAfter
+	if t := s.lastRead.Load(); t != nil {
+		progress = *t
+	}
+	if s.received.Load() == s.size {
+		// The state machine now loads the state, which shows no progress and can read all of it from the disk.
+		limit += watchdog.WriteAllowance(int(s.size))
+	}
+	return time.Since(progress) > limit
+}
