@@ -20,17 +20,7 @@ import (
 // caller can break. A new release empties the list.
 var harmless = map[string]string{
 	"farm/scheduler: NewestLevel: value changed from 6 to 7": "it is defined as the highest level of the build",
-
-	"farm/namespace: DefaultMaxDelta: value changed from 268435456 to 1073741824": raisedLimit,
-	"farm/namespace: DefaultMaxValue: value changed from 67108864 to 537919488":   raisedLimit,
-	"farm/namespace: MaxDeltaBytes: value changed from 268435456 to 1073741824":   raisedLimit,
-	"farm/namespace: MaxValueBytes: value changed from 268435456 to 537919488":    raisedLimit,
-	"farm/scheduler: MaxDeltaBytes: value changed from 268435456 to 1073741824":   raisedLimit,
-	"farm/scheduler: MaxValueBytes: value changed from 268435456 to 538968064":    raisedLimit,
-	"farm/tasks: MaxItemBytes: value changed from 268435456 to 538968064":         raisedLimit,
 }
-
-const raisedLimit = "it names a limit that has risen, and fits into the same integer types as before"
 
 // Programs that compile with the last release also compile with this version.
 func TestReleasedAPI(t *testing.T) {

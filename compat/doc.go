@@ -20,6 +20,9 @@
 //	0556f48-wal.tar.gz    the folder of a secured local farm with chunks in files, classes of retention and second attempts
 //	0556f48-plain.backup  a backup of that farm
 //	dairy/                a program that uses the additions of 0556f48
+//	b9ecfdb-wal.tar.gz    the folder of a secured local farm with patched and declared variables, methods and waiting handlers
+//	b9ecfdb-plain.backup  a backup of that farm
+//	orchard/              a module with a program that uses the additions of b9ecfdb, and with its test
 //
 // The keys and tokens in these files exist only for the tests. Never change files that a release has
 // written, or the programs.

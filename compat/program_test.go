@@ -88,26 +88,45 @@ func TestPressProgram(t *testing.T) { checkProgram(t, "press", released.Level4) 
 // A program that uses the additions of release 0556f48 does the same.
 func TestDairyProgram(t *testing.T) { checkProgram(t, "dairy", released.Level5) }
 
+// A program that uses the additions of release b9ecfdb does the same.
+func TestOrchardProgram(t *testing.T) { checkProgram(t, "orchard", released.Level6) }
+
+// The test of that program passes with the current farm/tasks/taskstest.
+func TestOrchardsTests(t *testing.T) { goInModule(t, "testdata/orchard", "test", "-vet=off", ".") }
+
 // checkProgram runs a program in testdata with the library and the farm of its release and of this version. flags
 // go to "farm dev".
 func checkProgram(t *testing.T, name string, r released.Release, flags ...string) {
 	needConfinement(t)
+	source := "testdata/" + name
+	_, err := os.Stat(filepath.Join(source, "go.mod"))
+	isModule := err == nil
 	run := func(t *testing.T, program, binary string) {
 		dir := t.TempDir()
+		if isModule { // the program lets farm compile a package of its module
+			if err := os.CopyFS(dir, os.DirFS(source)); err != nil {
+				t.Fatal(err)
+			}
+		}
 		farm := startDevOf(t, binary, dir, nil, append([]string{"-n", "1"}, flags...)...)
 		cmd := exec.CommandContext(t.Context(), program)
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), "FARM_ADDR="+farm.addrs)
 		got, err := cmd.CombinedOutput()
-		if want := readText(t, "testdata/"+name, "expected.txt"); err != nil || strings.TrimSpace(string(got)) != want {
+		if want := readText(t, source, "expected.txt"); err != nil || strings.TrimSpace(string(got)) != want {
 			t.Errorf("the program ended with %v and printed:\n%s\nIt must print:\n%s", err, got, want)
 		}
 	}
-	today := buildProgram(t, "farm/compat/testdata/"+name)
+	today := filepath.Join(t.TempDir(), name)
+	if isModule {
+		goInModule(t, source, "build", "-ldflags=-s -w", "-o", today, ".")
+	} else {
+		today = buildProgram(t, "farm/compat/"+source)
+	}
 	t.Run("this version", func(t *testing.T) { run(t, today, current) })
 	t.Run("farm of the release", func(t *testing.T) { run(t, today, releaseBinary(t, r)) })
 	t.Run("library of the release", func(t *testing.T) {
 		program := filepath.Join(t.TempDir(), name)
-		needHistory(t, r.BuildProgram(t.Context(), "testdata/"+name, program))
+		needHistory(t, r.BuildProgram(t.Context(), source, program))
 		run(t, program, current)
 	})
 }
@@ -120,4 +139,21 @@ func buildProgram(t *testing.T, pkg string) string {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
 	return program
+}
+
+// goInModule runs the go command in the folder of a module that imports the current library.
+func goInModule(t *testing.T, dir string, args ...string) {
+	t.Helper()
+	checkout, err := filepath.Abs("..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	workspace := "GOWORK=" + filepath.Join(t.TempDir(), "go.work")
+	for _, line := range [][]string{{"work", "init", checkout, filepath.Join(checkout, "compat", dir)}, args} {
+		cmd := exec.CommandContext(t.Context(), "go", line...)
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), workspace)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("go %q: %v\n%s", line, err, out)
+		}
+	}
 }

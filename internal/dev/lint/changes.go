@@ -12,7 +12,7 @@ import (
 )
 
 // baseline is the commit whose lines are exempt from rulesForNewCode.
-const baseline = "0556f48c"
+const baseline = "b9ecfdb1"
 
 // changes has the lines in which a checkout differs from a commit, without their white space.
 type changes struct {

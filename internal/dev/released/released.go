@@ -77,7 +77,7 @@ func (r Release) Binary(ctx context.Context) (string, error) {
 }
 
 // BuildProgram compiles the package in dir with the library of the release. out is the absolute path of
-// the executable.
+// the executable. dir can be a module of its own, which needs no requirements.
 func (r Release) BuildProgram(ctx context.Context, dir, out string) error {
 	cache, err := cacheFolder()
 	if err != nil {
@@ -86,6 +86,12 @@ func (r Release) BuildProgram(ctx context.Context, dir, out string) error {
 	return r.withSource(ctx, cache, func(source string) error {
 		if err := os.CopyFS(filepath.Join(source, "guest"), os.DirFS(dir)); err != nil {
 			return err
+		}
+		if exists(filepath.Join(dir, "go.mod")) {
+			workspace := "go " + strings.TrimPrefix(toolchain, "go") + "\n\nuse .\nuse ./guest\n"
+			if err := os.WriteFile(filepath.Join(source, "go.work"), []byte(workspace), 0o600); err != nil {
+				return err
+			}
 		}
 		return r.build(ctx, source, "./guest", out)
 	})

@@ -114,3 +114,33 @@ printf '1\n2\nthree\n' | "$RELEASE" map --id "long$ROUND" --call Square ./m >/de
 seq 3 | farm map --id "long$ROUND" --call Square ./m
 "$RELEASE" cron add "yearly$ROUND" @yearly ./m
 farm cron add "yearly$ROUND" @yearly ./m
+
+## methods
+#: since b9ecfdb
+module m <<'GO'
+package m
+
+import "errors"
+
+type Till struct {
+	Coins []int
+	sales int
+	seen  map[int]bool `farm:"-"`
+}
+
+// Take counts a sale before it refuses a coin, so a failure must undo the count.
+func (t *Till) Take(coin int) (int, error) {
+	t.sales++
+	if coin <= 0 {
+		return 0, errors.New("no coin")
+	}
+	t.Coins = append(t.Coins, coin)
+	return len(t.Coins), nil
+}
+GO
+farm submit --ns 'till{1..2}' --call Till.Take --json-input 5 ./m
+farm submit --ns till1 --call Till.Take --json-input 0 ./m # exits 1
+farm exec till1 'Coins[0] *= 2; sales'
+farm submit --ns till1 --call Till.Take --json-input 1 ./m
+farm gather 'till*' Coins
+farm get till1 seen || echo "no variable"

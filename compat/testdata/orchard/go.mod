@@ -1,0 +1,3 @@
+module example.test/orchard
+
+go 1.26
