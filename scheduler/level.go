@@ -233,11 +233,13 @@ const (
 	earlierCommands = 6
 
 	// endlessTimers is the level from which a chain with delays has no limit of depth, and from which all other chains
-	// have the limit MaxMessageDepth. See task_children.go.
+	// have the limit MaxMessageDepth. See task_chain.go.
 	endlessTimers = 7
 	// passedKeys is the level from which a finishing task passes its unique key to its subtask, and from which a subtask
 	// that loses its key to another handler is dropped. See task_duplicates.go.
 	passedKeys = 7
+	// retriedWaits is the level from which a Retry lets a blocked task run now. See task_retry.go.
+	retriedWaits = 7
 	// heldTransactions is the level from which a task keeps no reserved place while its queue holds it back. See
 	// transaction_stranded.go.
 	heldTransactions = 7

@@ -168,12 +168,12 @@ func (f *flow) note(s *State, effects []Effect) error {
 		}
 	}
 	for _, e := range effects {
-		if e.Kind == TaskEnded { // the same command can have created the task
-			t := e.Task
-			delete(f.first, t.ID) // a retry of the task can hold the key again
-			if u := t.Options.unique(); u != nil && u.While == WhilePeriod && t.Submitted+u.Period > s.Clock {
-				f.holders[u.Key] = &heldKey{t, t.Submitted + u.Period}
-			}
+		if e.Kind == TaskEnded || e.Kind == Assigned { // the same command can have created the task
+			f.notePassedKey(s, e.Task)
+		}
+		if e.Kind == TaskEnded {
+			delete(f.first, e.Task.ID) // a retry of the task can hold the key again
+			f.notePeriod(s, e.Task)
 		}
 		if e.Kind != Assigned {
 			continue
@@ -194,6 +194,28 @@ func (f *flow) note(s *State, effects []Effect) error {
 		}
 	}
 	return nil
+}
+
+// notePassedKey makes a task the holder of its unique key if its parent was.
+func (f *flow) notePassedKey(s *State, t *TaskRecord) {
+	u := t.Options.unique()
+	if u == nil || s.Level < passedKeys {
+		return
+	}
+	if h := f.holders[u.Key]; h != nil && h.task.ID == t.Parent && h.task.State == Succeeded {
+		f.holders[u.Key] = &heldKey{t, max(h.until, t.Submitted+u.Period)}
+	}
+}
+
+// notePeriod makes a task that has ended the holder of its unique key, if its period lasts and the key is not known yet.
+func (f *flow) notePeriod(s *State, t *TaskRecord) {
+	u := t.Options.unique()
+	if u == nil || t.Submitted+u.Period <= s.Clock {
+		return
+	}
+	if h := f.holders[u.Key]; h == nil || h.until <= s.Clock {
+		f.holders[u.Key] = &heldKey{t, t.Submitted + u.Period}
+	}
 }
 
 // checkLimits checks the limits of a queue or key after an attempt has started.
@@ -307,11 +329,14 @@ func (f *flow) check(s *State) error {
 
 // checkUnique checks that the right task holds each unique key.
 func (f *flow) checkUnique(s *State) error {
+	for _, t := range s.tasks {
+		f.notePassedKey(s, t)
+	}
 	for key, h := range f.holders {
 		u := h.task.Options.Unique
-		over := u.While == WhilePeriod && h.until <= s.Clock || u.While != WhilePeriod && s.tasks[h.task.ID] == nil ||
-			u.While == WhileQueued && f.first[h.task.ID]
-		if over {
+		begun := u.While == WhileQueued && f.first[h.task.ID]
+		released := u.While == WhilePeriod || s.tasks[h.task.ID] == nil || begun
+		if released && h.until <= s.Clock {
 			delete(f.holders, key)
 		}
 	}
@@ -320,10 +345,14 @@ func (f *flow) checkUnique(s *State) error {
 		if u == nil || u.While == WhileQueued && f.first[t.ID] || u.While == WhilePeriod && t.Submitted+u.Period <= s.Clock {
 			continue
 		}
-		if h := f.holders[u.Key]; h != nil && h.task.ID != t.ID {
+		switch h := f.holders[u.Key]; {
+		case h == nil:
+			f.holders[u.Key] = &heldKey{t, t.Submitted + u.Period}
+		case h.task.ID == t.ID:
+			h.task = t // a retry has a new record
+		default:
 			return fmt.Errorf("tasks %s and %s both have the unique key %s", h.task.ID, t.ID, u.Key)
 		}
-		f.holders[u.Key] = &heldKey{t, t.Submitted + u.Period}
 	}
 	stored := 0
 	for i := range 4 {

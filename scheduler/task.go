@@ -41,7 +41,7 @@ type TaskRecord struct {
 	NotBefore int64        // unix nanoseconds before which it does not start
 	Parent    string       // task that submitted it, or empty
 	By        string       // token whose rights it has, or empty
-	Depth     uint32       // number of parents above it
+	Depth     uint32       // number of parents above it, see task_chain.go
 	Order     uint64       // position in the order of submission
 	Submitted int64        // unix nanoseconds of log time
 	Options   *TaskOptions // nil: no options

@@ -17,11 +17,9 @@ import (
 
 // Limits of tasks that submit tasks.
 const (
-	MaxSubmits      = 500       // submissions in one report
-	MaxSubmitBytes  = 5 << 18   // bytes of their bodies and names
-	MaxDepth        = 1000      // parents above a task
-	MaxMessageDepth = 1_000_000 // parents above a task in a namespace, such as the next step of a simulation
-	MaxDerived      = 40        // bytes of a derived ID after the first '/'
+	MaxSubmits     = 500     // submissions in one report
+	MaxSubmitBytes = 5 << 18 // bytes of their bodies and names
+	MaxDerived     = 40      // bytes of a derived ID after the first '/'
 )
 
 // spawnedVersion is the record format of a job that has tasks from other tasks.
@@ -77,8 +75,9 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 		return nil, Result{Code: OK}
 	case len(submits) > MaxSubmits:
 		return nil, refuse(Limit, "the task submits %d tasks, the limit is %d", len(submits), MaxSubmits)
-	case t.Depth >= maxDepth(s.Level, submits):
-		return nil, refuse(Limit, "the task has %d parents, one above the other, which is the limit: it cannot submit tasks", t.Depth)
+	}
+	if r := s.depthAllowed(t, submits); r.Code != OK {
+		return nil, r
 	}
 	b := s.newBatch()
 	size := 0
@@ -89,6 +88,7 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 		}
 		c = s.withProgram(b.resolveAfter(c), t)
 		c = s.withAllocationLabel(c, t)
+		c = s.withoutOldTrace(c, t)
 		r := s.childAllowed(t, c, b)
 		if r.Code == OK {
 			r = b.add(c)
@@ -108,14 +108,6 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 		}
 	}
 	return take, Result{Code: OK}
-}
-
-// maxDepth returns the number of parents that the submitted tasks can have.
-func maxDepth(level uint64, submits []*Submit) uint32 {
-	if level < Transactions || slices.ContainsFunc(submits, func(c *Submit) bool { return c.Namespace == "" }) {
-		return MaxDepth
-	}
-	return MaxMessageDepth
 }
 
 // nameSubmission names a submission in messages. Messages are part of the state, so a
@@ -151,11 +143,16 @@ func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 		return r
 	case b.holders[u.Key] != "":
 		r = Result{Code: Duplicate, Detail: b.holders[u.Key]}
+	case s.passesKey(t, c):
+		b.uniques-- // the key is counted already
 	default:
 		r = s.uniqueAllowed(u)
 	}
-	if r.Code == Duplicate && s.Level >= notedDrops {
-		return firstRefusal(s.holderFits(c, r.Detail, b), r)
+	if r.Code != Duplicate || s.Level < notedDrops || s.Level >= passedKeys {
+		return r
+	}
+	if s.heldByOtherHandler(c, b.taken[b.holders[u.Key]]) {
+		return refuse(Conflict, "task %s has another handler and holds the unique key: add the handler's name to the key %q", r.Detail, u.Key)
 	}
 	return r
 }
@@ -169,7 +166,7 @@ func (s *State) sameWork(c *Submit, b *batch) Result {
 	}
 	var same bool
 	if t := s.Task(c.ID); t != nil {
-		same = t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.ReadBody(), c.Body) && sameKindAndFiles(t.Options, c.Options)
+		same = t.hasWorkOf(c)
 	} else {
 		x := b.taken[c.ID]
 		same = x.Namespace == c.Namespace && bytes.Equal(x.Body, c.Body) && sameKindAndFiles(x.Options, c.Options)
@@ -178,6 +175,11 @@ func (s *State) sameWork(c *Submit, b *batch) Result {
 		return refuse(Conflict, "task %s exists with other code or input: use another ID", c.ID)
 	}
 	return Result{Code: Duplicate}
+}
+
+// hasWorkOf reports whether the task has the same code and input as a submission.
+func (t *TaskRecord) hasWorkOf(c *Submit) bool {
+	return t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.ReadBody(), c.Body) && sameKindAndFiles(t.Options, c.Options)
 }
 
 func sameKindAndFiles(a, b *TaskOptions) bool {
@@ -189,6 +191,7 @@ func sameKindAndFiles(a, b *TaskOptions) bool {
 type batch struct {
 	s                *State
 	live, namespaces int
+	uniques          int                // number of unique keys that tasks hold
 	queued           map[string]int     // number of new tasks by namespace
 	taken            map[string]*Submit // new tasks by ID
 	needs            map[string]bool    // new sets of needs
@@ -201,7 +204,8 @@ type batch struct {
 }
 
 func (s *State) newBatch() *batch {
-	return &batch{s: s, live: len(s.tasks), namespaces: s.namespaces.count(), queued: map[string]int{}, taken: map[string]*Submit{}, needs: map[string]bool{},
+	return &batch{s: s, live: len(s.tasks), namespaces: s.namespaces.count(), uniques: s.uniqueKeys.held,
+		queued: map[string]int{}, taken: map[string]*Submit{}, needs: map[string]bool{},
 		queues: map[string]bool{}, keys: map[string]bool{}, holders: map[string]string{}, dependents: map[string]int{}, duplicates: map[string]string{}}
 }
 
@@ -292,7 +296,8 @@ func (b *batch) addOptions(c *Submit) Result {
 	}
 	if o.Unique != nil {
 		b.holders[o.Unique.Key] = c.ID
-		if b.s.uniqueKeys.held+len(b.holders) > maxUniques(b.s.Level) {
+		b.uniques++
+		if b.uniques > maxUniques(b.s.Level) {
 			return refuse(Limit, "more than %d unique keys would be held, which is the limit", maxUniques(b.s.Level))
 		}
 	}

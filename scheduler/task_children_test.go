@@ -34,7 +34,9 @@ func (s *State) expectedChildren(c Command) (w submissions) {
 			continue
 		}
 		if u := c.Options.unique(); u != nil {
-			if taken[u.Key] || s.UniqueHolder(u.Key) != "" {
+			holder := s.UniqueHolder(u.Key)
+			passed := holder == w.parent && holder != "" && s.passesKey(s.Task(holder), c)
+			if taken[u.Key] || holder != "" && !passed {
 				continue
 			}
 			taken[u.Key] = true

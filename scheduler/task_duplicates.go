@@ -7,25 +7,32 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// holderFits checks that the task which holds the unique key of a subtask has the same handler. Otherwise nobody would
-// do the work of the subtask.
-func (s *State) holderFits(c *Submit, holder string, b *batch) Result {
-	key := c.Options.Unique.Key
+// passesKey reports whether a task that is about to succeed gives its unique key to a subtask.
+func (s *State) passesKey(t *TaskRecord, c *Submit) bool {
+	own, key := t.Options.unique(), c.Options.Unique.Key
+	if s.Level < passedKeys || own == nil || own.Key != key || s.UniqueHolder(key) != t.ID {
+		return false
+	}
+	// The same work at once is what a period rules out. A crawler would otherwise follow the link of a page to itself for ever.
+	repeats := own.While == WhilePeriod && !s.isTimerStep(c, t) && t.hasWorkOf(c)
+	return !repeats
+}
+
+// heldByOtherHandler reports whether the task that holds the unique key of a subtask has another handler, so that nobody
+// does the work of the subtask. sibling is the submission of the same report that gets the key, or nil.
+func (s *State) heldByOtherHandler(c, sibling *Submit) bool {
 	var needs []string
-	switch h, _ := s.uniqueKeys.holder(key); {
-	case b.holders[key] != "":
-		needs = b.taken[holder].Options.Needs
+	switch h, _ := s.uniqueKeys.holder(c.Options.Unique.Key); {
+	case sibling != nil:
+		needs = sibling.Options.Needs
 	case h.scope != nil:
 		needs = h.scope.Needs
-	case s.Task(holder) != nil:
-		needs = s.Task(holder).Scope().Needs
+	case s.Task(h.task) != nil:
+		needs = s.Task(h.task).Scope().Needs
 	default:
-		return Result{Code: OK}
+		return false
 	}
-	if kinds.HandlerIn(needs) != kinds.HandlerIn(c.Options.Needs) {
-		return refuse(Conflict, "task %s has another handler and holds the unique key: add the handler's name to the key %q", holder, key)
-	}
-	return Result{Code: OK}
+	return kinds.HandlerIn(needs) != kinds.HandlerIn(c.Options.Needs)
 }
 
 // noteEndedSubtasks adds a cause to a successful task if it has submitted an ID under which nothing will run: its own,
@@ -63,21 +70,29 @@ func (s *State) noteDuplicates(t *TaskRecord, submits, children []*Submit) {
 		if u == nil || s.Task(c.ID) != nil || slices.ContainsFunc(children, sameID) {
 			continue
 		}
-		if t.Options == nil {
-			t.Options = &TaskOptions{}
+		holder, sibling := s.UniqueHolder(u.Key), withUniqueKey(children, u.Key)
+		if sibling != nil {
+			holder = sibling.ID
 		}
-		t.Options.duplicates = append(t.Options.duplicates, c.ID, s.holderAmong(children, u.Key))
+		t.options().duplicates = append(t.options().duplicates, c.ID, holder)
+		switch {
+		case s.Level < passedKeys:
+		case s.heldByOtherHandler(c, sibling):
+			t.addCause(fmt.Sprintf("dropped: subtask %s does not run, because task %s of another handler holds its unique key", c.ID, holder))
+		case holder == t.ID:
+			t.addCause(fmt.Sprintf("dropped: subtask %s does not run, because it repeats this task within the period of its unique key", c.ID))
+		}
 	}
 }
 
-// holderAmong returns the ID of the task that holds a unique key once the children exist.
-func (s *State) holderAmong(children []*Submit, key string) string {
-	for _, c := range children {
+// withUniqueKey returns the first submission with a unique key, or nil.
+func withUniqueKey(submits []*Submit, key string) *Submit {
+	for _, c := range submits {
 		if u := c.Options.unique(); u != nil && u.Key == key {
-			return c.ID
+			return c
 		}
 	}
-	return s.UniqueHolder(key)
+	return nil
 }
 
 // DuplicateSubtasks returns the task's submissions that created no task because of their unique key. It maps the ID

@@ -122,7 +122,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 		t.NotBefore = s.Clock + c.Delay
 	}
 	if parent != nil {
-		t.Parent, t.Depth = parent.ID, parent.Depth+1
+		t.Parent, t.Depth = parent.ID, s.depthOf(c, parent)
 		s.inheritOutsiders(t, parent)
 	}
 	s.setTimes(t)

@@ -10,6 +10,7 @@ import "farm/internal/wire"
 // others. Its job, if any, is open again until the task ends.
 //
 // From the level EndedBackoffs on, Retry also ends the wait of a task for its next attempt, and changes nothing else.
+// From the level retriedWaits on, that includes the wait for a change of a namespace.
 type Retry struct {
 	ID      string
 	Request string // ID of the client's request; repeating the last request of a task changes nothing
@@ -47,6 +48,10 @@ func (s *State) retry(c *Retry) Result {
 		t.noteRequest(c.Request)
 		s.endBackoff(t)
 		return Result{Code: OK, Order: t.Order}
+	case s.Level >= retriedWaits && t.Blocked():
+		t.noteRequest(c.Request)
+		s.endWait(t)
+		return Result{Code: OK, Order: t.Order}
 	case !t.State.Final():
 		return Result{Code: Duplicate, Order: t.Order}
 	case t.State == Succeeded:
@@ -76,6 +81,13 @@ func (s *State) retry(c *Retry) Result {
 	s.uniqueKeys.holdAgain(t, s.Clock, s.Level)
 	s.makeLive(t)
 	return Result{Code: OK, Order: t.Order}
+}
+
+// endWait lets a blocked task run again although nothing has changed.
+func (s *State) endWait(t *TaskRecord) {
+	s.blocked.remove(t)
+	s.touch(t)
+	s.enqueue(t)
 }
 
 // noteRequest stores the ID of a client's request to retry the task, unless it is empty.
@@ -149,10 +161,13 @@ func (s *State) uniqueKeyAvailable(t *TaskRecord) Result {
 		return Result{Code: OK}
 	}
 	r := s.uniqueAllowed(u)
-	if r.Code == Duplicate {
-		return refuse(Conflict, "task %s has the unique key of task %s", r.Detail, t.ID)
+	switch {
+	case r.Code != Duplicate:
+		return r
+	case r.Detail == t.ID && s.Level >= passedKeys: // for the rest of an ancestor's period
+		return Result{Code: OK}
 	}
-	return r
+	return refuse(Conflict, "task %s has the unique key of task %s", r.Detail, t.ID)
 }
 
 // reopenJobOf opens the job of a finished task again, and no longer counts the task as failed.

@@ -67,7 +67,7 @@ func readUnique(r *wire.Reader) *UniqueKey {
 type holder struct {
 	task  string
 	while While
-	until int64  // only with WhilePeriod
+	until int64  // end of a period, which can be that of an ancestor that has passed the key on; 0: none
 	scope *Scope // of the task, which can be gone before the period ends; only with scopedVersion
 }
 
@@ -96,27 +96,41 @@ func (k *uniqueKeys) holder(key string) (h holder, there bool) {
 
 func (h *holder) expired(now int64) bool { return h.while == WhilePeriod && h.until <= now }
 
-// hold gives a new task its unique key. No other task can hold the key.
+// hold gives a task its unique key. No other task can hold the key, except for a parent that passes it on. The rest of
+// the parent's period then passes on too.
 func (k *uniqueKeys) hold(t *TaskRecord, now int64, level uint64) {
 	u := t.Options.Unique
-	if h, there := k.holder(u.Key); there { // the key has expired
-		k.remove(u.Key, &h)
-	}
 	h := holder{task: t.ID, while: u.While}
+	if old, there := k.holder(u.Key); there {
+		k.remove(u.Key, &old)
+		if old.until > now {
+			h.until = old.until
+		}
+	}
 	if u.While == WhilePeriod {
-		h.until = now + u.Period
-		k.rec.Put(expiryKey(h.until, u.Key), []byte{recordVersion})
+		h.until = max(h.until, now+u.Period)
+		if level >= scopedUniqueKeys {
+			h.scope = new(t.Scope())
+		}
+	}
+	k.put(u.Key, &h)
+}
+
+// put stores the holder of a key that has none.
+func (k *uniqueKeys) put(key string, h *holder) {
+	if h.while == WhilePeriod {
+		k.rec.Put(expiryKey(h.until, key), []byte{recordVersion})
 		if k.nextExpiry == 0 || h.until < k.nextExpiry {
 			k.nextExpiry = h.until
 		}
 	}
 	b := append(wire.AppendString([]byte{recordVersion}, h.task), byte(h.while))
 	b = wire.AppendInt(b, h.until)
-	if u.While == WhilePeriod && level >= scopedUniqueKeys {
+	if h.scope != nil {
 		b[0] = scopedVersion
-		b = t.Scope().AppendKey(b)
+		b = h.scope.AppendKey(b)
 	}
-	k.rec.Put("U/"+u.Key, b)
+	k.rec.Put("U/"+key, b)
 	k.add(1)
 }
 
@@ -138,8 +152,13 @@ func (k *uniqueKeys) release(t *TaskRecord, begun bool) {
 	if u.While == WhilePeriod || begun && u.While != WhileQueued {
 		return
 	}
-	if h, there := k.holder(u.Key); there && h.task == t.ID {
-		k.remove(u.Key, &h)
+	h, there := k.holder(u.Key)
+	if !there || h.task != t.ID {
+		return
+	}
+	k.remove(u.Key, &h)
+	if h.until != 0 { // the period of an ancestor may last longer
+		k.put(u.Key, &holder{task: t.ID, while: WhilePeriod, until: h.until, scope: new(t.Scope())})
 	}
 }
 

@@ -65,8 +65,7 @@ var limitTables = []struct {
 		{"tasks that one request cancels, retries or removes", "replica/apiconv.MaxChanged", "number"},
 		{"tasks that wait for the same task", "scheduler.MaxDependents", "number"},
 		{"source, inputs and arguments of the tasks that one task submits, together", "internal/taskopts.MaxSubmissionBytes", "bytes"},
-		{"length of a chain in which each task submits the next one", "scheduler.MaxDepth", "number"},
-		{"the same for messages and other tasks in namespaces", "scheduler.MaxMessageDepth", "number"},
+		{"length of a chain without delays, in which each task submits the next one", "scheduler.MaxMessageDepth", "number"},
 	}},
 	{"Resources", []limit{
 		{"CPUs of a task or worker", "internal/resources.MaxCPUs", "number"},

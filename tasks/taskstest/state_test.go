@@ -219,9 +219,11 @@ func TestSubtaskWhoseKeyIsHeld(t *testing.T) {
 	_, err := s.c.SubmitMany(t.Context(), []tasks.Task{side.With(key(1)).Task(0), step.With(key(2)).Task(0), step.With(waiting).Task(0)})
 	s.must(err)
 	s.Advance(time.Minute) // the first two holders expire
-	for i, want := range []error{nil, tasks.ErrConflict, tasks.ErrConflict} {
-		if err := s.after(0, step.Task(i+1)).Err(); !errors.Is(err, want) {
-			t.Errorf("key %d: got %v, want %v", i+1, err, want)
+	for i, want := range []int{0, 1, 1} {
+		parent := s.after(0, step.Task(i+1))
+		s.must(parent.Err())
+		if got := strings.Count(fmt.Sprint(parent.Causes), "of another handler holds its unique key"); got != want {
+			t.Errorf("key %d: the causes %q name %d dropped subtasks, want %d", i+1, parent.Causes, got, want)
 		}
 	}
 }

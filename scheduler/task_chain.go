@@ -1,0 +1,69 @@
+package scheduler
+
+import "slices"
+
+// In a chain, each task submits the next one. TaskRecord.Depth counts the steps, and its limit stops a runaway recursion.
+//
+// A chain with delays is a timer, and has no end. A delayed step therefore begins the count again once that has reached
+// MaxDepth. The step also begins a new trace, so nothing grows with the age of a timer.
+
+// Limits of chains.
+const (
+	MaxDepth        = 1000      // parents above a task without a namespace, below the level endlessTimers
+	MaxMessageDepth = 1_000_000 // parents above any other task, such as the next step of a simulation
+)
+
+// depthAllowed checks that the chains of a task's submissions are not too long.
+func (s *State) depthAllowed(t *TaskRecord, submits []*Submit) Result {
+	if t.Depth < maxDepth(s.Level, submits) {
+		return Result{Code: OK}
+	}
+	if s.Level < endlessTimers {
+		return refuse(Limit, "the task has %d parents, one above the other, which is the limit: it cannot submit tasks", t.Depth)
+	}
+	if slices.ContainsFunc(submits, func(c *Submit) bool { return !s.isTimerStep(c, t) }) {
+		return refuse(Limit, "the task is step %d of a chain, which is the limit: end the recursion, or give its subtasks a delay", t.Depth)
+	}
+	return Result{Code: OK}
+}
+
+// maxDepth returns the number of parents that the submitted tasks can have.
+func maxDepth(level uint64, submits []*Submit) uint32 {
+	if level >= endlessTimers {
+		return MaxMessageDepth
+	}
+	if level < Transactions || slices.ContainsFunc(submits, func(c *Submit) bool { return c.Namespace == "" }) {
+		return MaxDepth
+	}
+	return MaxMessageDepth
+}
+
+// isTimerStep reports whether a subtask has a delay, or a start time after the submission of its parent. That time may
+// have passed already, because a step can take longer than the period of its timer.
+func (s *State) isTimerStep(c *Submit, parent *TaskRecord) bool {
+	hasTime := c.Options != nil && c.Options.At > 0
+	return c.Delay > 0 || hasTime && s.logTime(c.Options.At) > parent.Submitted
+}
+
+// restartsChain reports whether a subtask begins the count of its chain again.
+func (s *State) restartsChain(c *Submit, parent *TaskRecord) bool {
+	return s.Level >= endlessTimers && parent.Depth >= MaxDepth && s.isTimerStep(c, parent)
+}
+
+// depthOf returns the Depth of a new subtask. It is never 0, which means that a client has submitted the task.
+func (s *State) depthOf(c *Submit, parent *TaskRecord) uint32 {
+	if s.restartsChain(c, parent) {
+		return 1
+	}
+	return parent.Depth + 1
+}
+
+// withoutOldTrace returns a submission without the trace of its parent if it restarts its chain.
+func (s *State) withoutOldTrace(c *Submit, parent *TaskRecord) *Submit {
+	if c.Options == nil || !s.restartsChain(c, parent) {
+		return c
+	}
+	x, o := *c, *c.Options
+	o.Trace, x.Options = "", &o
+	return &x
+}
