@@ -4181,8 +4181,11 @@ type SetKey struct {
 	// namespace that has this beginning and other content is a conflict. From feature level 4.
 	Request string `protobuf:"bytes,152,opt,name=request,proto3" json:"request,omitempty"`
 	// The next two fields are from feature level 6.
-	Mode          uint32 `protobuf:"varint,153,opt,name=mode,proto3" json:"mode,omitempty"`      // with unit: the rules by which the value gets its type, a Mode of package namespace/value
-	Example       []byte `protobuf:"bytes,154,opt,name=example,proto3" json:"example,omitempty"` // JSON from which a new variable gets its type; empty: the value decides
+	Mode    uint32 `protobuf:"varint,153,opt,name=mode,proto3" json:"mode,omitempty"`      // with unit: the rules by which the value gets its type, a Mode of package namespace/value
+	Example []byte `protobuf:"bytes,154,opt,name=example,proto3" json:"example,omitempty"` // JSON from which a new variable gets its type; empty: the value decides
+	// Only in Access.sets, with nothing but the namespace: remove that namespace before the other sets. From feature level 7.
+	// Earlier releases refuse such a set, because it has no key.
+	Drop          bool `protobuf:"varint,155,opt,name=drop,proto3" json:"drop,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4285,6 +4288,13 @@ func (x *SetKey) GetExample() []byte {
 		return x.Example
 	}
 	return nil
+}
+
+func (x *SetKey) GetDrop() bool {
+	if x != nil {
+		return x.Drop
+	}
+	return false
 }
 
 type DeleteKey struct {
@@ -14747,6 +14757,7 @@ type NamespaceDelta struct {
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Put           []*Item                `protobuf:"bytes,2,rep,name=put,proto3" json:"put,omitempty"`
 	Delete        []string               `protobuf:"bytes,3,rep,name=delete,proto3" json:"delete,omitempty"`
+	Drop          bool                   `protobuf:"varint,4,opt,name=drop,proto3" json:"drop,omitempty"` // remove the namespace first; only the leader sets it, for SetKey.drop
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14800,6 +14811,13 @@ func (x *NamespaceDelta) GetDelete() []string {
 		return x.Delete
 	}
 	return nil
+}
+
+func (x *NamespaceDelta) GetDrop() bool {
+	if x != nil {
+		return x.Drop
+	}
+	return false
 }
 
 // Commit sets variables of several namespaces if the reads are current. The answer is the finished
@@ -16796,7 +16814,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xfe\x01\n" +
+	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\x93\x02\n" +
 	"\x06SetKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -16807,7 +16825,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04unit\x18\x97\x01 \x01(\bR\x04unit\x12\x19\n" +
 	"\arequest\x18\x98\x01 \x01(\tR\arequest\x12\x13\n" +
 	"\x04mode\x18\x99\x01 \x01(\rR\x04mode\x12\x19\n" +
-	"\aexample\x18\x9a\x01 \x01(\fR\aexample\"K\n" +
+	"\aexample\x18\x9a\x01 \x01(\fR\aexample\x12\x13\n" +
+	"\x04drop\x18\x9b\x01 \x01(\bR\x04drop\"K\n" +
 	"\tDeleteKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -17783,11 +17802,12 @@ const file_farm_proto_rawDesc = "" +
 	"\x06Access\x12$\n" +
 	"\x05reads\x18\x01 \x03(\v2\x0e.farm.v1.StampR\x05reads\x12/\n" +
 	"\x06writes\x18\x02 \x03(\v2\x17.farm.v1.NamespaceDeltaR\x06writes\x12#\n" +
-	"\x04sets\x18\x03 \x03(\v2\x0f.farm.v1.SetKeyR\x04sets\"g\n" +
+	"\x04sets\x18\x03 \x03(\v2\x0f.farm.v1.SetKeyR\x04sets\"{\n" +
 	"\x0eNamespaceDelta\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1f\n" +
 	"\x03put\x18\x02 \x03(\v2\r.farm.v1.ItemR\x03put\x12\x16\n" +
-	"\x06delete\x18\x03 \x03(\tR\x06delete\"[\n" +
+	"\x06delete\x18\x03 \x03(\tR\x06delete\x12\x12\n" +
+	"\x04drop\x18\x04 \x01(\bR\x04drop\"[\n" +
 	"\x06Commit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12'\n" +
 	"\x06access\x18\x02 \x01(\v2\x0f.farm.v1.AccessR\x06access\x12\x18\n" +

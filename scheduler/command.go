@@ -94,7 +94,8 @@ const (
 	cmdUntil           = 167 // time, then a Complete of the type 3, 15, 30, 35, 78, 81, 88, 89 or 130
 	cmdEndUploads      = 168
 	cmdOnHost          = 169 // host, then the WorkerUp to which it belongs
-	cmdNewest          = cmdOnHost
+	cmdDrops           = 170 // Write.Drop of each write, at the end of an Access
+	cmdNewest          = cmdDrops
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result

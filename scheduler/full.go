@@ -76,6 +76,9 @@ func (s *State) roomForCommand(c Command) Result {
 func (s *State) adds(c Command) bool {
 	switch c := c.(type) {
 	case *Submit:
+		if c.Kind == Commit && !commitGrows(c.Body, s.Level) {
+			return false
+		}
 		return s.Task(c.ID) == nil && s.namespaces.grows(c)
 	case *OpenJob:
 		return s.Job(c.ID) == nil

@@ -67,7 +67,7 @@ func (e Effect) describe() string {
 	if e.Attempt > 0 {
 		fmt.Fprintf(&b, " attempt %d", e.Attempt)
 	}
-	if e.Worker != "" {
+	if e.Worker != "" && e.Kind != NamespaceRemoved {
 		fmt.Fprintf(&b, " on %s/%d", e.Worker, e.Incarnation)
 	}
 	if e.Kind == Assigned && e.Task.Home() != "" {

@@ -43,8 +43,8 @@ func (s *State) clearNamespace(n *NamespaceRecord) {
 	if n.Exists() {
 		s.blocked.noteChange(n.Name)
 	}
+	s.emit(Effect{Kind: NamespaceRemoved, Namespace: n.Name, Worker: n.Worker, Incarnation: n.Incarnation})
 	s.namespaces.clear(n, s.Clock, s.Level)
-	s.emit(Effect{Kind: NamespaceRemoved, Namespace: n.Name})
 }
 
 // removeIfUnused removes a namespace that no task has changed and for which none waits.

@@ -10,6 +10,8 @@ import (
 type Write struct {
 	Namespace string
 	Delta     Delta // without conditions
+	// Drop removes the namespace first, so a Delta that is not empty begins a new one. It needs the level RemovingCommits.
+	Drop bool
 }
 
 // Access lists the reads and writes of a transaction. It needs the level Transactions.
@@ -29,8 +31,22 @@ func (a *Access) AppendTo(b []byte) []byte {
 		w := &a.Writes[i]
 		b = w.Delta.appendParts(w.Delta.append(wire.AppendString(b, w.Namespace)))
 	}
+	if a.drops() {
+		b = append(b, cmdDrops)
+		for i := range a.Writes {
+			b = wire.AppendBool(b, a.Writes[i].Drop)
+		}
+	}
 	return b
 }
+
+// drops reports whether the transaction removes a namespace.
+func (a *Access) drops() bool {
+	return slices.ContainsFunc(a.Writes, func(w Write) bool { return w.Drop })
+}
+
+// onlyDrops reports whether the write removes its namespace and begins no new one.
+func (w *Write) onlyDrops() bool { return w.Drop && w.Delta.Empty() }
 
 func readAccess(r *wire.Reader) *Access {
 	a := &Access{}
@@ -38,9 +54,15 @@ func readAccess(r *wire.Reader) *Access {
 		a.Reads = append(a.Reads, Stamp{r.String(), r.Uint(), r.Int()})
 	}
 	for range r.Count() {
-		w := Write{r.String(), readChange(r)}
+		w := Write{Namespace: r.String(), Delta: readChange(r)}
 		w.Delta.readParts(r)
 		a.Writes = append(a.Writes, w)
+	}
+	if rest := r.Rest(); len(rest) > 0 && rest[0] == cmdDrops {
+		r.Byte()
+		for i := range a.Writes {
+			a.Writes[i].Drop = r.Bool()
+		}
 	}
 	return a
 }
@@ -82,6 +104,9 @@ func (a *Access) newNames(t *TaskRecord) (names []string) {
 
 // accessAllowed checks that a task may use the namespaces of an access, and that the writes are valid.
 func (s *State) accessAllowed(t *TaskRecord, a *Access) Result {
+	if a.drops() && s.Level < RemovingCommits {
+		return malformedTransaction() // as for earlier releases, which cannot read it
+	}
 	names := a.newNames(t)
 	if n := len(t.Options.imports()) + len(names); n > MaxImports {
 		return tooManyImports(n)
@@ -111,6 +136,8 @@ func (s *State) accessAllowed(t *TaskRecord, a *Access) Result {
 	return Result{Code: OK}
 }
 
+func malformedTransaction() Result { return refuse(Invalid, "the transaction is malformed") }
+
 // conflict returns a namespace that keeps a task from committing, or "". A task can write to a
 // namespace without a place in its line if the line is empty.
 func (d *namespaceStore) conflict(t *TaskRecord, a *Access) string {
@@ -128,12 +155,18 @@ func (d *namespaceStore) writesFit(a *Access) Result {
 	count := len(d.byName)
 	for i := range a.Writes {
 		w := &a.Writes[i]
+		if w.onlyDrops() {
+			continue
+		}
 		if d.byName[w.Namespace] == nil {
 			count++
 		}
 		n := d.getOrEmpty(w.Namespace)
 		if !n.Exists() && count > MaxNamespaces {
 			return refuse(Limit, "there are %d namespaces, which is the limit", MaxNamespaces)
+		}
+		if w.Drop {
+			n = &NamespaceRecord{} // none of the present items counts
 		}
 		if r := firstRefusal(d.changeFits(n, &w.Delta), d.chunks.deltaExists(&w.Delta)); r.Code != OK {
 			return r
@@ -145,11 +178,44 @@ func (d *namespaceStore) writesFit(a *Access) Result {
 // applyWrites applies the writes of a task that is about to succeed.
 func (s *State) applyWrites(t *TaskRecord, a *Access) {
 	for i := range a.Writes {
-		if w := &a.Writes[i]; !w.Delta.Empty() {
+		w := &a.Writes[i]
+		if w.Drop {
+			s.dropInCommit(t, w.Namespace)
+		}
+		if !w.Delta.Empty() {
 			s.change(s.namespaces.open(w.Namespace, s.Clock), t.ID, &w.Delta)
 		}
 	}
 	t.addImports(a)
+}
+
+// dropInCommit removes a namespace for a transaction. conflict has checked that no other task is first in its line, so
+// none runs there. The tasks that wait in the line continue in an empty namespace, as after a task of the kind Drop.
+func (s *State) dropInCommit(t *TaskRecord, name string) {
+	n := s.namespaces.get(name)
+	if n == nil || !n.Exists() {
+		return
+	}
+	s.clearNamespace(n)
+	n.Created = s.Clock // of the next namespace with this name, if the record stays
+	s.removeIfUnused(n)
+	s.access.auditDrop(t, name, s.moment())
+}
+
+// auditDrop adds the event for a namespace that a transaction has removed. The command can have another token than the task.
+func (a *accessControl) auditDrop(t *TaskRecord, name string, at moment) {
+	if a.trust.Stage != StageOpen {
+		a.auditLog.add(userEvents, AuditEvent{Time: at.today, By: t.By, Action: "namespace." + auditedKinds[Drop], Object: name, Detail: "task " + t.ID})
+	}
+}
+
+// commitGrows reports whether the Body of a Commit can add data. It cannot if it only removes namespaces.
+func commitGrows(body []byte, level uint64) bool {
+	a := readAccess(wire.NewReader(body))
+	if level < RemovingCommits || !a.drops() {
+		return true
+	}
+	return slices.ContainsFunc(a.Writes, func(w Write) bool { return !w.onlyDrops() })
 }
 
 // commit carries out a task of the kind Commit.
@@ -157,7 +223,7 @@ func (s *State) commit(t *TaskRecord) Result {
 	r := wire.NewReader(t.Body)
 	a := readAccess(r)
 	if r.Done() != nil {
-		return refuse(Invalid, "the transaction is malformed")
+		return malformedTransaction()
 	}
 	if r := s.accessAllowed(t, a); r.Code != OK {
 		return r

@@ -143,14 +143,26 @@ func (g *traffic) access(reads []Stamp) *Access {
 	a := &Access{Reads: reads}
 	for _, r := range reads {
 		if g.one(2) {
-			a.Writes = append(a.Writes, Write{r.Namespace, g.change()})
+			a.Writes = append(a.Writes, g.write(r.Namespace))
 		}
 	}
 	if g.one(20) {
-		a.Writes = append(a.Writes, Write{[]string{"", "a/b", "n0", "n4"}[g.rnd.IntN(4)], g.change()})
+		a.Writes = append(a.Writes, g.write([]string{"", "a/b", "n0", "n4"}[g.rnd.IntN(4)]))
 	}
 	slices.SortStableFunc(a.Writes, func(a, b Write) int { return strings.Compare(a.Namespace, b.Namespace) })
 	return a
+}
+
+// write returns a random write. From the level RemovingCommits it can remove its namespace.
+func (g *traffic) write(name string) Write {
+	w := Write{Namespace: name, Delta: g.change()}
+	if g.s.Level >= RemovingCommits && g.one(4) {
+		w.Drop = true
+		if g.one(2) {
+			w.Delta = Delta{}
+		}
+	}
+	return w
 }
 
 func (g *traffic) addAccess(c *Complete) {
@@ -208,7 +220,11 @@ func (h *history) followTransaction(t *TaskRecord, c Command) {
 		}
 	}
 	for i := range a.Writes {
-		h.namespace(a.Writes[i].Namespace).change(&a.Writes[i].Delta)
+		w := &a.Writes[i]
+		if w.Drop {
+			delete(h.namespaces, w.Namespace)
+		}
+		h.namespace(w.Namespace).change(&w.Delta)
 	}
 }
 
@@ -361,9 +377,16 @@ func (p *player) access(id string) *Access {
 	for _, name := range p.f.list("lacks") {
 		a.Reads = append(a.Reads, Stamp{Namespace: name})
 	}
-	for _, name := range p.f.list("writes") {
-		a.Writes = append(a.Writes, Write{name, Delta{Put: []Item{{Key: "by", Value: []byte(id)}}}})
+	writes, drops := p.f.list("writes"), p.f.list("drops")
+	for _, name := range writes {
+		a.Writes = append(a.Writes, Write{Namespace: name, Delta: Delta{Put: []Item{{Key: "by", Value: []byte(id)}}}, Drop: slices.Contains(drops, name)})
 	}
+	for _, name := range drops {
+		if !slices.Contains(writes, name) {
+			a.Writes = append(a.Writes, Write{Namespace: name, Drop: true})
+		}
+	}
+	slices.SortFunc(a.Writes, func(a, b Write) int { return strings.Compare(a.Namespace, b.Namespace) })
 	return a
 }
 

@@ -34,7 +34,7 @@ func (s *State) reportOf(id string, status Status, a *Access) *Complete {
 }
 
 func writeOf(namespace string, size int) Write {
-	return Write{namespace, Delta{Put: []Item{{Key: "k", Value: make([]byte, size)}}}}
+	return Write{Namespace: namespace, Delta: Delta{Put: []Item{{Key: "k", Value: make([]byte, size)}}}}
 }
 
 func wantRefusal(t *testing.T, x *TaskRecord, code Code, text string) {
@@ -108,7 +108,7 @@ func TestWriteLimits(t *testing.T) {
 func TestTransactionReportsAgainWithItsChunks(t *testing.T) {
 	s := sharingState()
 	submitted(t, s, Submit{ID: "t"}, OK, "")
-	report := s.reportOf("t", Success, &Access{Writes: []Write{writeOf("a", 1), {"b", Delta{Put: []Item{{Key: "k", Manifest: manifestOf("x")}}}}}})
+	report := s.reportOf("t", Success, &Access{Writes: []Write{writeOf("a", 1), {Namespace: "b", Delta: Delta{Put: []Item{{Key: "k", Manifest: manifestOf("x")}}}}}})
 	if r := s.Step(report); r.Code != Missing || s.namespaces.count() > 0 {
 		t.Fatalf("without the chunk: %+v, %d namespaces", r, s.namespaces.count())
 	}

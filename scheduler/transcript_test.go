@@ -38,7 +38,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	       [work=KIND] [program=ARCH:PART,ARCH:PART] [shared=PART] [in=PART]   the kind and the attachments
 //	schedule NAME ...                   put a schedule, with the words of submit; unschedule NAME, run NAME
 //	read ID NS ...                      a client or handler reads namespaces; transactions read when they are assigned
-//	commit ID [writes=NS,NS]            submit the reads of ID with these writes
+//	commit ID [writes=NS,NS] [drops=NS,NS]   submit the reads of ID with these writes and removals
 //	reserve ID NS ...                   reserve namespaces for a commit, or renew the reservation
 //	line NS ...                         show the lines of namespaces
 //	complete ID [attempt=N] [worker=W] [inc=N] [epoch=N] [base=N] [took=MILLISECONDS]
@@ -49,7 +49,7 @@ var update = flag.Bool("update", false, "write the transcripts as the state make
 //	       [files=PART]                     output files
 //	       [submits=ID@JOB:NS,ID] [kind=N]  submitted tasks; an ID that begins with '/' is
 //	       appended to the ID of the task
-//	       [writes=NS,NS] [lacks=NS,NS] [incomplete] [blocked] [noaccess]   a write sets item "by" to ID
+//	       [writes=NS,NS] [drops=NS,NS] [lacks=NS,NS] [incomplete] [blocked] [noaccess]   a write sets item "by" to ID
 //	       [guard=N] [in=NS] [channel] [closes] [room] [sent]   the fields of Condition
 //	       By default, the report is of the current attempt.
 //	return WORKER ID[/ATTEMPT] ...

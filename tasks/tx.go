@@ -35,7 +35,7 @@ type Tx struct {
 
 	mu       sync.Mutex
 	snapshot *snapshot
-	sets     map[variableName]*api.SetKey
+	sets     map[variableName]*api.SetKey // the removal of a namespace has the empty key
 	setBytes int
 	closed   bool
 	failed   bool // the attempt has failed for good, whatever its later reads find
@@ -190,10 +190,13 @@ func (n TxNamespace) Get(key string, v any) error { return n.get(n.tx.ctx, key, 
 func (n TxNamespace) get(ctx context.Context, key string, v any, mode value.Mode) error {
 	tx := n.tx
 	return tx.do(func() error {
-		if q := tx.sets[variableName{n.name, key}]; q.GetUnit() {
+		switch q := tx.sets[variableName{n.name, key}]; {
+		case q.GetUnit():
 			return decode(q.Json, nil, v, mode)
-		} else if q != nil {
+		case q != nil && !q.Drop:
 			return json.Unmarshal(q.Json, v)
+		case tx.sets[variableName{namespace: n.name}].GetDrop():
+			return fmt.Errorf("get %s in %s: %w: the transaction has removed the namespace", key, n.name, ErrNotFound)
 		}
 		if err := tx.snapshot.load(ctx, key, []string{n.name}); err != nil {
 			return err
@@ -210,22 +213,62 @@ func (n TxNamespace) Set(key string, v any) error {
 
 func (n TxNamespace) set(ctx context.Context, key string, v reflect.Value, mode value.Mode) error {
 	tx := n.tx
-	if err := tx.attempt.refuseIfFailing("set a variable"); err != nil {
+	q := &api.SetKey{Namespace: n.name, Key: key}
+	err := tx.write("set a variable", q, func() error {
+		x, err := tx.snapshot.c.encode(ctx, v, mode)
+		if err == nil {
+			x.fill(q)
+		}
+		return err
+	})
+	if err != nil {
 		return fmt.Errorf("set %s in %s: %w", key, n.name, err)
 	}
-	err := tx.do(func() error {
+	return nil
+}
+
+// Drop removes the namespace with its content and its history when the transaction commits. A namespace that does not exist
+// is no error. Tasks that wait for a change of the namespace run again, and tasks that are queued behind the
+// transaction find an empty namespace.
+//
+// Drop discards the transaction's earlier writes to the namespace. After it, Get returns ErrNotFound, and Set begins a new
+// namespace. Drop needs the same tokens as Set. Below feature level 7 it returns ErrInvalid.
+func (n TxNamespace) Drop() error {
+	tx := n.tx
+	err := tx.write("remove a namespace", &api.SetKey{Namespace: n.name, Drop: true}, func() error {
+		if err := tx.snapshot.c.conn.Require(tx.ctx, feature.RemovingCommits); err != nil {
+			return err
+		}
+		for name, q := range tx.sets {
+			if name.namespace == n.name {
+				tx.setBytes -= setBytes(q)
+				delete(tx.sets, name)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("remove %s: %w", n.name, err)
+	}
+	return nil
+}
+
+// write adds a request to the sets. It first calls prepare with mu held, if the transaction can write.
+func (tx *Tx) write(action string, q *api.SetKey, prepare func() error) error {
+	if err := tx.attempt.refuseIfFailing(action); err != nil {
+		return err
+	}
+	return tx.do(func() error {
 		if tx.readOnly {
 			return fmt.Errorf("%w: the transaction can only read: use Update", ErrInvalid)
 		}
-		q, name := &api.SetKey{Namespace: n.name, Key: key}, variableName{n.name, key}
 		if err := text.Check(q); err != nil {
 			return fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
-		x, err := tx.snapshot.c.encode(ctx, v, mode)
-		if err != nil {
+		if err := prepare(); err != nil {
 			return err
 		}
-		x.fill(q)
+		name := variableName{q.Namespace, q.Key}
 		size := tx.setBytes + setBytes(q) - setBytes(tx.sets[name])
 		if size > MaxTxBytes {
 			return fmt.Errorf("%w: one transaction can set %d bytes: use a cell for more", ErrLimit, MaxTxBytes)
@@ -233,10 +276,6 @@ func (n TxNamespace) set(ctx context.Context, key string, v reflect.Value, mode 
 		tx.sets[name], tx.setBytes = q, size
 		return nil
 	})
-	if err != nil {
-		return fmt.Errorf("set %s in %s: %w", key, n.name, err)
-	}
-	return nil
 }
 
 func setBytes(q *api.SetKey) int { return len(q.GetNamespace()) + len(q.GetKey()) + len(q.GetJson()) }

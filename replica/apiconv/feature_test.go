@@ -37,6 +37,7 @@ func TestClientsKnowTheLevelsOfTheScheduler(t *testing.T) {
 		feature.Methods:         scheduler.Methods,
 		feature.LargeMessages:   scheduler.LargeMessages,
 		feature.TokenHandOver:   scheduler.InheritedWork,
+		feature.RemovingCommits: scheduler.RemovingCommits,
 	} {
 		if f.Level() != level {
 			t.Errorf("feature %d has level %d in the scheduler, but clients say: %v", f, level, f.Refusal())

@@ -77,7 +77,7 @@ func Access(a *api.Access) (*scheduler.Access, error) {
 		if err != nil {
 			return nil, err
 		}
-		out.Writes = append(out.Writes, scheduler.Write{Namespace: w.GetNamespace(), Delta: d})
+		out.Writes = append(out.Writes, scheduler.Write{Namespace: w.GetNamespace(), Delta: d, Drop: w.GetDrop()})
 	}
 	return out, nil
 }

@@ -125,7 +125,7 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 		}
 		if e.Kind == scheduler.NamespaceRemoved {
 			for _, x := range r.sessions {
-				x.forgetNamespace(e.Namespace)
+				x.forgetNamespace(e)
 			}
 			continue
 		}
@@ -467,10 +467,14 @@ func (x *Session) lostCommand(cause string) *scheduler.WorkerLost {
 	return c
 }
 
-func (x *Session) forgetNamespace(space string) {
-	if _, ok := x.versions[space]; ok {
-		delete(x.versions, space)
-		x.link.Push(&api.Instruction{Do: &api.Instruction_Forget{Forget: space}})
+// forgetNamespace tells the worker to drop its copy of a removed namespace. The holder can have a copy from an earlier
+// session, which versions lacks.
+func (x *Session) forgetNamespace(e *scheduler.Effect) {
+	_, hasCopy := x.versions[e.Namespace]
+	isHolder := x.worker == e.Worker && x.incarnation == e.Incarnation
+	if hasCopy || isHolder {
+		delete(x.versions, e.Namespace)
+		x.link.Push(&api.Instruction{Do: &api.Instruction_Forget{Forget: e.Namespace}})
 	}
 }
 

@@ -55,6 +55,8 @@ const (
 	LargeMessages    // the arguments of a message can travel in chunks
 	LargeVariables   // a variable can have more than EarlyVariableBytes
 
+	RemovingCommits // a transaction can remove namespaces
+
 	count
 )
 
@@ -110,6 +112,8 @@ var table = [count]struct {
 	ExactValues:      {level: 6},
 	LargeMessages:    {6, "messages of more than 1MiB need", ""},
 	LargeVariables:   {6, "variables of more than 64MiB need", "divide the variable"},
+
+	RemovingCommits: {7, "the removal of a namespace in a transaction needs", "use Namespace.Drop of a client"},
 }
 
 // Level returns the first feature level that has the feature.

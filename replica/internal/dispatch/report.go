@@ -3,6 +3,7 @@ package dispatch
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -40,6 +41,8 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 		switch t := s.Task(c.Task); {
 		case s.Level < scheduler.Transactions:
 			refusal = apiconv.ErrNoTransactions
+		case slices.ContainsFunc(c.Access.GetWrites(), (*api.NamespaceDelta).GetDrop): // only PlanAccess checks the level and the tokens
+			refusal = errors.New("only handlers and clients can remove a namespace")
 		case len(c.Access.GetWrites()) > 0 && apiconv.OnlyAccessesVariable(t):
 			refusal = errors.New("a method that converts JSON cannot change namespaces")
 		case c.Access != nil && apiconv.ReadAt(t) != 0:

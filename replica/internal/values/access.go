@@ -12,6 +12,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk/transfer"
 	"farm/internal/sys/headroom"
+	"farm/internal/work/feature"
 	"farm/internal/work/names"
 	"farm/namespace"
 	"farm/namespace/value"
@@ -22,7 +23,8 @@ import (
 
 // Clients and handlers describe a transaction by the stamps of their reads and the variables to set.
 // The leader turns the sets into writes of items. Those fit only the content for which it has
-// planned them, so it adds the stamps of that content to the reads.
+// planned them, so it adds the stamps of that content to the reads. A write that first removes its
+// namespace fits any content, so it needs no stamp.
 
 // MaxCommitSets is the number of variables that one transaction of a client or handler can set.
 const MaxCommitSets = 4_096
@@ -33,33 +35,52 @@ func (n *Values) PlanAccess(a *api.Access, tokens ...string) (*api.Access, error
 	if len(a.GetSets()) > MaxCommitSets || len(a.GetReads()) > scheduler.MaxImports {
 		return nil, errs.Final(api.Code_LIMIT, "a transaction can read %d namespaces and set %d variables", scheduler.MaxImports, MaxCommitSets)
 	}
-	sets := map[string][]*api.SetKey{}
+	sets, dropped := map[string][]*api.SetKey{}, map[string]bool{}
 	for _, q := range a.GetSets() {
 		sets[q.Namespace] = append(sets[q.Namespace], q)
+		if q.Drop {
+			dropped[q.Namespace] = true
+		}
 	}
 	out := &api.Access{Reads: slices.Clone(a.GetReads())}
 	names := slices.Sorted(maps.Keys(sets))
 	err := n.ctx.Err()
 	n.store.FSM.View(func(s *scheduler.State) {
 		for _, name := range names {
-			if !slices.ContainsFunc(a.GetReads(), func(r *api.Stamp) bool { return r.Namespace == name }) {
+			isRead := slices.ContainsFunc(a.GetReads(), func(r *api.Stamp) bool { return r.Namespace == name })
+			if !isRead && !dropped[name] {
 				out.Reads = append(out.Reads, apiconv.Stamp(s, name))
 			}
 		}
-		err = checkStamps(s, out.Reads, tokens...)
+		if err = checkDrops(s, dropped, tokens...); err == nil {
+			err = checkStamps(s, out.Reads, tokens...)
+		}
 	})
 	size := 0
 	for _, name := range names {
-		w := &api.NamespaceDelta{Namespace: name}
+		w := &api.NamespaceDelta{Namespace: name, Drop: dropped[name]}
 		out.Writes = append(out.Writes, w)
 		if err == nil {
-			err = n.planWrite(w, sets[name], &size)
+			err = n.planWrite(w, slices.DeleteFunc(sets[name], (*api.SetKey).GetDrop), &size)
 		}
 	}
 	if headroom.IsRefusal(err) {
 		err = errs.Final(api.Code_LIMIT, "%v", err)
 	}
 	return out, err
+}
+
+// checkDrops returns a refusal unless the farm and all tokens allow a transaction to remove some namespaces.
+func checkDrops(s *scheduler.State, dropped map[string]bool, tokens ...string) error {
+	if len(dropped) > 0 && s.Level < scheduler.RemovingCommits {
+		return errs.Final(api.Code_INVALID, "%v", feature.RemovingCommits.Refusal())
+	}
+	for _, name := range slices.Sorted(maps.Keys(dropped)) {
+		if e := CheckNamespace(s, name, tokens...); e != nil {
+			return &transfer.RefusedError{Err: e}
+		}
+	}
+	return nil
 }
 
 // checkStamps returns ErrChanged if a stamp is outdated, and a refusal if a token does not apply to it.
@@ -120,9 +141,11 @@ func tokenAdvice(t *scheduler.Token, name string) string {
 // planWrite fills w with the items that the sets change, and adds their bytes to size.
 func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int) error {
 	var list ItemList
-	n.store.FSM.View(func(s *scheduler.State) {
-		s.StoredItems(w.Namespace, 0, func(it scheduler.Item, _ uint64) { list = append(list, it) })
-	})
+	if !w.Drop {
+		n.store.FSM.View(func(s *scheduler.State) {
+			s.StoredItems(w.Namespace, 0, func(it scheduler.Item, _ uint64) { list = append(list, it) })
+		})
+	}
 	assigned := map[string]bool{}
 	for _, q := range sets {
 		assigned["v/"+q.Key] = true
