@@ -5,6 +5,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"farm/internal/wire/overlay"
 	"farm/scheduler"
 )
 
@@ -17,14 +18,14 @@ const (
 	apartBytes = 16 << 10              // least size of such a chunk
 )
 
-// The beginnings of the keys of chunks, and of the bodies of tasks, which are stored in the same way.
-const chunkPrefix, bodyPrefix = "p/", "z/"
+// bodyPrefix begins the keys of the bodies of tasks, which are stored like chunks.
+const bodyPrefix = "z/"
 
 var apartKey = []byte("v") // of the only value in the bucket
 
 // putRecord stores the sealed value of a record in a state of the given feature level.
 func putRecord(records *bbolt.Bucket, key, sealed []byte, level uint64) error {
-	mayBeApart := bytes.HasPrefix(key, []byte(chunkPrefix)) || bytes.HasPrefix(key, []byte(bodyPrefix))
+	mayBeApart := bytes.HasPrefix(key, []byte(overlay.ChunkPrefix)) || bytes.HasPrefix(key, []byte(bodyPrefix))
 	if len(sealed) < apartBytes || level < apartLevel || !mayBeApart {
 		return records.Put(key, sealed)
 	}

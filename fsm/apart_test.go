@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"farm/internal/chunk"
+	"farm/internal/wire/overlay"
 )
 
 func emptyStore(t *testing.T) *store {
@@ -24,9 +25,9 @@ func emptyStore(t *testing.T) *store {
 // commitAt writes records at a feature level. It returns the bytes of the written pages, and the number
 // of reports of progress.
 func commitAt(t *testing.T, st *store, level uint64, records map[string][]byte) (written int64, reports int) {
-	g := newGeneration(nil)
+	g := overlay.NewGeneration(nil)
 	for key, value := range records {
-		g.put(key, value)
+		g.Put(key, value)
 	}
 	before := st.db.Stats().TxStats.PageAlloc
 	if err := st.commit(position{Level: level}, g, func() { reports++ }); err != nil {

@@ -5,21 +5,18 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/wire"
+	"farm/internal/wire/overlay"
 	"farm/scheduler"
 )
 
 // The state names chunks whose bytes are in files beside it. The machine tells a ChunkKeeper which files those are. It
 // never waits for a file, so neither the state nor its hash depends on the files that a node has.
 
-// chunkFilePrefix begins the keys of the scheduler's records for such chunks.
-const chunkFilePrefix = "pf/"
-
-// chunkFilesPerPage is the number of those records that are read at a time.
+// chunkFilesPerPage is the number of records of such chunks that are read at a time.
 const chunkFilesPerPage = 1024
 
 // ChunkKeeper keeps the files of chunks in step with the state. Changed and Replaced run with the state locked for
@@ -39,6 +36,15 @@ type chunkFiles struct {
 	keeper ChunkKeeper
 }
 
+// Changed implements overlay.Files.
+func (f *chunkFiles) Changed(h chunk.Hash) { f.keeper.Changed(h) }
+
+// Read implements overlay.Files.
+func (f *chunkFiles) Read(h chunk.Hash) []byte {
+	b, _ := f.dir.Read(h)
+	return b
+}
+
 // ownFiles is the ChunkKeeper of a machine without other nodes.
 type ownFiles struct{ dir *chunkdir.Dir }
 
@@ -48,38 +54,8 @@ func (ownFiles) Replaced() {}
 
 func (f ownFiles) Read(_ context.Context, h chunk.Hash) ([]byte, error) { return f.dir.Read(h) }
 
-func chunkFileKey(h chunk.Hash) string { return chunkFilePrefix + string(h[:]) }
-
-// hashInKey returns the hash in the key of a chunk in a file. ok is false for other keys.
-func hashInKey(key string) (h chunk.Hash, ok bool) {
-	rest, ok := strings.CutPrefix(key, chunkFilePrefix)
-	if !ok || len(rest) != chunk.HashBytes {
-		return h, false
-	}
-	return chunk.Hash([]byte(rest)), true
-}
-
-// noteChunkFile passes the change of a record to the keeper, if the record stands for a file.
-func (o *overlay) noteChunkFile(key string) {
-	if h, ok := hashInKey(key); ok && o.files != nil {
-		o.files.keeper.Changed(h)
-	}
-}
-
-// ReadChunkFile lets the scheduler's queries join values whose chunks are in files. It returns nil for a missing or damaged file.
-func (o *overlay) ReadChunkFile(h chunk.Hash) []byte {
-	b, _ := o.files.dir.Read(h)
-	return b
-}
-
 // InChunkFile reports whether a chunk that the state has, or that a pin keeps, is stored in a file. Call it only inside View.
-func (m *Machine) InChunkFile(h chunk.Hash) bool {
-	key := chunkFileKey(h)
-	if m.overlay.Get(key) != nil {
-		return true
-	}
-	return m.overlay.past != nil && keptRecords{m.overlay}.Get(key) != nil
-}
+func (m *Machine) InChunkFile(h chunk.Hash) bool { return m.overlay.InChunkFile(h) }
 
 // EachChunkFile calls visit with the chunks that the state has in files, some at a time, and returns its first error.
 // The state can change between the calls.
@@ -87,8 +63,8 @@ func (m *Machine) EachChunkFile(visit func([]chunk.Hash) error) error {
 	for from := ""; ; {
 		var page []chunk.Hash
 		m.View(func(*scheduler.State) {
-			m.overlay.Scan(chunkFilePrefix, from, func(key string, _ []byte) bool {
-				if h, ok := hashInKey(key); ok {
+			m.overlay.Scan(overlay.ChunkFilePrefix, from, func(key string, _ []byte) bool {
+				if h, ok := overlay.HashInKey(key); ok {
 					page = append(page, h)
 				}
 				return len(page) < chunkFilesPerPage
@@ -100,7 +76,7 @@ func (m *Machine) EachChunkFile(visit func([]chunk.Hash) error) error {
 		if err := visit(page); err != nil {
 			return err
 		}
-		from = chunkFileKey(page[len(page)-1]) + "\x00"
+		from = overlay.ChunkFileKey(page[len(page)-1]) + "\x00"
 	}
 }
 
@@ -111,8 +87,8 @@ func (m *Machine) UnusedChunkFiles(hashes []chunk.Hash) (unused []chunk.Hash, fe
 		fence = s.UploadFence()
 		streams := m.store.openStreams()
 		for _, h := range hashes {
-			key := chunkFileKey(h)
-			_, flushing := m.overlay.frozen.get(key) // the disk has either side of this change, and a stream can be opening
+			key := overlay.ChunkFileKey(h)
+			_, flushing := m.overlay.Frozen.Get(key) // the disk has either side of this change, and a stream can be opening
 			inState := m.InChunkFile(h) || flushing || m.store.get(key) != nil
 			if !inState && !slices.ContainsFunc(streams, func(t *snapshotStream) bool { return t.has(key) }) {
 				unused = append(unused, h)
@@ -144,9 +120,9 @@ type chunkFile struct {
 // chunkFilesAfter returns the next page of the chunks that the snapshot has in files. The first call passes nil, and each
 // later call passes the previous result. An empty page is the end.
 func (t *snapshotStream) chunkFilesAfter(previous []chunkFile) (page []chunkFile, err error) {
-	from := chunkFilePrefix
+	from := overlay.ChunkFilePrefix
 	if len(previous) > 0 {
-		from = chunkFileKey(previous[len(previous)-1].hash) + "\x00"
+		from = overlay.ChunkFileKey(previous[len(previous)-1].hash) + "\x00"
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -155,14 +131,14 @@ func (t *snapshotStream) chunkFilesAfter(previous []chunkFile) (page []chunkFile
 	}
 	err = catchFaults(t.store.path, func() error {
 		c := t.tx.Bucket(recordsBucket).Cursor()
-		for k, sealed := c.Seek([]byte(from)); bytes.HasPrefix(k, []byte(chunkFilePrefix)) && len(page) < chunkFilesPerPage; k, sealed = c.Next() {
+		for k, sealed := c.Seek([]byte(from)); bytes.HasPrefix(k, []byte(overlay.ChunkFilePrefix)) && len(page) < chunkFilesPerPage; k, sealed = c.Next() {
 			value, err := unseal(k, sealed)
 			if err != nil {
 				return err
 			}
 			r := wire.NewReader(value)
 			r.Byte() // the format
-			h, ok := hashInKey(string(k))
+			h, ok := overlay.HashInKey(string(k))
 			size := r.Uint()
 			if !ok || r.Done() != nil || size > chunk.MaxBytes {
 				return badSnapshot("record %q describes no chunk", k)

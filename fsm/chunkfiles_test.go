@@ -49,8 +49,8 @@ func TestUnusedChunkFiles(t *testing.T) {
 		"a pin": func() func() {
 			m.Pin()
 			return func() {
-				m.sweepPins(m.overlay)
-				m.sweepPins(m.overlay)
+				m.overlay.SweepPins(&m.mu)
+				m.overlay.SweepPins(&m.mu)
 			}
 		},
 		"a backup": func() func() {

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/chunk"
+	"farm/internal/wire/overlay"
 	"farm/scheduler"
 )
 
@@ -70,7 +71,8 @@ func TestBudgetOfLargeChunks(t *testing.T) {
 
 // Reads and the state file cannot tell a value in two pieces from a whole one.
 func TestJoinedValuesAreRecords(t *testing.T) {
-	o := &overlay{store: emptyStore(t), current: newGeneration(nil)}
+	st := emptyStore(t)
+	o := overlay.New(storedRecords{st})
 	rest := bytes.Repeat([]byte{2}, chunk.MinBytes)
 	want := map[string][]byte{"p/kept": append([]byte{1}, rest...), "p/replaced": {3}, "p/deleted": nil}
 	for key := range want {
@@ -78,17 +80,17 @@ func TestJoinedValuesAreRecords(t *testing.T) {
 	}
 	o.Put("p/replaced", []byte{3})
 	o.Delete("p/deleted")
-	if err := o.store.commit(position{Level: apartLevel}, o.current, func() {}); err != nil {
+	if err := st.commit(position{Level: apartLevel}, o.Current, func() {}); err != nil {
 		t.Fatal(err)
 	}
 	for key, value := range want {
-		if !bytes.Equal(o.Get(key), value) || !bytes.Equal(o.store.get(key), value) {
+		if !bytes.Equal(o.Get(key), value) || !bytes.Equal(st.get(key), value) {
 			t.Errorf("record %s is wrong", key)
 		}
 	}
 	whole := emptyStore(t)
 	commitAt(t, whole, apartLevel, want)
-	if whole.durable.Load().totals != o.store.durable.Load().totals {
+	if whole.durable.Load().totals != st.durable.Load().totals {
 		t.Error("the hash of the state differs")
 	}
 }

@@ -33,9 +33,9 @@ type flushDelay struct {
 func (m *Machine) skipsFlush(d *flushDelay) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	busy := m.overlay.current.chunks-d.chunks >= busyChunks
+	busy := m.overlay.Current.Chunks-d.chunks >= busyChunks
 	d.periods++
-	d.chunks = m.overlay.current.chunks
+	d.chunks = m.overlay.Current.Chunks
 	return busy && d.periods <= maxSkippedFlushes && m.pos.Level >= delayLevel
 }
 

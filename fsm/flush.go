@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"farm/internal/sys/watchdog"
+	"farm/internal/wire/overlay"
 )
 
 const (
@@ -55,14 +56,14 @@ func (m *Machine) writeGeneration() error {
 	if number == 0 {
 		return nil
 	}
-	if err := m.commit(m.store, p, m.overlay.frozen); err != nil {
+	if err := m.commit(m.store, p, m.overlay.Frozen); err != nil {
 		return err
 	}
 	m.hook("flush: committed")
-	m.noteRewritten(m.overlay.frozen)
+	m.noteRewritten(m.overlay.Frozen)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.overlay.frozen = nil
+	m.overlay.Frozen = nil
 	m.store.refresh()
 	m.flushes.reach(number)
 	return nil
@@ -77,7 +78,7 @@ func (m *Machine) freeze() (uint64, position) {
 		return 0, position{}
 	}
 	m.state.Settle()
-	m.overlay.frozen, m.overlay.current = m.overlay.current, newGeneration(m.overlay.current)
+	m.overlay.Freeze()
 	m.dirty = false
 	m.generation++
 	return m.generation - 1, m.pos
@@ -85,13 +86,13 @@ func (m *Machine) freeze() (uint64, position) {
 
 // commit writes a generation to a store, and ends the process if the disk hangs. A few records can remove
 // many GiB, so the time begins again whenever the store has read some of them.
-func (m *Machine) commit(to *store, p position, g *generation) error {
-	stop := m.watchCommit(len(g.records), g.bytes)
+func (m *Machine) commit(to *store, p position, g *overlay.Generation) error {
+	stop := m.watchCommit(len(g.Records), g.Bytes)
 	defer func() { stop() }()
 	m.hook("flush: writing")
 	return to.commit(p, g, func() {
 		stop()
-		stop = m.watchCommit(len(g.records), g.bytes)
+		stop = m.watchCommit(len(g.Records), g.Bytes)
 	})
 }
 
@@ -140,7 +141,7 @@ func (m *Machine) waitForDisk() {
 			panic(err)
 		}
 		m.mu.RLock()
-		records, bytes := len(m.overlay.current.records)+m.state.Unsettled(), m.overlay.current.bytes
+		records, bytes := len(m.overlay.Current.Records)+m.state.Unsettled(), m.overlay.Current.Bytes
 		number := m.generation
 		m.mu.RUnlock()
 		if records >= m.opts.FlushRecords || bytes >= flushBytes {

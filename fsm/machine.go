@@ -17,6 +17,7 @@ import (
 
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/sys/boltfile"
+	"farm/internal/wire/overlay"
 	"farm/scheduler"
 )
 
@@ -129,7 +130,7 @@ type Machine struct {
 
 	mu             sync.RWMutex // guards the fields below
 	store          *store
-	overlay        *overlay
+	overlay        *overlay.Overlay
 	state          *scheduler.State
 	pos            position
 	marks          marks
@@ -194,21 +195,21 @@ func (m *Machine) beginCheck(st *store) {
 }
 
 // adopt makes a loaded store the state of the machine. The caller must hold mu, except in Open.
-func (m *Machine) adopt(st *store, ov *overlay, state *scheduler.State) {
+func (m *Machine) adopt(st *store, ov *overlay.Overlay, state *scheduler.State) {
 	st.live.Store(true)
 	m.store, m.overlay, m.state, m.pos = st, ov, state, st.durable.Load().position
-	ov.files = &m.files
+	ov.Files = &m.files
 	m.files.keeper.Replaced()
 	m.dirty = false
 	m.publishReached()
 }
 
 // loadState loads the scheduler's state from a store.
-func loadState(st *store) (*overlay, *scheduler.State, error) {
+func loadState(st *store) (*overlay.Overlay, *scheduler.State, error) {
 	if err := checkLevel(st.durable.Load().Level); err != nil {
 		return nil, nil, err
 	}
-	ov := &overlay{store: st, current: newGeneration(nil)}
+	ov := overlay.New(storedRecords{st})
 	var state *scheduler.State
 	err := catchFaults(st.path, func() (err error) {
 		state, err = scheduler.Load(ov)
@@ -291,6 +292,19 @@ func (m *Machine) View(fn func(*scheduler.State)) {
 		fn(m.state)
 	}
 }
+
+// BeginView begins a View, for a caller that uses the machine through an interface, where a function as the argument would
+// cost an allocation. It returns the state with its log index, or nil after Close. The caller must always call EndView.
+func (m *Machine) BeginView() (s *scheduler.State, index uint64) {
+	m.mu.RLock()
+	if m.closed {
+		return nil, 0
+	}
+	return m.state, m.pos.Applied
+}
+
+// EndView ends the view that BeginView has begun.
+func (m *Machine) EndView() { m.mu.RUnlock() }
 
 // ViewAt is View that also passes the log index of the state.
 func (m *Machine) ViewAt(fn func(s *scheduler.State, index uint64)) {

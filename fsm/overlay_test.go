@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"farm/internal/wire/overlay"
 )
 
 // The overlay behaves like a single map, however its records are distributed among the layers.
@@ -24,7 +26,7 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer st.close()
-		o := &overlay{store: st, current: newGeneration(nil)}
+		o := overlay.New(storedRecords{st})
 		want := &plainRecords{m: map[string][]byte{}}
 		t.Repeat(map[string]func(*rapid.T){
 			"put": func(t *rapid.T) {
@@ -38,19 +40,19 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 				want.Delete(k)
 			},
 			"freeze": func(*rapid.T) {
-				if o.frozen == nil {
-					o.frozen, o.current = o.current, newGeneration(o.current)
+				if o.Frozen == nil {
+					o.Freeze()
 				}
 			},
 			"commit": func(t *rapid.T) {
-				if o.frozen == nil {
+				if o.Frozen == nil {
 					return
 				}
-				if err := st.commit(position{}, o.frozen, func() {}); err != nil {
+				if err := st.commit(position{}, o.Frozen, func() {}); err != nil {
 					t.Fatal(err)
 				}
 				if rapid.Bool().Draw(t, "forgotten") {
-					o.frozen = nil
+					o.Frozen = nil
 					st.refresh()
 				}
 			},
@@ -73,12 +75,12 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 		for k, v := range want.m {
 			total.add(k, v)
 		}
-		if o.frozen != nil {
-			if err := st.commit(position{}, o.frozen, func() {}); err != nil {
+		if o.Frozen != nil {
+			if err := st.commit(position{}, o.Frozen, func() {}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := st.commit(position{}, o.current, func() {}); err != nil {
+		if err := st.commit(position{}, o.Current, func() {}); err != nil {
 			t.Fatal(err)
 		}
 		if got := st.durable.Load().totals; got != total {

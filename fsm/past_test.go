@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/internal/chunk"
+	"farm/internal/wire/overlay"
 	"farm/scheduler"
 )
 
@@ -64,7 +65,7 @@ func TestPinsKeepTheirVersion(t *testing.T) {
 			}
 			apply(c)
 		}
-		m.sweepPins(m.overlay)
+		m.overlay.SweepPins(&m.mu)
 		m.View(func(*scheduler.State) {
 			for at, text := range want {
 				if got := describeNamespaces(m.Pinned(at, names), names, m.Part); got != text {
@@ -73,23 +74,29 @@ func TestPinsKeepTheirVersion(t *testing.T) {
 			}
 		})
 	})
-	m.sweepPins(m.overlay)
-	m.sweepPins(m.overlay)
-	if m.overlay.past != nil {
-		t.Errorf("%d unused pins are left", len(m.overlay.past.pins))
+	m.overlay.SweepPins(&m.mu)
+	m.overlay.SweepPins(&m.mu)
+	if left := m.overlay.PastBytes(); left > 0 {
+		t.Errorf("unused pins keep %d bytes", left)
 	}
 }
 
 func TestOldPinsEndAtTheLimit(t *testing.T) {
 	m := mustOpen(t, MachineOptions{Dir: t.TempDir(), FlushEvery: never})
 	defer mustClose(t, m)
-	value := make([]byte, maxPastBytes/4)
+	value := make([]byte, overlay.MaxPastBytes/4)
 	for index := range uint64(6) {
 		m.pos.Applied = index + 1
 		m.Pin()
 		m.overlay.Put("i/a/x", value)
 	}
-	if m.Pinned(3, nil) != nil || m.Pinned(4, nil) == nil || m.overlay.past.bytes > maxPastBytes {
-		t.Errorf("%d pins keep %d bytes", len(m.overlay.past.pins), m.overlay.past.bytes)
+	if m.Pinned(3, nil) != nil {
+		t.Error("a pin beyond the limit has stayed")
+	}
+	if m.Pinned(4, nil) == nil {
+		t.Error("a pin within the limit has ended")
+	}
+	if kept := m.overlay.PastBytes(); kept > overlay.MaxPastBytes {
+		t.Errorf("the pins keep %d bytes", kept)
 	}
 }

@@ -173,3 +173,14 @@ func (s *store) scan(prefix, from string, fn func(key string, value func() []byt
 	}
 	return true
 }
+
+// storedRecords is a store as the base of an overlay.
+type storedRecords struct{ store *store }
+
+// Get implements overlay.Base.
+func (r storedRecords) Get(key string) []byte { return r.store.get(key) }
+
+// Scan implements overlay.Base.
+func (r storedRecords) Scan(prefix, from string, fn func(key string, value func() []byte) bool) bool {
+	return r.store.scan(prefix, from, fn)
+}

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"farm/internal/sys/failpoint"
+	"farm/internal/wire/overlay"
 	"farm/scheduler"
 )
 
@@ -134,7 +135,7 @@ func fillBatch(records *bbolt.Bucket, r *snapshotReader, t *totals, m *meta, las
 
 // replace makes the store st, which must be complete, the state of the machine. It reports whether
 // it did: it does nothing if st is not ahead of the current state.
-func (m *Machine) replace(st *store, ov *overlay, state *scheduler.State) (bool, error) {
+func (m *Machine) replace(st *store, ov *overlay.Overlay, state *scheduler.State) (bool, error) {
 	m.writing.Lock()
 	defer m.writing.Unlock()
 	m.mu.Lock()

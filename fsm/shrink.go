@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"go.etcd.io/bbolt"
+
+	"farm/internal/wire/overlay"
 )
 
 // The state file shrinks when its free pages have at least shrinkBytes, and shrinkFactor times the
@@ -69,12 +71,12 @@ func (m *Machine) beginCopy(room uint64) (*snapshotStream, error) {
 }
 
 // noteRewritten records the keys of a flushed generation for Shrink. The caller must hold writing.
-func (m *Machine) noteRewritten(g *generation) {
+func (m *Machine) noteRewritten(g *overlay.Generation) {
 	if m.rewritten == nil {
 		return
 	}
-	for _, r := range g.records {
-		m.rewritten[r.key] = struct{}{}
+	for _, r := range g.Records {
+		m.rewritten[r.Key] = struct{}{}
 	}
 }
 
@@ -108,7 +110,7 @@ func (m *Machine) endCopy(old, st *store, buildErr error) (freed uint64, renamed
 		return 0, renamed, err
 	}
 	st.live.Store(true)
-	m.store, m.overlay.store = st, st
+	m.store, m.overlay.Base = st, storedRecords{st}
 	return old.pageBytes() - min(old.pageBytes(), st.pageBytes()), true, nil
 }
 
@@ -117,9 +119,9 @@ func (m *Machine) endCopy(old, st *store, buildErr error) (freed uint64, renamed
 func (m *Machine) copyRecords(to, from *store, keys []string) error {
 	want := from.durable.Load()
 	for more := true; more; more = len(keys) > 0 {
-		g := newGeneration(nil)
-		for ; len(keys) > 0 && g.bytes < flushBytes; keys = keys[1:] {
-			g.put(keys[0], from.get(keys[0]))
+		g := overlay.NewGeneration(nil)
+		for ; len(keys) > 0 && g.Bytes < flushBytes; keys = keys[1:] {
+			g.Put(keys[0], from.get(keys[0]))
 		}
 		if err := m.commit(to, want.position, g); err != nil {
 			return err

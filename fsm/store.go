@@ -21,6 +21,7 @@ import (
 	"farm/internal/sys/failpoint"
 	"farm/internal/sys/scratch"
 	"farm/internal/wire"
+	"farm/internal/wire/overlay"
 )
 
 // ErrCorrupt is returned if stored bytes have changed: a record or snapshot does not match its
@@ -274,8 +275,8 @@ const progressBytes = 1 << 20
 // commit writes changed records and the position that they reach in one synced transaction. After
 // an error the content of the file is unknown, so the machine must stop. The state hash needs each
 // removed value, so commit calls progress after each progressBytes of them.
-func (s *store) commit(p position, changed *generation, progress func()) error {
-	records := changed.sorted()
+func (s *store) commit(p position, changed *overlay.Generation, progress func()) error {
+	records := changed.Sorted()
 	m := &meta{p, s.durable.Load().totals}
 	if err := failpoint.Err("state.before-commit"); err != nil {
 		return fmt.Errorf("fsm: write state: %w", err)
@@ -285,7 +286,7 @@ func (s *store) commit(p position, changed *generation, progress func()) error {
 	err := s.db.Update(func(tx *bbolt.Tx) error {
 		w := newWriter(tx.Bucket(recordsBucket), &m.totals, p.Level, &space)
 		for _, r := range records {
-			if err := w.write(r.key, changed.heads[r.key], r.value); err != nil {
+			if err := w.write(r.Key, changed.Heads[r.Key], r.Value); err != nil {
 				return err
 			}
 			if w.read >= progressBytes {

@@ -8,11 +8,13 @@ import (
 
 	"farm/fsm"
 	"farm/replica/consensus"
+	"farm/replica/internal/backups"
 	"farm/replica/internal/copies"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/raftstore"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/replica/internal/service"
@@ -33,9 +35,9 @@ func (n *Node) openData() (err error) {
 	if n.keys, err = security.OpenKeyring(n.cfg.Data, n.folder.ID, n.cfg.Token); err != nil {
 		return err
 	}
-	n.store = &store.Store{ID: n.folder.ID, Instance: n.folder.Instance}
+	n.store = &raftstore.Store{Store: store.Store{ID: n.folder.ID, Instance: n.folder.Instance}}
 	n.peers = peers.NewPool(n.store.Cluster, n.keys.Handshake)
-	n.guard = security.NewGuard(n.keys, n.store, n.peers, n.log)
+	n.guard = security.NewGuard(n.keys, &n.store.Store, n.peers, n.log)
 	if err := n.listenWeb(); err != nil { // before the state loads, which can take long
 		return err
 	}
@@ -47,7 +49,7 @@ func (n *Node) openData() (err error) {
 	if n.copies, err = copies.New(n.store, n.folder, n.peers, peers.NewPool(n.store.Cluster, n.keys.Handshake), n.life, n.log); err != nil {
 		return err
 	}
-	if n.store.FSM, err = fsm.Open(fsm.MachineOptions{Dir: n.cfg.Data, OnApply: n.applied, Chunks: n.copies, Logger: n.log}); err != nil {
+	if err := n.store.OpenState(fsm.MachineOptions{Dir: n.cfg.Data, OnApply: n.applied, Chunks: n.copies, Logger: n.log}); err != nil {
 		return err
 	}
 	n.store.FSM.View(n.store.Clock.FollowState)
@@ -65,16 +67,21 @@ func (n *Node) createParts() {
 	settings := membership.Config{Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, Level: n.cfg.level, Version: n.cfg.Version,
 		Heartbeat: cmp.Or(n.cfg.Heartbeat, consensus.DefaultHeartbeat), Stop: n.stopFor, Describe: n.describe}
 	n.members = membership.New(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.copies, n.life, n.log)
-	vals := values.New(n.life.Ctx, n.store, n.copies)
+	st := &n.store.Store
+	vals := values.New(n.life.Ctx, st, n.copies)
 	n.hub = watch.NewHub(func(id string) (live bool) {
 		n.store.FSM.View(func(s *scheduler.State) { live = s.IsLive(id) })
 		return live
 	})
-	n.dispatch = dispatch.New(n.store, n.guard, vals, n.hub, n.observer.Tracer, n.cfg.Heartbeat, n.life, n.log)
-	n.router = route.New(n.store, n.guard, n.peers, vals, n.copies, n.life)
-	n.service = service.New(n.store, n.router, vals, n.hub, n.members, n.dispatch, n.observer.Tracer != nil, n.life, n.log)
+	var tracer dispatch.Tracer
+	if n.observer.Tracer != nil {
+		tracer = n.observer.Tracer
+	}
+	n.dispatch = dispatch.New(st, n.guard, vals, n.hub, tracer, n.cfg.Heartbeat, n.life, n.log)
+	n.router = route.New(st, n.guard, n.peers, vals, n.copies, n.life)
+	n.service = service.New(st, n.router, vals, n.hub, n.members, n.dispatch, tracer != nil, n.life, n.log)
 	n.service.CheckCodeWith(n.codeChecker())
-	n.backups = service.NewBackups(n.store, n.folder, n.peers, n.copies, n.cfg.Version, n.log)
+	n.backups = backups.New(n.store, n.folder, n.peers, n.copies, n.cfg.Version, n.log)
 }
 
 // startParts starts the goroutines of the parts, which need the log. They end with n.life.
@@ -101,7 +108,8 @@ func (n *Node) attachWorker(stream streams.Worker) error {
 
 // applied passes a log entry to the parts. The apply path calls it for each entry, and holds the
 // lock of the state.
-func (n *Node) applied(a fsm.Applied) {
+func (n *Node) applied(entry fsm.Applied) {
+	a := store.Applied(entry)
 	n.dispatch.Applied(a)
 	n.keys.Applied(a)
 	n.service.Applied(a)
@@ -109,7 +117,7 @@ func (n *Node) applied(a fsm.Applied) {
 		n.dispatch.SendEffects(a.State, a.Effects)
 	}
 	n.commits.Add(1)
-	n.observer.Observe(a, n.store.Leads())
+	n.observer.Observe(entry, n.store.Leads())
 }
 
 // openRaft opens the log and connects it to the state.

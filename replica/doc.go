@@ -10,13 +10,13 @@
 // Type Node creates the parts of a node, and starts and stops them in order. The parts are the
 // packages below replica/internal:
 //
-//   - folder is the data folder, and store has the log and the state.
+//   - folder is the data folder, and store has the log and the state. raftstore adds their members and files.
 //   - peers connects to the other nodes, and membership keeps the cluster together.
 //   - security recognises callers and checks their rights.
 //   - route receives each request, and passes it to a part of this node or to the leader.
 //   - service carries out the calls of clients, and dispatch serves the streams of workers. Both
 //     use values for the content of namespaces, and watch for live output.
-//   - web is the HTTP listener.
+//   - backups sends backups, and web is the HTTP listener.
 //
 // A node never runs user source.
 //

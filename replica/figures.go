@@ -12,9 +12,9 @@ import (
 	"farm/api"
 	"farm/internal/work/trouble"
 	"farm/replica/consensus"
-	"farm/replica/internal/folder"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/service"
+	"farm/replica/internal/store"
 	"farm/replica/monitor"
 	"farm/scheduler"
 )
@@ -63,7 +63,7 @@ func (n *figures) collectResources(s monitor.Scrape) {
 	if d := n.folder.ReadDisk(n.store.FSM, n.log); d.Needed > 0 {
 		n.store.FSM.View(func(state *scheduler.State) {
 			if state.Full() != "" {
-				d.Needed = folder.ToResume(d.Needed)
+				d.Needed = store.RoomToResume(d.Needed)
 			}
 		})
 		s.Gauge("farm_disk_free_bytes", "Space that the node can still use.", float64(d.Free))

@@ -26,16 +26,17 @@ import (
 	"farm/internal/work/label"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/backups"
 	"farm/replica/internal/copies"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/gate"
 	"farm/replica/internal/membership"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/raftstore"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
 	"farm/replica/internal/service"
-	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/internal/watch"
 	"farm/replica/internal/web"
@@ -54,7 +55,7 @@ type Node struct {
 	// The parts, in the order of their creation. After a failed start, the later ones are nil.
 	folder   *folder.Folder
 	keys     *security.Keyring
-	store    *store.Store
+	store    *raftstore.Store
 	peers    *peers.Pool
 	guard    *security.Guard
 	web      *web.Server // nil without an HTTP listener
@@ -65,7 +66,7 @@ type Node struct {
 	dispatch *dispatch.Dispatcher
 	router   *route.Router
 	service  *service.Service
-	backups  *service.Backups
+	backups  *backups.Sender
 
 	webAddr string
 	serving atomic.Bool   // the node has started, and is not stopping

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"farm/fsm"
+	"farm/replica/internal/backups"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
@@ -38,9 +39,9 @@ const (
 
 // Limits of backups.
 const (
-	MaxBackups   = service.MaxBackups   // backups that a node sends at the same time
-	BackupStall  = service.BackupStall  // time after which a node gives up a reader that takes no data
-	BackupGrowth = service.BackupGrowth // bytes that a backup of a small state may occupy in the state file
+	MaxBackups   = backups.MaxBackups   // backups that a node sends at the same time
+	BackupStall  = backups.BackupStall  // time after which a node gives up a reader that takes no data
+	BackupGrowth = backups.BackupGrowth // bytes that a backup of a small state may occupy in the state file
 )
 
 // Limits of the HTTP listener.

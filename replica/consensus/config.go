@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/sys/clock"
+	"farm/replica/internal/logtypes"
 )
 
 // Result is the state machine's answer to one command.
@@ -46,7 +47,7 @@ const (
 
 // DefaultHeartbeat is the time without messages from a leader after which followers elect another
 // one.
-const DefaultHeartbeat = 700 * time.Millisecond
+const DefaultHeartbeat = logtypes.DefaultHeartbeat
 
 // Config configures a node. Start copies it. The comment of a field with a default names the value
 // for zero.
@@ -142,20 +143,13 @@ type hooks struct {
 	keptBytes uint64
 }
 
-// Server is one member of the cluster.
-type Server struct {
-	ID      string
-	Address string // address as passed to Bootstrap or Add: see JoinAddress
-	Voter   bool   // Bootstrap ignores it and makes all servers voters
-}
+// Server is one member of the cluster. It has an ID, an Address from JoinAddress, and the flag Voter. Bootstrap ignores
+// the flag, and makes all servers voters.
+type Server = logtypes.Server
 
-// LeadershipChange reports that this node gained or lost leadership.
-type LeadershipChange struct {
-	// Leader is true when this node leads and has applied an entry of Term. Its state machine then
-	// contains everything that was committed in earlier terms.
-	Leader bool
-	Term   uint64 // the term that the node leads, or the term in which it lost leadership
-}
+// LeadershipChange reports that this node gained or lost leadership. Its field Leader is true when this node leads and
+// has applied an entry of its field Term.
+type LeadershipChange = logtypes.LeadershipChange
 
 // Stats contains counters and indexes for display. They are not read at the same instant.
 type Stats struct {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"farm/replica/internal/logtypes"
 )
 
 // Errors of proposals and membership changes. After ErrUnknown the command may or may not be
@@ -25,10 +27,10 @@ var (
 
 	// ErrOverloaded is returned if Config.MaxWaiting or Config.MaxWaitingBytes is reached. Try
 	// again later.
-	ErrOverloaded = errors.New("consensus: too many commands are waiting")
+	ErrOverloaded = logtypes.ErrOverloaded
 
 	// ErrTooLarge is returned for a command that is larger than Config.MaxEntryBytes.
-	ErrTooLarge = errors.New("consensus: the command is larger than a log entry may be")
+	ErrTooLarge = logtypes.ErrTooLarge
 
 	// ErrBusy is returned if a membership change or a transfer could not start in time because
 	// another one was in progress. Nothing was changed.

@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"time"
+
+	"farm/replica/internal/logtypes"
 )
 
 // A raft connection begins with a hello from the node that dials: the four bytes "farm", a format
@@ -66,12 +67,10 @@ func readHello(c net.Conn, instance string) error {
 // JoinAddress returns the address of a member in the configuration. It contains the raft address,
 // the API address and the instance, separated by '|'.
 func JoinAddress(raft, api, instance string) string {
-	return strings.Join([]string{raft, api, instance}, "|")
+	return logtypes.JoinAddress(raft, api, instance)
 }
 
 // SplitAddress returns the fields of an address from JoinAddress. Missing fields are empty.
 func SplitAddress(address string) (raft, api, instance string) {
-	raft, rest, _ := strings.Cut(address, "|")
-	api, instance, _ = strings.Cut(rest, "|")
-	return raft, api, instance
+	return logtypes.SplitAddress(address)
 }

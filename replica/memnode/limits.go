@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/chunk"
 	"farm/internal/work/finding"
 	"farm/internal/work/kinds"
 	"farm/replica/internal/route"
@@ -58,3 +59,25 @@ func (alone) LeaveOpenStage(context.Context, *scheduler.Secure) error { return e
 
 // AwaitSpread implements service.Members.
 func (alone) AwaitSpread(context.Context, bool) string { return "" }
+
+// noFiles is the values.Files of a node whose chunks are all in its state.
+type noFiles struct{}
+
+var errNoFiles = errors.New("a farm in memory has no files")
+
+func (noFiles) Upload(context.Context, []chunk.Chunk, func(uint64) error) error { return errNoFiles }
+func (noFiles) ReadOrLost(context.Context, chunk.Hash) ([]byte, error)          { return nil, errNoFiles }
+func (noFiles) Absent([]chunk.Hash) []chunk.Hash                                { return nil }
+func (noFiles) Wanted(context.Context, []chunk.Hash) []chunk.Hash               { return nil }
+func (noFiles) LostUsers(context.Context) []string                              { return nil }
+func (noFiles) LocalFolder() string                                             { return "" }
+func (noFiles) PrepareStaging() bool                                            { return false }
+
+func (noFiles) SelectFiles(hashes []chunk.Hash) (inFiles, others []chunk.Hash) { return nil, hashes }
+
+func (noFiles) ReadStaged(names []string) ([]chunk.Chunk, error) {
+	if len(names) > 0 {
+		return nil, errNoFiles
+	}
+	return nil, nil
+}

@@ -2,16 +2,16 @@ package memnode
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
-	"farm/fsm"
-	"farm/replica/consensus"
+	"farm/internal/wire"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/store"
+	"farm/scheduler"
 )
 
 // term is the only term of the log.
@@ -20,8 +20,8 @@ const term = 1
 // memoryLog is the store.Log of a node that always leads. It applies each command, and keeps none.
 type memoryLog struct {
 	store    *store.Store
+	machine  *machine
 	proposed chan struct{} // holds a token while commands wait
-	index    uint64        // of the last entry; only run uses it
 
 	mu      sync.Mutex
 	waiting []proposal
@@ -29,21 +29,27 @@ type memoryLog struct {
 }
 
 type proposal struct {
-	entry []byte
-	done  func(consensus.Result, error)
+	time    int64
+	command scheduler.Command
+	done    func(logtypes.Result, error)
 }
 
 // ProposeAsync implements store.Log.
-func (l *memoryLog) ProposeAsync(cmd []byte, done func(consensus.Result, error)) error {
+func (l *memoryLog) ProposeAsync(cmd []byte, done func(logtypes.Result, error)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
 	case l.closed:
 		return errs.ErrStopping
 	case len(cmd) > store.MaxEntry:
-		return consensus.ErrTooLarge
+		return logtypes.ErrTooLarge
 	}
-	l.waiting = append(l.waiting, proposal{fsm.NewEntry(l.store.Clock.LogTime(), 1, cmd), done})
+	// The command shares memory with its encoding, which the caller may use again.
+	decoded, err := scheduler.DecodeCommand(wire.NewReader(slices.Clone(cmd)))
+	if err != nil {
+		return err
+	}
+	l.waiting = append(l.waiting, proposal{time: l.store.Clock.LogTime(), command: decoded, done: done})
 	background.Signal(l.proposed)
 	return nil
 }
@@ -61,9 +67,7 @@ func (l *memoryLog) run(ctx context.Context) {
 		l.waiting, l.closed = nil, closed
 		l.mu.Unlock()
 		for _, p := range next {
-			l.index++
-			response := l.store.FSM.Apply(&raft.Log{Index: l.index, Term: term, Type: raft.LogCommand, Data: p.entry})
-			p.done(&response.(*fsm.Response).Results[0], nil)
+			p.done(l.machine.apply(p.time, p.command), nil)
 		}
 	}
 }
@@ -78,14 +82,14 @@ func (l *memoryLog) Leader() (string, string, uint64) { return nodeID, l.address
 func (*memoryLog) IsLeader() (uint64, bool) { return term, true }
 
 // Leadership implements store.Log.
-func (*memoryLog) Leadership() <-chan consensus.LeadershipChange { return nil }
+func (*memoryLog) Leadership() <-chan logtypes.LeadershipChange { return nil }
 
 // LeaderChanged implements store.Log.
 func (*memoryLog) LeaderChanged() <-chan struct{} { return nil }
 
 // Servers implements store.Log.
-func (l *memoryLog) Servers() []consensus.Server {
-	return []consensus.Server{{ID: nodeID, Address: l.address(), Voter: true}}
+func (l *memoryLog) Servers() []logtypes.Server {
+	return []logtypes.Server{{ID: nodeID, Address: l.address(), Voter: true}}
 }
 
 // LastContact implements store.Log.
@@ -94,4 +98,4 @@ func (*memoryLog) LastContact() time.Time { return time.Now() }
 // LastAnswer implements store.Log.
 func (*memoryLog) LastAnswer(string) time.Time { return time.Now() }
 
-func (l *memoryLog) address() string { return consensus.JoinAddress("", l.store.APIAddr, "") }
+func (l *memoryLog) address() string { return logtypes.JoinAddress("", l.store.APIAddr, "") }

@@ -1,7 +1,8 @@
 // Package memnode runs a node in memory. It exists for package farm/tasks/taskstest, which tests should use instead.
 //
-// The node has the router, the service, the dispatcher and the state machine of a real node. It has no raft, no files,
-// no keys and no worker of its own, and its clock can be set forward.
+// The node has the router, the service, the dispatcher and the scheduler of a real node. It has no raft, no files,
+// no keys and no worker of its own, and its clock can be set forward. It links none of the libraries for these, because
+// they would become dependencies of each service that tests its handlers.
 package memnode
 
 import (
@@ -14,10 +15,8 @@ import (
 	"google.golang.org/grpc"
 
 	"farm/api"
-	"farm/fsm"
 	"farm/internal/text"
 	"farm/replica/internal/background"
-	"farm/replica/internal/copies"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/route"
@@ -48,13 +47,15 @@ type Node struct {
 }
 
 // Start starts a node that serves l, and takes l over. Its retries wait for their whole backoff.
-func Start(l net.Listener) (_ *Node, err error) {
-	n := &Node{life: background.NewGroup(), store: &store.Store{ID: nodeID, APIAddr: l.Addr().String()}, changed: make(chan struct{}, 1)}
-	if n.store.FSM, err = fsm.InMemory(n.applied); err != nil {
+func Start(l net.Listener) (*Node, error) {
+	n := &Node{life: background.NewGroup(), store: &store.Store{ID: nodeID, InMemory: true, APIAddr: l.Addr().String()}, changed: make(chan struct{}, 1)}
+	m, err := newMachine(n.applied)
+	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
+	n.store.FSM = store.State{Machine: m}
 	n.View((*scheduler.State).KeepFullBackoffs) // no other goroutine has the state yet
-	n.serve(l, n.startParts())
+	n.serve(l, n.startParts(m))
 	err = errors.Join(
 		n.store.Commit(n.life.Ctx, &scheduler.FoundCluster{Cluster: nodeID}),
 		n.store.Commit(n.life.Ctx, &scheduler.RaiseLevel{Level: scheduler.NewestLevel}))
@@ -66,13 +67,13 @@ func Start(l net.Listener) (_ *Node, err error) {
 }
 
 // startParts creates and starts the parts of the node.
-func (n *Node) startParts() *route.Router {
-	log := &memoryLog{store: n.store, proposed: make(chan struct{}, 1)}
+func (n *Node) startParts(m *machine) *route.Router {
+	log := &memoryLog{store: n.store, machine: m, proposed: make(chan struct{}, 1)}
 	n.store.Log = log
 	silent, keys := slog.New(slog.DiscardHandler), security.EmptyKeyring()
 	n.peers = peers.NewPool(n.store.Cluster, keys.Handshake)
 	guard := security.NewGuard(keys, n.store, n.peers, silent)
-	files := copies.WithoutFiles(n.store)
+	files := noFiles{}
 	vals := values.New(n.life.Ctx, n.store, files)
 	hub := watch.NewHub(func(id string) (live bool) {
 		n.View(func(s *scheduler.State) { live = s.IsLive(id) })
@@ -106,7 +107,7 @@ func (n *Node) serve(l net.Listener, router *route.Router) {
 }
 
 // applied passes a log entry to the parts.
-func (n *Node) applied(a fsm.Applied) {
+func (n *Node) applied(a store.Applied) {
 	n.dispatch.Applied(a)
 	n.service.Applied(a)
 	n.dispatch.SendEffects(a.State, a.Effects)

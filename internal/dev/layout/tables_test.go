@@ -23,6 +23,7 @@ var groups = []place{
 	{pkg: "internal/sys/...", uses: []string{"internal/sys/..."}, tests: []string{"internal/credential"}},
 	{pkg: "internal/net/...", uses: []string{"internal/net/..."}},
 	{pkg: "internal/wire/bulk", uses: []string{"api"}},
+	{pkg: "internal/wire/overlay", uses: []string{"scheduler", "internal/chunk"}},
 	{pkg: "internal/wire/...", uses: []string{"internal/wire"}},
 	{pkg: "internal/nsimport/..."},
 	{pkg: "internal/text", uses: []string{"api", "internal/wire/bulk"}},
@@ -65,14 +66,14 @@ var places = []place{
 	{pkg: "api/..."},
 	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/work/waiting", "internal/resources"}},
 	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/waiting", "internal/resources", "internal/text/unicode15"}, tests: []string{"fsm"}},
-	{pkg: "fsm", uses: []string{"scheduler", "internal/chunk", "internal/chunk/chunkdir", "internal/sys/...", "internal/wire"}},
-	{pkg: "replica/consensus/...", uses: []string{"replica/consensus/internal/...", "internal/net/...", "internal/sys/..."}, tests: []string{"fsm", "scheduler", "internal/chunk"}},
+	{pkg: "fsm", uses: []string{"scheduler", "internal/chunk", "internal/chunk/chunkdir", "internal/sys/...", "internal/wire", "internal/wire/overlay"}},
+	{pkg: "replica/consensus/...", uses: []string{"replica/consensus/internal/...", "replica/internal/logtypes", "internal/net/...", "internal/sys/..."}, tests: []string{"fsm", "scheduler", "internal/chunk"}},
 	{pkg: "replica/internal/security", uses: nodePart("store", "peers", "gate")},
-	{pkg: "replica/internal/copies", uses: nodePart("store", "peers", "folder")},
-	{pkg: "replica/internal/membership", uses: nodePart("store", "peers", "security", "folder", "copies")},
+	{pkg: "replica/internal/copies", uses: nodePart("store", "raftstore", "peers", "folder")},
+	{pkg: "replica/internal/membership", uses: nodePart("store", "raftstore", "peers", "security", "folder", "copies")},
 	{pkg: "replica/internal/dispatch", uses: append(nodePart("store", "security", "values", "watch"), "internal/leaderstream")},
-	{pkg: "replica/internal/route", uses: append(nodePart("store", "peers", "security", "gate", "copies", "values"), "internal/leaderstream", "internal/leaderstream/relay")},
-	{pkg: "replica/internal/service", uses: append(nodePart("store", "peers", "security", "folder", "copies", "values", "watch", "dispatch", "route"), "namespace")},
+	{pkg: "replica/internal/route", uses: append(nodePart("store", "peers", "security", "gate", "values"), "internal/leaderstream", "internal/leaderstream/relay")},
+	{pkg: "replica/internal/service", uses: append(nodePart("store", "peers", "security", "values", "watch", "dispatch", "route"), "namespace")},
 	{pkg: "replica/...", uses: shared("replica/...", "fsm", "scheduler", "worker", "namespace", "namespace/value"), tests: []string{"tasks", "internal/agent/...", "internal/leaderstream/..."}},
 	{pkg: "engine/internal/gosrc"},
 	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo", "engine/typeinfo/packages"}},
@@ -108,7 +109,7 @@ var places = []place{
 // parts share.
 func nodePart(parts ...string) []string {
 	uses := shared("replica/apiconv", "replica/consensus", "replica/leases", "replica/logtime", "replica/monitor", "replica/taskindex", "replica/validate", "fsm", "scheduler")
-	for _, name := range append(parts, "background", "errs", "streams") {
+	for _, name := range append(parts, "background", "errs", "logtypes", "streams") {
 		uses = append(uses, "replica/internal/"+name)
 	}
 	return uses
@@ -178,3 +179,22 @@ var notInTasks = []string{"farm/engine/...", "farm/worker/...", "farm/internal/s
 	"github.com/parquet-go/...", "github.com/klauspost/...", "golang.org/x/text/encoding/htmlindex"}
 
 const engineModule = "github.com/traefik/yaegi"
+
+// modulesOfTasks lists the modules that package tasks links, also through other modules. They become dependencies of each
+// service that uses farm. Of OpenTelemetry it has only the API, with which a task continues the trace of its context.
+var modulesOfTasks = []string{
+	"github.com/cespare/xxhash/v2",
+	"go.opentelemetry.io/otel",
+	"go.opentelemetry.io/otel/trace",
+	"golang.org/x/net",
+	"golang.org/x/sync",
+	"golang.org/x/sys",
+	"golang.org/x/text",
+	"google.golang.org/genproto/googleapis/rpc",
+	"google.golang.org/grpc",
+	"google.golang.org/protobuf",
+	"mvdan.cc/sh/v3",
+}
+
+// furtherModulesOfTaskstest lists the modules that tasks/taskstest adds to these.
+var furtherModulesOfTaskstest = []string{"golang.org/x/tools"}

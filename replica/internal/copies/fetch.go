@@ -30,11 +30,8 @@ const (
 	chunksPerRepair = 32
 )
 
-// ErrUnreachable means that a chunk is on none of the nodes that answer. Another try can succeed.
-var ErrUnreachable = errors.New("the nodes that answer lack a chunk")
-
 // Read returns a chunk that is stored in a file, from another node if necessary. It returns nil if no member has it. The
-// error is ErrUnreachable. Read implements fsm.ChunkKeeper.
+// error is errs.ErrUnreachable. Read implements fsm.ChunkKeeper.
 func (k *Keeper) Read(ctx context.Context, h chunk.Hash) ([]byte, error) {
 	b, shortage := k.readOwn(h)
 	if b != nil {
@@ -48,11 +45,11 @@ func (k *Keeper) Read(ctx context.Context, h chunk.Hash) ([]byte, error) {
 }
 
 // readOwn returns a chunk from the file of this node. If that fails, it notes the chunk for the inventory and returns nil.
-// The error is ErrUnreachable if the node is short of file descriptors or memory, because the file can then be intact.
+// The error is errs.ErrUnreachable if the node is short of file descriptors or memory, because the file can then be intact.
 func (k *Keeper) readOwn(h chunk.Hash) ([]byte, error) {
 	b, err := k.readFile(h, k.dir.ReadSealed)
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM) {
-		return nil, fmt.Errorf("%w, or cannot read it now: %w", ErrUnreachable, err)
+		return nil, fmt.Errorf("%w, or cannot read it now: %w", errs.ErrUnreachable, err)
 	}
 	if err != nil {
 		k.inventory.note(true, h)
@@ -71,7 +68,7 @@ func (k *Keeper) readFile(h chunk.Hash, read func(chunk.Hash) ([]byte, error)) (
 }
 
 // fetch asks the other members for chunks, and returns those that it got and the rest. If there is a rest and a member
-// did not answer, the error is ErrUnreachable.
+// did not answer, the error is errs.ErrUnreachable.
 func (k *Keeper) fetch(ctx context.Context, hashes []chunk.Hash) (found []chunk.Chunk, rest []chunk.Hash, err error) {
 	rest = slices.Clone(hashes)
 	for _, s := range k.sources() {
@@ -81,7 +78,7 @@ func (k *Keeper) fetch(ctx context.Context, hashes []chunk.Hash) (found []chunk.
 			found = append(found, chunk.Chunk{Hash: h, Bytes: b})
 		})
 		if failure != nil {
-			err = fmt.Errorf("%w, and node %s did not send it: %s", ErrUnreachable, s.ID, errs.Reason(failure))
+			err = fmt.Errorf("%w, and node %s did not send it: %s", errs.ErrUnreachable, s.ID, errs.Reason(failure))
 		}
 		if len(got) > 0 {
 			k.source.Store(s.ID)

@@ -16,6 +16,7 @@ import (
 	"farm/replica/internal/background"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/raftstore"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )
@@ -35,7 +36,7 @@ const (
 
 // Keeper keeps the files of one node in step with its state.
 type Keeper struct {
-	store  *store.Store
+	store  *raftstore.Store
 	folder *folder.Folder
 	dir    *chunkdir.Dir
 	peers  *peers.Pool
@@ -65,7 +66,7 @@ type Keeper struct {
 }
 
 // New returns the keeper of a node. It takes over the pool bulk. The store needs its state and log only from Start on.
-func New(st *store.Store, data *folder.Folder, others, bulk *peers.Pool, life *background.Group, log *slog.Logger) (*Keeper, error) {
+func New(st *raftstore.Store, data *folder.Folder, others, bulk *peers.Pool, life *background.Group, log *slog.Logger) (*Keeper, error) {
 	k := &Keeper{store: st, folder: data, dir: chunkdir.In(data.Dir), peers: others, bulk: bulk, life: life, log: log,
 		window:      semaphore.NewWeighted(store.UploadWindow),
 		uploads:     uploads{tickets: map[uint64]int{}, windows: map[string]*semaphore.Weighted{}},
@@ -76,9 +77,6 @@ func New(st *store.Store, data *folder.Folder, others, bulk *peers.Pool, life *b
 	}
 	return k, k.dir.RemoveUnfinished()
 }
-
-// WithoutFiles returns the keeper of a node in memory, whose chunks are all in its state. It must not be started.
-func WithoutFiles(st *store.Store) *Keeper { return &Keeper{store: st} }
 
 // Start starts the goroutines of the keeper.
 func (k *Keeper) Start() { k.life.Run(k.tend, k.scrub, k.watchLost) }

@@ -15,7 +15,7 @@ const stagedTime = 30 * time.Second
 
 // LocalFolder returns the folder of the local farm that has the files of this node, or "".
 func (k *Keeper) LocalFolder() string {
-	if k.dir == nil || !k.inLocalFarm() {
+	if !k.inLocalFarm() {
 		return ""
 	}
 	return k.farmFolder()

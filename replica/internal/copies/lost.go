@@ -10,6 +10,7 @@ import (
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/replica/internal/background"
+	"farm/replica/internal/errs"
 	"farm/scheduler"
 )
 
@@ -55,7 +56,7 @@ func (k *Keeper) ReadOrLost(ctx context.Context, h chunk.Hash) ([]byte, error) {
 		return b, err
 	}
 	if err := k.store.Barrier(ctx); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
+		return nil, fmt.Errorf("%w: %w", errs.ErrUnreachable, err)
 	}
 	needed := func() bool { return cmp.Or(k.fileSizes([]chunk.Hash{h})...) > 0 }
 	if !needed() {

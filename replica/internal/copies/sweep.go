@@ -117,7 +117,7 @@ func (k *Keeper) fence() (fence uint64) {
 func (k *Keeper) requestFence(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*peers.Timeout)
 	defer cancel()
-	applied := k.peers.LeaderApplied(ctx, k.store)
+	applied := k.peers.LeaderApplied(ctx, &k.store.Store)
 	if applied == 0 {
 		return errors.New("there is no leader")
 	}

@@ -9,17 +9,15 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/fsm"
 	"farm/replica/apiconv"
-	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/replica/internal/values"
 	"farm/replica/internal/watch"
 	"farm/replica/leases"
-	"farm/replica/monitor"
 	"farm/scheduler"
 )
 
@@ -37,7 +35,7 @@ type Dispatcher struct {
 	guard     *security.Guard
 	values    *values.Values
 	hub       *watch.Hub
-	tracer    *monitor.Tracer // can be nil
+	tracer    Tracer // can be nil
 	life      *background.Group
 	log       *slog.Logger
 	heartbeat time.Duration // time after which the others replace a silent leader
@@ -62,14 +60,21 @@ type Dispatcher struct {
 	arriving     map[string]int // number of Hellos of each worker, see arrive
 }
 
-// New returns the dispatcher of a node. A heartbeat of 0 is the default of package consensus.
-func New(st *store.Store, g *security.Guard, vals *values.Values, h *watch.Hub, tracer *monitor.Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *Dispatcher {
-	d := &Dispatcher{store: st, guard: g, values: vals, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, consensus.DefaultHeartbeat),
+// Tracer names the spans of attempts. *monitor.Tracer implements it.
+type Tracer interface {
+	RunSpan(*scheduler.State, *scheduler.TaskRecord) string
+}
+
+// New returns the dispatcher of a node. tracer can be nil, and a heartbeat of 0 means the default.
+func New(st *store.Store, g *security.Guard, vals *values.Values, h *watch.Hub, tracer Tracer, heartbeat time.Duration, life *background.Group, log *slog.Logger) *Dispatcher {
+	d := &Dispatcher{store: st, guard: g, values: vals, hub: h, tracer: tracer, life: life, log: log, heartbeat: cmp.Or(heartbeat, logtypes.DefaultHeartbeat),
 		roster: leases.New(leases.Times{Lease: LeaseTime, Grace: Grace, Beat: streams.BeatTime, Dead: DeadTime}), arriving: map[string]int{}}
 	d.roster.Delays = d.delays
 	d.roster.WatchNodes(d.nodeSilent)
 	d.roster.NodeEnded = newNodeProbe(st, life).ended
-	d.roster.TraceOf = tracer.RunSpan
+	if tracer != nil {
+		d.roster.TraceOf = tracer.RunSpan
+	}
 	d.roster.Pinned = st.FSM.Pinned
 	return d
 }
@@ -96,7 +101,7 @@ func (d *Dispatcher) followLeadership(ctx context.Context) {
 
 // Applied follows a log entry: it updates the clock of the store and the next deadlines. The apply
 // path calls it, and holds the lock of the state.
-func (d *Dispatcher) Applied(a fsm.Applied) {
+func (d *Dispatcher) Applied(a store.Applied) {
 	if a.State.Shift != d.store.Clock.Shift() {
 		d.calendarMoved.Store(true)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/work/kinds"
-	"farm/replica/consensus"
+	"farm/replica/internal/logtypes"
 	"farm/scheduler"
 )
 
@@ -28,7 +28,7 @@ func (d *Dispatcher) acceptMachine(h *api.Hello, token string) error {
 		return status.Errorf(codes.PermissionDenied, `a worker for cells must support a feature level from %d to %d, but this one states %d: start it with "farm worker"`,
 			scheduler.WorkerMachines, maxWorkerLevel, h.Level)
 	}
-	if slices.ContainsFunc(d.store.Log.Servers(), func(s consensus.Server) bool { return s.ID == h.Worker }) { // the state of an open farm has no members
+	if slices.ContainsFunc(d.store.Log.Servers(), func(s logtypes.Server) bool { return s.ID == h.Worker }) { // the state of an open farm has no members
 		return status.Errorf(codes.PermissionDenied, "the name %s belongs to a node: choose another name", h.Worker)
 	}
 	for level := uint64(scheduler.WorkerMachines); level <= h.Level; level++ {

@@ -11,8 +11,8 @@ import (
 	"farm/api"
 	"farm/internal/net/hosts"
 	"farm/internal/net/slowlink"
-	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )
@@ -70,11 +70,11 @@ func newNodeProbe(st *store.Store, life *background.Group) *nodeProbe {
 // does not know, it starts a probe for the next calls.
 func (p *nodeProbe) ended(node string) bool {
 	servers := p.store.Log.Servers()
-	i := slices.IndexFunc(servers, func(s consensus.Server) bool { return s.ID == node })
+	i := slices.IndexFunc(servers, func(s logtypes.Server) bool { return s.ID == node })
 	if i < 0 {
 		return len(servers) > 0
 	}
-	_, address, _ := consensus.SplitAddress(servers[i].Address)
+	_, address, _ := logtypes.SplitAddress(servers[i].Address)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	refused, known := p.refused[address]

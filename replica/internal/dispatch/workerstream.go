@@ -19,9 +19,9 @@ import (
 	"farm/internal/sys/failpoint"
 	"farm/internal/work/names"
 	"farm/replica/apiconv"
-	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
@@ -216,7 +216,7 @@ func (x *session) handleMessage(m *api.FromWorker) error {
 		// While the log is overloaded, the node reads no further messages of this worker. Other
 		// errors end the stream, and the worker repeats its report on the next one.
 		err := d.store.ProposeInTurn(d.life.Ctx, cmd, done)
-		if c, ok := cmd.(*scheduler.Complete); ok && errors.Is(err, consensus.ErrTooLarge) {
+		if c, ok := cmd.(*scheduler.Complete); ok && errors.Is(err, logtypes.ErrTooLarge) {
 			err = d.store.ProposeInTurn(d.life.Ctx, oversizedReport(c), done)
 		}
 		if err != nil {

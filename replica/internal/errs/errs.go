@@ -19,6 +19,9 @@ var (
 	ErrJoin = errors.New("could not join the cluster")
 )
 
+// ErrUnreachable means that a chunk is on none of the nodes that answer. Another try can succeed.
+var ErrUnreachable = errors.New("the nodes that answer lack a chunk")
+
 // ErrStopping ends the gRPC calls of a node that stops.
 var ErrStopping = status.Error(codes.Unavailable, "the node is stopping")
 

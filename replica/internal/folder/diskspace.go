@@ -13,6 +13,7 @@ import (
 	"farm/fsm"
 	"farm/internal/sys/failpoint"
 	"farm/replica/internal/background"
+	"farm/replica/internal/store"
 )
 
 // A node ends when its disk is full. Then nobody could remove, cancel or finish anything,
@@ -33,9 +34,6 @@ const (
 	// Files of chunks leave 1/leftForLogShare of the needed space. That is less than neededLogShare, so the farm refuses
 	// new work before its nodes refuse chunks.
 	leftForLogShare = 8
-	// After a refusal, the farm accepts new work again when resumeEighths/8 of the needed space
-	// is free. The higher limit prevents a change every second.
-	resumeEighths = 9
 	// A node checks every shrinkEvery whether its state file should shrink. After a copy it waits
 	// for shrinkPause, so that data which comes and goes does not keep the disk busy.
 	shrinkEvery = time.Second
@@ -75,9 +73,6 @@ func (f *Folder) ReadDisk(state *fsm.Machine, log *slog.Logger) Disk {
 // neededOn returns the free space that a node needs on a file system of a size.
 func neededOn(size uint64) uint64 { return min(neededSpace, max(neededOnSmallDisk, size/neededShare)) }
 
-// ToResume returns the free space from which a node that has refused work accepts it again.
-func ToResume(needed uint64) uint64 { return needed * resumeEighths / 8 }
-
 // Space returns the free space and the size of the folder's file system, in bytes.
 func (f *Folder) Space() (free, size uint64, err error) { return f.fileSystem(f.Dir) }
 
@@ -88,7 +83,7 @@ func (f *Folder) LogSpace() (free, reserve uint64) {
 	if err != nil {
 		return math.MaxInt64, 0
 	}
-	return free, ToResume(neededOn(size))
+	return free, store.RoomToResume(neededOn(size))
 }
 
 // RoomForChunks returns an error if files of that many bytes would take the last space of the log, without which the node ends.

@@ -17,8 +17,8 @@ import (
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/raftstore"
 	"farm/replica/internal/security"
-	"farm/replica/internal/store"
 	"farm/scheduler"
 )
 
@@ -41,7 +41,7 @@ const promoteEvery = 200 * time.Millisecond
 type Members struct {
 	api.UnimplementedPeersServer
 	cfg    Config
-	store  *store.Store
+	store  *raftstore.Store
 	folder *folder.Folder
 	keys   *security.Keyring
 	guard  *security.Guard
@@ -70,7 +70,7 @@ type Config struct {
 
 // New returns the membership of a node. CheckOutdated works at once, and the other methods
 // need the log of the store.
-func New(cfg Config, st *store.Store, data *folder.Folder, keys *security.Keyring, g *security.Guard, others *peers.Pool, files *copies.Keeper, life *background.Group, log *slog.Logger) *Members {
+func New(cfg Config, st *raftstore.Store, data *folder.Folder, keys *security.Keyring, g *security.Guard, others *peers.Pool, files *copies.Keeper, life *background.Group, log *slog.Logger) *Members {
 	return &Members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, copies: files, life: life, log: log}
 }
 

@@ -134,7 +134,7 @@ func NameCluster(cluster func() string) []grpc.DialOption {
 
 // LeaderApplied returns an index that includes all acknowledged changes, or 0 if no leader confirms one.
 func (p *Pool) LeaderApplied(ctx context.Context, n *store.Store) uint64 {
-	if n.Leads() && n.Raft.ReadBarrier(ctx) == nil {
+	if n.Leads() && n.Log.ReadBarrier(ctx) == nil {
 		return n.FSM.Applied()
 	}
 	addr := n.LeaderAPI()

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"farm/api"
-	"farm/replica/consensus"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )
@@ -26,7 +26,7 @@ func (n locator) Locate(ctx context.Context, _ *api.LocateRequest) (*api.Locatio
 		l.Leader = ""
 	}
 	for _, s := range n.store.Log.Servers() {
-		_, addr, _ := consensus.SplitAddress(s.Address)
+		_, addr, _ := logtypes.SplitAddress(s.Address)
 		l.Nodes = append(l.Nodes, addr)
 	}
 	return l, nil

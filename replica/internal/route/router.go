@@ -17,10 +17,9 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/sys/headroom"
 	"farm/replica/apiconv"
-	"farm/replica/consensus"
 	"farm/replica/internal/background"
-	"farm/replica/internal/copies"
 	"farm/replica/internal/errs"
+	"farm/replica/internal/logtypes"
 	"farm/replica/internal/peers"
 	"farm/replica/internal/security"
 	"farm/replica/internal/store"
@@ -61,7 +60,7 @@ type Router struct {
 	guard  *security.Guard
 	peers  *peers.Pool
 	values *values.Values
-	copies *copies.Keeper
+	copies values.Files
 	life   *background.Group
 	local  Local
 
@@ -75,7 +74,7 @@ type Router struct {
 }
 
 // New returns the router of a node.
-func New(st *store.Store, g *security.Guard, others *peers.Pool, vals *values.Values, files *copies.Keeper, life *background.Group) *Router {
+func New(st *store.Store, g *security.Guard, others *peers.Pool, vals *values.Values, files values.Files, life *background.Group) *Router {
 	n := &Router{store: st, guard: g, peers: others, values: vals, copies: files, life: life, budgets: newBudgets()}
 	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
 	n.again = n.handleAgain
@@ -351,7 +350,7 @@ func (n *Router) Retry(c *Call, err error) {
 	switch {
 	case errors.As(err, &refused):
 		c.FailWith(refused.Err)
-	case errors.Is(err, consensus.ErrTooLarge), headroom.IsRefusal(err):
+	case errors.Is(err, logtypes.ErrTooLarge), headroom.IsRefusal(err):
 		c.Fail(api.Code_LIMIT, "%v", err)
 	default:
 		n.Forward(c)

@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/fsm"
 	"farm/internal/credential"
 	"farm/internal/sys/clock"
 	"farm/replica/internal/background"
 	"farm/replica/internal/gate"
+	"farm/replica/internal/store"
 	"farm/scheduler"
 )
 
@@ -109,7 +109,7 @@ func (k *Keyring) Founding() *scheduler.Secure {
 }
 
 // Applied follows a log entry that the node has applied. It does not block.
-func (k *Keyring) Applied(a fsm.Applied) {
+func (k *Keyring) Applied(a store.Applied) {
 	k.Learn(a.State.Trust())
 	for _, c := range a.Commands {
 		switch scheduler.WithoutToken(c).(type) {

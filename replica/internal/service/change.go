@@ -12,7 +12,6 @@ import (
 	"farm/internal/sys/headroom"
 	"farm/namespace"
 	"farm/replica/apiconv"
-	"farm/replica/internal/copies"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
@@ -196,7 +195,7 @@ func (x *change) planRemoval() (*scheduler.Submit, error) {
 	}
 	d, err := namespace.DeleteFrom(items, x.q.Key, n.values.LoaderOf(list))
 	switch {
-	case err != nil && (errors.Is(err, values.ErrChanged) || errors.Is(err, copies.ErrUnreachable) || transfer.IsLost(err) || n.life.Ctx.Err() != nil):
+	case err != nil && (errors.Is(err, values.ErrChanged) || errors.Is(err, errs.ErrUnreachable) || transfer.IsLost(err) || n.life.Ctx.Err() != nil):
 		return nil, err
 	case err != nil:
 		return nil, x.refuse(err)

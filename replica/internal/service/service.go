@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/fsm"
 	"farm/internal/sys/budget"
 	"farm/replica/internal/background"
 	"farm/replica/internal/dispatch"
@@ -84,7 +83,7 @@ func (n *Service) StreamEnded(s *route.Stream) { n.waiters.removeStream(s) }
 
 // Applied handles the results and effects of a log entry. The apply path calls it for each
 // entry and holds the lock of the state.
-func (n *Service) Applied(a fsm.Applied) {
+func (n *Service) Applied(a store.Applied) {
 	n.index.Applied(a.State)
 	n.hub.SendStates(a)
 	if len(a.Effects) == 0 {

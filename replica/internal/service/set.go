@@ -13,7 +13,6 @@ import (
 	"farm/internal/sys/headroom"
 	"farm/internal/work/feature"
 	"farm/namespace"
-	"farm/replica/internal/copies"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/values"
 	"farm/scheduler"
@@ -59,7 +58,7 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 	}
 	defer release()
 	text.Value, err = n.values.LoadItem(text)
-	if errors.Is(err, copies.ErrUnreachable) || transfer.IsLost(err) || headroom.IsRefusal(err) {
+	if errors.Is(err, errs.ErrUnreachable) || transfer.IsLost(err) || headroom.IsRefusal(err) {
 		return nil, err
 	}
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"farm/internal/work/wording"
 	"farm/replica/apiconv"
 	"farm/replica/internal/dispatch"
-	"farm/replica/internal/folder"
 	"farm/replica/internal/route"
+	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 	"farm/scheduler"
 )
@@ -69,7 +69,7 @@ func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
 		v.Retention = retention(s.RealRetention(now))
 		if v.Full != "" { // a farm that refuses work needs more room to take work again
 			for _, x := range v.Nodes {
-				x.LeastRoom = folder.ToResume(x.LeastRoom)
+				x.LeastRoom = store.RoomToResume(x.LeastRoom)
 			}
 		}
 		v.FileRoom = min(s.FileRoom(), diskRoom(v.Nodes))

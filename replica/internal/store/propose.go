@@ -10,8 +10,8 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/net/slowlink"
 	"farm/replica/apiconv"
-	"farm/replica/consensus"
 	"farm/replica/internal/background"
+	"farm/replica/internal/logtypes"
 	"farm/replica/validate"
 	"farm/scheduler"
 )
@@ -46,7 +46,7 @@ func (n *Store) checkCommand(cmd scheduler.Command) scheduler.Result {
 // uploadBuffers has memory for the encodings of chunks, which the log copies at once.
 var uploadBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-func (n *Store) proposeValid(cmd scheduler.Command, done func(consensus.Result, error)) error {
+func (n *Store) proposeValid(cmd scheduler.Command, done func(logtypes.Result, error)) error {
 	if _, ok := cmd.(*scheduler.Upload); !ok {
 		return n.Log.ProposeAsync(Encode(cmd), done)
 	}
@@ -66,8 +66,8 @@ func (n *Store) LevelAndTime() (level uint64, now int64) {
 func Encode(cmd scheduler.Command) []byte { return cmd.AppendTo(make([]byte, 0, 128)) }
 
 // withSchedulerResult adapts a callback for scheduler results to package consensus.
-func withSchedulerResult(done func(scheduler.Result, error)) func(consensus.Result, error) {
-	return func(r consensus.Result, err error) {
+func withSchedulerResult(done func(scheduler.Result, error)) func(logtypes.Result, error) {
+	return func(r logtypes.Result, err error) {
 		x, _ := r.(*scheduler.Result)
 		if x == nil {
 			x = &scheduler.Result{}
@@ -115,7 +115,7 @@ func (n *Store) ProposeInTurn(ctx context.Context, cmd scheduler.Command, done f
 	b := Encode(cmd)
 	for {
 		err := n.Log.ProposeAsync(b, withSchedulerResult(done))
-		if !errors.Is(err, consensus.ErrOverloaded) {
+		if !errors.Is(err, logtypes.ErrOverloaded) {
 			return err
 		}
 		if !background.Sleep(ctx, overloadPause) {
@@ -161,7 +161,7 @@ func (n *Store) ProposeAll(ctx context.Context, cmds []scheduler.Command, done f
 func (n *Store) ProposeWhileOverloaded(ctx context.Context, cmd scheduler.Command) (scheduler.Result, error) {
 	for {
 		r, err := n.ProposeWait(ctx, cmd)
-		if !errors.Is(err, consensus.ErrOverloaded) {
+		if !errors.Is(err, logtypes.ErrOverloaded) {
 			return r, err
 		}
 		if !background.Sleep(ctx, overloadPause) {

@@ -8,8 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/fsm"
-	"farm/replica/consensus"
+	"farm/replica/internal/logtypes"
 	"farm/scheduler"
 )
 
@@ -17,14 +16,13 @@ import (
 type Store struct {
 	ID       string
 	Instance string // random number of the data folder
+	InMemory bool   // the node has no data folder, see package memnode
 	Clock    Clock
 
 	// The node sets these fields while it starts, before it serves calls.
-	FSM      *fsm.Machine
-	APIAddr  string
-	Log      Log
-	Raft     *consensus.Raft // the same log, with its members and files; nil in a node in memory
-	RaftAddr string
+	FSM     State
+	APIAddr string
+	Log     Log
 
 	// reign is nil unless this node leads. Its channel is closed when the node ceases to lead.
 	reign atomic.Pointer[chan struct{}]
@@ -32,50 +30,20 @@ type Store struct {
 
 // Log has the methods of consensus.Raft that a node needs to serve clients and workers.
 type Log interface {
-	ProposeAsync(cmd []byte, done func(consensus.Result, error)) error
+	ProposeAsync(cmd []byte, done func(logtypes.Result, error)) error
 	ReadBarrier(context.Context) error
 	Leader() (id, address string, term uint64)
 	IsLeader() (term uint64, ok bool)
-	Leadership() <-chan consensus.LeadershipChange
+	Leadership() <-chan logtypes.LeadershipChange
 	LeaderChanged() <-chan struct{}
-	Servers() []consensus.Server
+	Servers() []logtypes.Server
 	LastContact() time.Time
 	LastAnswer(id string) time.Time
 }
 
-// InMemory reports whether the node has no data folder, see package memnode.
-func (n *Store) InMemory() bool { return n.Raft == nil }
-
 // MaxEntry is the largest size of a log entry in bytes. The largest command must fit: the end
 // of a task with the largest change, outcome and submissions.
 const MaxEntry = scheduler.MaxSubmitBytes + scheduler.MaxChangeBytes + scheduler.MaxOutcome + 128<<10
-
-// OpenRaft opens the log and connects it to the state. c has the settings of the node, and OpenRaft
-// adds those that follow from the store.
-func (n *Store) OpenRaft(c consensus.Config) (err error) {
-	c.ID, c.Instance, c.API = n.ID, n.Instance, n.APIAddr
-	c.FSM, c.Snapshots, c.Now = n.FSM, n.FSM.Snapshots(), n.Clock.LogTime
-	c.MaxEntryBytes, c.NewEntry, c.Results = MaxEntry, fsm.NewEntry, entryResults
-	if n.Raft, err = consensus.Start(c); err == nil {
-		n.Log = n.Raft
-		n.RaftAddr, _, _ = consensus.SplitAddress(n.Raft.Address())
-	}
-	return err
-}
-
-// entryResults returns the results of the single commands in a log entry. Package consensus
-// passes them to the callers that proposed the commands.
-func entryResults(response any) []consensus.Result {
-	r, _ := response.(*fsm.Response)
-	if r == nil {
-		return nil
-	}
-	out := make([]consensus.Result, len(r.Results))
-	for i := range r.Results {
-		out[i] = &r.Results[i]
-	}
-	return out
-}
 
 // Leads reports whether this node leads.
 func (n *Store) Leads() bool { return n.reign.Load() != nil }
@@ -104,7 +72,7 @@ func (n *Store) SetLeading(leads bool) {
 // LeaderAPI returns the API address of the leader, or "" if the leader is unknown.
 func (n *Store) LeaderAPI() string {
 	_, addr, _ := n.Log.Leader()
-	_, a, _ := consensus.SplitAddress(addr)
+	_, a, _ := logtypes.SplitAddress(addr)
 	return a
 }
 
@@ -137,5 +105,5 @@ func (n *Store) Trust() *scheduler.Trust {
 // IsRemoved reports whether the configuration that this node knows no longer contains it.
 func (n *Store) IsRemoved() bool {
 	servers := n.Log.Servers()
-	return len(servers) > 0 && !slices.ContainsFunc(servers, func(s consensus.Server) bool { return s.ID == n.ID })
+	return len(servers) > 0 && !slices.ContainsFunc(servers, func(s logtypes.Server) bool { return s.ID == n.ID })
 }

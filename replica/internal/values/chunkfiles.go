@@ -12,6 +12,21 @@ import (
 	"farm/scheduler"
 )
 
+// Files has the chunks that a node stores as files. *copies.Keeper implements it, and describes the methods.
+type Files interface {
+	Upload(ctx context.Context, chunks []chunk.Chunk, commit func(ticket uint64) error) error
+	ReadOrLost(context.Context, chunk.Hash) ([]byte, error)
+	Absent([]chunk.Hash) []chunk.Hash
+	Wanted(context.Context, []chunk.Hash) []chunk.Hash
+	LostUsers(context.Context) []string
+
+	// The clients of a local farm use the files themselves.
+	LocalFolder() string
+	PrepareStaging() bool
+	ReadStaged(names []string) ([]chunk.Chunk, error)
+	SelectFiles([]chunk.Hash) (inFiles, others []chunk.Hash)
+}
+
 // belongsInFile reports whether the nodes store a chunk as a file. A short chunk is faster in the log, where many share a sync.
 // The first chunk of a variable stays there too, because the scheduler compares its head when it applies a change.
 func belongsInFile(b []byte) bool {

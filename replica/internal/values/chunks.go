@@ -24,7 +24,7 @@ const chunksPerRead = 8
 func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.Chunk) error {
 	g, each := errgroup.WithContext(ctx)
 	inLog, messages := divideChunks(parts, n.store.Level())
-	if n.store.InMemory() {
+	if n.store.InMemory {
 		inLog, messages = parts, nil
 	}
 	for _, files := range messages {
@@ -71,7 +71,7 @@ func uploadError(r scheduler.Result) error {
 }
 
 // ReadChunks passes chunks of this node's state to have in their order, or nil for a missing chunk. It reads
-// only a few at a time, so that log entries need not wait long. The error is copies.ErrUnreachable or transfer.Lost.
+// only a few at a time, so that log entries need not wait long. The error is errs.ErrUnreachable or transfer.Lost.
 func (n *Values) ReadChunks(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) (err error) {
 	for some := range slices.Chunk(hashes, chunksPerRead) {
 		var found [chunksPerRead][]byte

@@ -13,7 +13,6 @@ import (
 	"farm/internal/sys/budget"
 	"farm/internal/sys/headroom"
 	"farm/namespace"
-	"farm/replica/internal/copies"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )
@@ -21,7 +20,7 @@ import (
 // Values reads and stores the values of namespaces, and plans changes of them.
 type Values struct {
 	store  *store.Store
-	copies *copies.Keeper
+	copies Files
 	ctx    context.Context // ends when the node stops
 
 	uploadWindow *semaphore.Weighted // limits the bytes of chunks that are being committed
@@ -31,7 +30,7 @@ type Values struct {
 }
 
 // New returns the values of a store. When ctx ends, nobody waits for memory any longer.
-func New(ctx context.Context, st *store.Store, files *copies.Keeper) *Values {
+func New(ctx context.Context, st *store.Store, files Files) *Values {
 	bulkBytes := min(BulkBytes, budget.PartOfMemory(bulkParts))
 	return &Values{store: st, copies: files, ctx: ctx, uploadWindow: semaphore.NewWeighted(store.UploadWindow),
 		largeValues: semaphore.NewWeighted(bulkBytes), bulkBytes: bulkBytes}
@@ -78,7 +77,7 @@ func (n *Values) ReserveMemory(size int64) (release func(), err error) {
 }
 
 // LoadItems returns items with their complete values. It reserves memory for large values until
-// release is called. The error can be ErrChanged, copies.ErrUnreachable, transfer.Lost or a *headroom.Error,
+// release is called. The error can be ErrChanged, errs.ErrUnreachable, transfer.Lost or a *headroom.Error,
 // or mean that the node is stopping.
 func (n *Values) LoadItems(list ItemList) (items namespace.Items, release func(), err error) {
 	if release, err = n.ReserveMemory(list.ChunkedBytes()); err != nil {

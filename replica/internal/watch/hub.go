@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/fsm"
 	"farm/internal/text"
+	"farm/replica/internal/store"
 	"farm/scheduler"
 )
 
@@ -156,7 +156,7 @@ func (t *watchedTask) send(e *api.Event) {
 
 // SendStates sends watchers the new states of their tasks after a log entry. The apply path
 // calls it.
-func (h *Hub) SendStates(a fsm.Applied) {
+func (h *Hub) SendStates(a store.Applied) {
 	if h.OpenWatches.Load() == 0 {
 		return
 	}

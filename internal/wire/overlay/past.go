@@ -1,9 +1,10 @@
-package fsm
+package overlay
 
 import (
 	"slices"
 	"sort"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,13 +19,13 @@ import (
 const (
 	// pinIdle is the time after which a pin ends if nobody uses it. It can take up to twice as long.
 	pinIdle = 30 * time.Second
-	// maxPastBytes limits the memory for replaced values. Beyond it, the oldest pins end.
-	maxPastBytes = 256 << 20
+	// MaxPastBytes limits the memory for replaced values. Beyond it, the oldest pins end.
+	MaxPastBytes = 256 << 20
 	// pastEntryBytes is the memory for a pin or a replaced value, without key and value.
 	pastEntryBytes = 128
 )
 
-// past has the pins and the values that they need. The machine's mu guards it.
+// past has the pins and the values that they need. The lock of the state guards it.
 type past struct {
 	pins   []*pin                     // the oldest first
 	values map[string][]pastValue     // by key, the oldest first
@@ -46,7 +47,7 @@ type pastValue struct {
 }
 
 // remember saves a record before its change, if a pin needs it.
-func (o *overlay) remember(key string) {
+func (o *Overlay) remember(key string) {
 	p := o.past
 	if p == nil || len(p.pins) == 0 || !scheduler.IsNamespaceRecord(key) {
 		return
@@ -62,7 +63,7 @@ func (o *overlay) remember(key string) {
 		p.groups[group] = map[string]bool{}
 	}
 	p.groups[group][key] = true
-	for p.bytes += pastEntryBytes + len(key) + len(value); p.bytes > maxPastBytes; {
+	for p.bytes += pastEntryBytes + len(key) + len(value); p.bytes > MaxPastBytes; {
 		p.dropOldest()
 	}
 }
@@ -87,34 +88,25 @@ func (p *past) dropOldest() {
 	p.pins, p.bytes = p.pins[1:], p.bytes-pastEntryBytes
 }
 
-// Pin keeps the namespaces of the current log index readable with Pinned, and returns that index.
-// It returns 0 after Close.
-func (m *Machine) Pin() uint64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.closed || m.failed() != nil {
-		return 0
-	}
-	o := m.overlay
+// Pin keeps the namespaces of the current log index readable with Pinned. It calls settle before a new pin begins, which
+// must write the changes that the state has only in memory. The caller must hold lock, under which the pins later end.
+func (o *Overlay) Pin(index uint64, lock sync.Locker, settle func()) {
 	if o.past == nil {
 		o.past = &past{values: map[string][]pastValue{}, groups: map[string]map[string]bool{}}
-		time.AfterFunc(pinIdle, func() { m.sweepPins(o) })
+		time.AfterFunc(pinIdle, func() { o.SweepPins(lock) })
 	}
 	p := o.past
-	if n := len(p.pins); n == 0 || p.pins[n-1].index != m.pos.Applied {
-		if m.dirty {
-			m.state.Settle()
-		}
-		p.pins, p.bytes = append(p.pins, &pin{index: m.pos.Applied}), p.bytes+pastEntryBytes
+	if n := len(p.pins); n == 0 || p.pins[n-1].index != index {
+		settle()
+		p.pins, p.bytes = append(p.pins, &pin{index: index}), p.bytes+pastEntryBytes
 	}
 	p.pins[len(p.pins)-1].used.Store(true)
-	return m.pos.Applied
 }
 
-// sweepPins ends the oldest pins that nobody has used since the last sweep.
-func (m *Machine) sweepPins(o *overlay) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+// SweepPins ends the oldest pins that nobody has used since the last sweep. A timer calls it while there are pins.
+func (o *Overlay) SweepPins(lock sync.Locker) {
+	lock.Lock()
+	defer lock.Unlock()
 	p := o.past
 	if p == nil {
 		return
@@ -129,40 +121,44 @@ func (m *Machine) sweepPins(o *overlay) {
 	for _, x := range p.pins {
 		x.used.Store(false)
 	}
-	time.AfterFunc(pinIdle, func() { m.sweepPins(o) })
+	time.AfterFunc(pinIdle, func() { o.SweepPins(lock) })
 }
 
-// Pinned returns the named namespaces at a pinned index (see scheduler.LoadNamespaces), or nil if the pin
-// has ended. Call it, and use its result, only inside View or MachineOptions.OnApply.
-func (m *Machine) Pinned(index uint64, names []string) *scheduler.State {
-	p := m.overlay.past
+// PastBytes returns the memory of the pins and of the values that they keep.
+func (o *Overlay) PastBytes() int {
+	if o.past == nil {
+		return 0
+	}
+	return o.past.bytes
+}
+
+// Pinned returns the named namespaces at a pinned index (see scheduler.LoadNamespaces), or nil if the pin has ended.
+// An error means that a record is damaged.
+func (o *Overlay) Pinned(index uint64, names []string) (*scheduler.State, error) {
+	p := o.past
 	if p == nil {
-		return nil
+		return nil, nil
 	}
 	i := sort.Search(len(p.pins), func(i int) bool { return p.pins[i].index >= index })
 	if i == len(p.pins) || p.pins[i].index != index {
-		return nil
+		return nil, nil
 	}
 	p.pins[i].used.Store(true)
-	s, err := scheduler.LoadNamespaces(pinnedRecords{m.overlay, index}, names)
-	if err != nil {
-		m.store.reportAndPanic(err)
-	}
-	return s
+	return scheduler.LoadNamespaces(pinnedRecords{o, index}, names)
 }
 
-// Part returns a chunk that the state has or that a pin keeps. It returns nil for other chunks, and for those in
-// files: see InChunkFile. Call it only inside View.
-func (m *Machine) Part(h chunk.Hash) []byte {
-	if b := m.state.Part(h); b != nil || m.overlay.past == nil {
+// Part returns a chunk that the current state has or that a pin keeps. It returns nil for other chunks, and for those in
+// files: see InChunkFile.
+func (o *Overlay) Part(current *scheduler.State, h chunk.Hash) []byte {
+	if b := current.Part(h); b != nil || o.past == nil {
 		return b
 	}
-	s, _ := scheduler.LoadNamespaces(keptRecords{m.overlay}, nil) // it cannot fail without names
+	s, _ := scheduler.LoadNamespaces(keptRecords{o}, nil) // it cannot fail without names
 	return s.Part(h)
 }
 
 // keptRecords reads any value of a record that a pin keeps. That suits chunks, which never change.
-type keptRecords struct{ *overlay }
+type keptRecords struct{ *Overlay }
 
 // Get implements scheduler.Records.
 func (r keptRecords) Get(key string) []byte {
@@ -176,7 +172,7 @@ func (r keptRecords) Get(key string) []byte {
 
 // pinnedRecords reads the records of namespaces at a pinned index.
 type pinnedRecords struct {
-	*overlay
+	*Overlay
 	index uint64
 }
 
@@ -194,26 +190,26 @@ func (r pinnedRecords) Get(key string) []byte {
 	if value, changed := r.replaced(key); changed {
 		return value
 	}
-	return r.overlay.Get(key)
+	return r.Overlay.Get(key)
 }
 
 // Scan implements scheduler.Records for a prefix that has a group.
 func (r pinnedRecords) Scan(prefix, from string, fn func(key string, value []byte) bool) {
-	var all []record
-	r.overlay.Scan(prefix, from, func(key string, value []byte) bool {
+	var all []Record
+	r.Overlay.Scan(prefix, from, func(key string, value []byte) bool {
 		if _, changed := r.replaced(key); !changed {
-			all = append(all, record{key, value})
+			all = append(all, Record{key, value})
 		}
 		return true
 	})
 	for key := range r.past.groups[groupOf(prefix)] {
 		if value, _ := r.replaced(key); value != nil && key >= from && strings.HasPrefix(key, prefix) {
-			all = append(all, record{key, value})
+			all = append(all, Record{key, value})
 		}
 	}
-	slices.SortFunc(all, func(a, b record) int { return strings.Compare(a.key, b.key) })
+	slices.SortFunc(all, func(a, b Record) int { return strings.Compare(a.Key, b.Key) })
 	for _, x := range all {
-		if !fn(x.key, x.value) {
+		if !fn(x.Key, x.Value) {
 			return
 		}
 	}

@@ -1,4 +1,5 @@
-package service
+// Package backups sends the backups of a node to its clients. It never decides who may have one.
+package backups
 
 import (
 	"bytes"
@@ -19,9 +20,9 @@ import (
 	"farm/replica/internal/errs"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"
+	"farm/replica/internal/raftstore"
 	"farm/replica/internal/route"
 	"farm/replica/internal/security"
-	"farm/replica/internal/store"
 	"farm/scheduler"
 )
 
@@ -42,9 +43,9 @@ const (
 	backupCheckEvery = 100 * time.Millisecond
 )
 
-// Backups sends the backups of a node.
-type Backups struct {
-	store   *store.Store
+// Sender sends the backups of a node.
+type Sender struct {
+	store   *raftstore.Store
 	folder  *folder.Folder
 	peers   *peers.Pool
 	copies  *copies.Keeper
@@ -52,13 +53,13 @@ type Backups struct {
 	log     *slog.Logger
 }
 
-// NewBackups returns the sender of a node's backups. version is the version of the build.
-func NewBackups(st *store.Store, data *folder.Folder, others *peers.Pool, files *copies.Keeper, version string, log *slog.Logger) *Backups {
-	return &Backups{st, data, others, files, version, log}
+// New returns the sender of a node's backups. version is the version of the build.
+func New(st *raftstore.Store, data *folder.Folder, others *peers.Pool, files *copies.Keeper, version string, log *slog.Logger) *Sender {
+	return &Sender{store: st, folder: data, peers: others, copies: files, version: version, log: log}
 }
 
 // Backup sends a caller a backup that contains all acknowledged changes.
-func (n *Backups) Backup(who security.Caller, s api.Farm_BackupServer) error {
+func (n *Sender) Backup(who security.Caller, s api.Farm_BackupServer) error {
 	ctx := s.Context()
 	if err := n.catchUp(ctx); err != nil {
 		return err
@@ -89,10 +90,10 @@ func (n *Backups) Backup(who security.Caller, s api.Farm_BackupServer) error {
 }
 
 // catchUp waits until the state of this node contains all changes that were acknowledged before.
-func (n *Backups) catchUp(ctx context.Context) error {
+func (n *Sender) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, route.HoldTime)
 	defer cancel()
-	confirmed := func(ctx context.Context) uint64 { return n.peers.LeaderApplied(ctx, n.store) }
+	confirmed := func(ctx context.Context) uint64 { return n.peers.LeaderApplied(ctx, &n.store.Store) }
 	if n.store.Level() == scheduler.FirstLevel && !n.store.Leads() {
 		confirmed = n.oldLeaderApplied
 	}
@@ -104,7 +105,7 @@ func (n *Backups) catchUp(ctx context.Context) error {
 
 // oldLeaderApplied is LeaderApplied for a leader that may run release bd744d1, which confirms its
 // index only as part of a status.
-func (n *Backups) oldLeaderApplied(ctx context.Context) uint64 {
+func (n *Sender) oldLeaderApplied(ctx context.Context) uint64 {
 	c, err := n.peers.Conn(n.store.LeaderAPI())
 	if err != nil {
 		return 0
@@ -121,7 +122,7 @@ func (n *Backups) oldLeaderApplied(ctx context.Context) uint64 {
 }
 
 // backupRoom returns the space that a backup may occupy in the state file, in bytes.
-func (n *Backups) backupRoom(h *fsm.BackupHeader) uint64 {
+func (n *Sender) backupRoom(h *fsm.BackupHeader) uint64 {
 	room := uint64(max(BackupGrowth, h.Bytes))
 	if free, _, err := n.folder.Space(); err == nil {
 		room = min(room, free/2)
@@ -131,7 +132,7 @@ func (n *Backups) backupRoom(h *fsm.BackupHeader) uint64 {
 
 // SendBackup sends data in pieces. It gives up if one piece takes longer than stall, or if the backup
 // occupies more than room bytes of the state file. send must return when the stream ends.
-func (n *Backups) SendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, room uint64) error {
+func (n *Sender) SendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, room uint64) error {
 	limit := n.store.FSM.PinnedBytes() + room
 	var idleChecks atomic.Int64
 	done := make(chan error, 1)

@@ -1,0 +1,36 @@
+package fsm
+
+import (
+	"farm/internal/chunk"
+	"farm/scheduler"
+)
+
+// Pin keeps the namespaces of the current log index readable with Pinned, and returns that index.
+// It returns 0 after Close.
+func (m *Machine) Pin() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed || m.failed() != nil {
+		return 0
+	}
+	m.overlay.Pin(m.pos.Applied, &m.mu, func() {
+		if m.dirty {
+			m.state.Settle()
+		}
+	})
+	return m.pos.Applied
+}
+
+// Pinned returns the named namespaces at a pinned index (see scheduler.LoadNamespaces), or nil if the pin
+// has ended. Call it, and use its result, only inside View or MachineOptions.OnApply.
+func (m *Machine) Pinned(index uint64, names []string) *scheduler.State {
+	s, err := m.overlay.Pinned(index, names)
+	if err != nil {
+		m.store.reportAndPanic(err)
+	}
+	return s
+}
+
+// Part returns a chunk that the state has or that a pin keeps. It returns nil for other chunks, and for those in
+// files: see InChunkFile. Call it only inside View.
+func (m *Machine) Part(h chunk.Hash) []byte { return m.overlay.Part(m.state, h) }

@@ -1,0 +1,248 @@
+package overlay
+
+import (
+	"slices"
+	"strings"
+)
+
+// Base has the stored records.
+type Base interface {
+	// Get returns the value of a record, or nil if the record does not exist.
+	Get(key string) []byte
+	// Scan is like that of scheduler.Records. It reports whether fn always returned true.
+	Scan(prefix, from string, fn func(key string, value func() []byte) bool) bool
+}
+
+// Overlay implements scheduler.Records. It combines the stored records with changed records
+// that are only in memory. Several goroutines can read it at the same time, but not during a
+// write.
+type Overlay struct {
+	Base    Base        // nil in memory
+	Current *Generation // changed since the last freeze
+	Frozen  *Generation // being written to the base; nil if nothing is
+	Files   Files       // nil in memory, and until the overlay belongs to a machine
+	past    *past       // earlier values for pinned log indexes; nil without any
+}
+
+// New returns an overlay without changes. base can be nil.
+func New(base Base) *Overlay { return &Overlay{Base: base, Current: NewGeneration(nil)} }
+
+// Freeze makes the current generation the frozen one, and begins a new one.
+func (o *Overlay) Freeze() { o.Frozen, o.Current = o.Current, NewGeneration(o.Current) }
+
+// CompactEvery is the number of log entries after which an overlay without a base needs Compact.
+const CompactEvery = 4096
+
+// Compact forgets the deleted records. It takes the place of the flushes if there is no base.
+func (o *Overlay) Compact() {
+	old := o.Current
+	o.Current = NewGeneration(old)
+	for _, r := range old.Records {
+		if value, _ := old.Get(r.Key); value != nil {
+			o.Current.Put(r.Key, value)
+		}
+	}
+}
+
+// Generation is a set of changed records. Only its methods may change its fields.
+type Generation struct {
+	Records []Record // in the order of their first change
+	Bytes   int      // size of all keys and values ever put, an upper bound for the size of Records
+	Chunks  int      // number of changes of chunks
+	// Heads has the first byte of each value from PutJoined. Its record has only the rest.
+	Heads map[string][]byte
+
+	indexes  map[string]int32    // key → index in Records
+	lastKeys [1 << 8]string      // first byte of a key → greatest key that begins with it
+	groups   map[string][]string // group → its keys, to make the scan of one group fast
+}
+
+// Record is a changed record. A nil value means that the record was deleted.
+type Record struct {
+	Key   string
+	Value []byte
+}
+
+// maxPreallocated is the greatest number of records for which NewGeneration allocates memory in
+// advance.
+const maxPreallocated = 1 << 15
+
+// NewGeneration returns an empty generation with capacity for as many records as like contains.
+// like can be nil.
+func NewGeneration(like *Generation) *Generation {
+	capacity := 0
+	if like != nil {
+		capacity = min(len(like.Records), maxPreallocated)
+	}
+	return &Generation{indexes: make(map[string]int32, capacity), Records: make([]Record, 0, capacity), groups: map[string][]string{}, Heads: map[string][]byte{}}
+}
+
+// Sorted returns the records in ascending order of their keys. The first byte of a key is the kind
+// of the record. Records of one kind are usually almost in order, so it is cheap to sort each kind
+// separately.
+func (g *Generation) Sorted() []Record {
+	var ends [1 << 8]int
+	for i := range g.Records {
+		ends[g.Records[i].Key[0]]++
+	}
+	for i := 1; i < len(ends); i++ {
+		ends[i] += ends[i-1]
+	}
+	out := make([]Record, len(g.Records))
+	at := [1 << 8]int{}
+	copy(at[1:], ends[:])
+	for _, r := range g.Records {
+		out[at[r.Key[0]]] = r
+		at[r.Key[0]]++
+	}
+	from := 0
+	for _, end := range ends {
+		slices.SortFunc(out[from:end], func(a, b Record) int { return strings.Compare(a.Key, b.Key) })
+		from = end
+	}
+	return out
+}
+
+// groupOf returns the key up to and including its second slash. The items of one namespace form
+// one group. A key with fewer than two slashes belongs to no group, and the result is empty.
+func groupOf(key string) string {
+	i := strings.IndexByte(key, '/')
+	if i < 0 {
+		return ""
+	}
+	j := strings.IndexByte(key[i+1:], '/')
+	if j < 0 {
+		return ""
+	}
+	return key[:i+1+j+1]
+}
+
+// Put changes a record. A nil value deletes it.
+func (g *Generation) Put(key string, value []byte) {
+	g.Bytes += len(key) + len(value)
+	if strings.HasPrefix(key, ChunkPrefix) || strings.HasPrefix(key, ChunkFilePrefix) {
+		g.Chunks++
+	}
+	if greatest := &g.lastKeys[key[0]]; key > *greatest { // true for most new records
+		*greatest = key
+	} else if i, known := g.indexes[key]; known {
+		g.Records[i].Value = value
+		delete(g.Heads, key)
+		return
+	}
+	g.indexes[key] = int32(len(g.Records))
+	g.Records = append(g.Records, Record{key, value})
+	if group := groupOf(key); group != "" {
+		g.groups[group] = append(g.groups[group], key)
+	}
+}
+
+// Get returns the value that the generation has for the key, and whether the generation contains
+// the key. The value of a deleted record is nil.
+func (g *Generation) Get(key string) (value []byte, known bool) {
+	if g == nil || key > g.lastKeys[key[0]] {
+		return nil, false // the usual case: new IDs are greater than all existing ones
+	}
+	i, known := g.indexes[key]
+	if !known {
+		return nil, false
+	}
+	if head := g.Heads[key]; head != nil {
+		return slices.Concat(head, g.Records[i].Value), true
+	}
+	return g.Records[i].Value, true
+}
+
+// keys appends the keys that begin with prefix and are not less than from, in no particular order.
+func (g *Generation) keys(keys []string, prefix, from string) []string {
+	if g == nil {
+		return keys
+	}
+	if group := groupOf(prefix); group != "" {
+		for _, k := range g.groups[group] {
+			if k >= from && strings.HasPrefix(k, prefix) {
+				keys = append(keys, k)
+			}
+		}
+		return keys
+	}
+	for i := range g.Records {
+		if k := g.Records[i].Key; k >= from && strings.HasPrefix(k, prefix) {
+			keys = append(keys, k)
+		}
+	}
+	return keys
+}
+
+// changed returns the value that the generations have for the key, and whether one of them
+// contains the key.
+func (o *Overlay) changed(key string) (value []byte, known bool) {
+	value, known = o.Current.Get(key)
+	if !known {
+		value, known = o.Frozen.Get(key)
+	}
+	return value, known
+}
+
+// Get implements scheduler.Records.
+func (o *Overlay) Get(key string) []byte {
+	if v, known := o.changed(key); known || o.Base == nil {
+		return v
+	}
+	return o.Base.Get(key)
+}
+
+// Put implements scheduler.Records.
+func (o *Overlay) Put(key string, value []byte) {
+	if value == nil {
+		value = []byte{}
+	}
+	o.remember(key)
+	o.noteChunkFile(key)
+	o.Current.Put(key, value)
+}
+
+// PutJoined is Put for a value in two pieces. The scheduler uses it for chunks, whose bytes then stay in their log
+// entry until the flush.
+func (o *Overlay) PutJoined(key string, first byte, rest []byte) {
+	o.Put(key, rest)
+	o.Current.Heads[key] = []byte{first}
+}
+
+// Delete implements scheduler.Records.
+func (o *Overlay) Delete(key string) {
+	o.remember(key)
+	o.noteChunkFile(key)
+	o.Current.Put(key, nil)
+}
+
+// Scan implements scheduler.Records. fn must not change records.
+func (o *Overlay) Scan(prefix, from string, fn func(key string, value []byte) bool) {
+	keys := o.Frozen.keys(o.Current.keys(nil, prefix, from), prefix, from)
+	slices.Sort(keys)
+	keys = slices.Compact(keys)
+	// visitChanged calls fn for the keys of the generations that are less than limit, or for all
+	// of them. It reports whether fn always returned true.
+	visitChanged := func(limit string, all bool) bool {
+		for len(keys) > 0 && (all || keys[0] < limit) {
+			k := keys[0]
+			keys = keys[1:]
+			if v, _ := o.changed(k); v != nil && !fn(k, v) {
+				return false
+			}
+		}
+		return true
+	}
+	done := o.Base == nil || o.Base.Scan(prefix, from, func(key string, value func() []byte) bool {
+		if !visitChanged(key, false) {
+			return false
+		}
+		if len(keys) > 0 && keys[0] == key {
+			return visitChanged(key+"\x00", false)
+		}
+		return fn(key, value())
+	})
+	if done {
+		visitChanged("", true)
+	}
+}

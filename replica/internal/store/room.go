@@ -1,0 +1,8 @@
+package store
+
+// After a refusal, the farm accepts new work again when resumeEighths/8 of the needed space
+// is free. The higher limit prevents a change every second.
+const resumeEighths = 9
+
+// RoomToResume returns the free space from which a node that has refused work accepts it again.
+func RoomToResume(needed uint64) uint64 { return needed * resumeEighths / 8 }

@@ -1,0 +1,49 @@
+package store
+
+import (
+	"context"
+
+	"farm/internal/chunk"
+	"farm/scheduler"
+)
+
+// Machine has the methods of fsm.Machine that a node needs to serve clients and workers.
+type Machine interface {
+	BeginView() (s *scheduler.State, index uint64)
+	EndView()
+	Applied() uint64
+	WaitApplied(ctx context.Context, index uint64) error
+	Pin() uint64
+
+	// These methods work only inside a view.
+	Pinned(index uint64, names []string) *scheduler.State
+	Part(chunk.Hash) []byte
+	InChunkFile(chunk.Hash) bool
+}
+
+// State is the state machine of a node. Its views are no part of the interface, because each function that passes
+// through an interface costs an allocation.
+type State struct{ Machine }
+
+// View calls fn with the current state, like fsm.Machine.View.
+func (m State) View(fn func(*scheduler.State)) {
+	m.ViewAt(func(s *scheduler.State, _ uint64) { fn(s) })
+}
+
+// ViewAt is View that also passes the log index of the state.
+func (m State) ViewAt(fn func(s *scheduler.State, index uint64)) {
+	s, index := m.BeginView()
+	defer m.EndView()
+	if s != nil {
+		fn(s, index)
+	}
+}
+
+// Applied describes an applied log entry. It has the fields of fsm.Applied.
+type Applied struct {
+	Index, Term uint64
+	State       *scheduler.State
+	Commands    []scheduler.Command
+	Results     []scheduler.Result
+	Effects     []scheduler.Effect // valid only during the call that receives them
+}

@@ -1,0 +1,104 @@
+package memnode
+
+import (
+	"context"
+	"sync"
+
+	"farm/internal/chunk"
+	"farm/internal/wire/overlay"
+	"farm/replica/internal/store"
+	"farm/scheduler"
+)
+
+// machine is the store.Machine of a node in memory. All its records stay in the overlay.
+type machine struct {
+	onApply func(store.Applied) // runs with the state locked
+
+	mu      sync.RWMutex
+	records *overlay.Overlay
+	state   *scheduler.State
+	index   uint64        // of the last entry
+	next    chan struct{} // is closed after the next entry
+}
+
+func newMachine(onApply func(store.Applied)) (*machine, error) {
+	records := overlay.New(nil)
+	state, err := scheduler.Load(records)
+	if err != nil {
+		return nil, err
+	}
+	return &machine{onApply: onApply, records: records, state: state, next: make(chan struct{})}, nil
+}
+
+// apply applies a log entry with one command.
+func (m *machine) apply(now int64, c scheduler.Command) *scheduler.Result {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.index++
+	if m.index%overlay.CompactEvery == 0 {
+		m.state.Settle()
+		m.records.Compact()
+	}
+	m.state.Advance(now)
+	results := []scheduler.Result{m.state.Step(c)}
+	m.onApply(store.Applied{Index: m.index, Term: term, State: m.state, Commands: []scheduler.Command{c}, Results: results, Effects: m.state.Effects()})
+	close(m.next)
+	m.next = make(chan struct{})
+	return &results[0]
+}
+
+// BeginView implements store.Machine.
+func (m *machine) BeginView() (*scheduler.State, uint64) {
+	m.mu.RLock()
+	return m.state, m.index
+}
+
+// EndView implements store.Machine.
+func (m *machine) EndView() { m.mu.RUnlock() }
+
+// Applied implements store.Machine.
+func (m *machine) Applied() uint64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.index
+}
+
+// WaitApplied implements store.Machine.
+func (m *machine) WaitApplied(ctx context.Context, index uint64) error {
+	for {
+		m.mu.RLock()
+		reached, next := m.index >= index, m.next
+		m.mu.RUnlock()
+		if reached {
+			return nil
+		}
+		select {
+		case <-next:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// Pin implements store.Machine.
+func (m *machine) Pin() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.records.Pin(m.index, &m.mu, m.state.Settle)
+	return m.index
+}
+
+// Pinned implements store.Machine.
+func (m *machine) Pinned(index uint64, names []string) *scheduler.State {
+	s, err := m.records.Pinned(index, names)
+	if err != nil {
+		panic(err) // only the scheduler has written these records
+	}
+	return s
+}
+
+// Part implements store.Machine.
+func (m *machine) Part(h chunk.Hash) []byte { return m.records.Part(m.state, h) }
+
+// InChunkFile implements store.Machine.
+func (*machine) InChunkFile(chunk.Hash) bool { return false }
