@@ -10603,6 +10603,7 @@ type NodeInfo struct {
 	TrustVersion  uint64        `protobuf:"varint,181,opt,name=trust_version,json=trustVersion,proto3" json:"trust_version,omitempty"` // version of the farm's keys that the node uses and has stored
 	NearLimits    []*LimitUsage `protobuf:"bytes,210,rep,name=near_limits,json=nearLimits,proto3" json:"near_limits,omitempty"`        // limits of the node that are nearly reached
 	Copies        *CopiesReport `protobuf:"bytes,1250,opt,name=copies,proto3" json:"copies,omitempty"`                                 // not set by older nodes
+	Memory        uint64        `protobuf:"varint,64,opt,name=memory,proto3" json:"memory,omitempty"`                                  // bytes that the system lets the node use; 0 if that is unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10845,6 +10846,13 @@ func (x *NodeInfo) GetCopies() *CopiesReport {
 		return x.Copies
 	}
 	return nil
+}
+
+func (x *NodeInfo) GetMemory() uint64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
 }
 
 // CopiesReport describes the chunks that the state has in files, and that a node lacks or has found damaged.
@@ -17435,7 +17443,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04used\x18\x03 \x01(\x04R\x04used\x12\x10\n" +
 	"\x03max\x18\x04 \x01(\x04R\x03max\"%\n" +
 	"\rConfirmBackup\x12\x14\n" +
-	"\x05taken\x18\x01 \x01(\x03R\x05taken\"\xbc\x06\n" +
+	"\x05taken\x18\x01 \x01(\x03R\x05taken\"\xd4\x06\n" +
 	"\bNodeInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04raft\x18\x02 \x01(\tR\x04raft\x12\x10\n" +
@@ -17472,7 +17480,8 @@ const file_farm_proto_rawDesc = "" +
 	"\rtrust_version\x18\xb5\x01 \x01(\x04R\ftrustVersion\x125\n" +
 	"\vnear_limits\x18\xd2\x01 \x03(\v2\x13.farm.v1.LimitUsageR\n" +
 	"nearLimits\x12.\n" +
-	"\x06copies\x18\xe2\t \x01(\v2\x15.farm.v1.CopiesReportR\x06copies\"\x93\x01\n" +
+	"\x06copies\x18\xe2\t \x01(\v2\x15.farm.v1.CopiesReportR\x06copies\x12\x16\n" +
+	"\x06memory\x18@ \x01(\x04R\x06memory\"\x93\x01\n" +
 	"\fCopiesReport\x12\x18\n" +
 	"\achecked\x18\x01 \x01(\x04R\achecked\x12\x18\n" +
 	"\alacking\x18\x02 \x01(\x04R\alacking\x12\x16\n" +

@@ -18,14 +18,14 @@ const (
 	apartBytes = 16 << 10              // least size of such a chunk
 )
 
-// bodyPrefix begins the keys of the bodies of tasks, which are stored like chunks.
-const bodyPrefix = "z/"
+// The beginnings of the keys of the bodies and earlier outcomes of tasks, which are stored like chunks.
+const bodyPrefix, earlierPrefix = "z/", "y/"
 
 var apartKey = []byte("v") // of the only value in the bucket
 
 // putRecord stores the sealed value of a record in a state of the given feature level.
 func putRecord(records *bbolt.Bucket, key, sealed []byte, level uint64) error {
-	mayBeApart := bytes.HasPrefix(key, []byte(overlay.ChunkPrefix)) || bytes.HasPrefix(key, []byte(bodyPrefix))
+	mayBeApart := bytes.HasPrefix(key, []byte(overlay.ChunkPrefix)) || bytes.HasPrefix(key, []byte(bodyPrefix)) || bytes.HasPrefix(key, []byte(earlierPrefix))
 	if len(sealed) < apartBytes || level < apartLevel || !mayBeApart {
 		return records.Put(key, sealed)
 	}

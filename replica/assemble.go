@@ -65,7 +65,7 @@ func (n *Node) openData() (err error) {
 // createParts creates the parts that need the state. Nothing applies entries before openRaft.
 func (n *Node) createParts() {
 	settings := membership.Config{Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, Level: n.cfg.level, Version: n.cfg.Version,
-		Heartbeat: cmp.Or(n.cfg.Heartbeat, consensus.DefaultHeartbeat), Stop: n.stopFor, Describe: n.describe}
+		Heartbeat: cmp.Or(n.cfg.Heartbeat, consensus.DefaultHeartbeat), Stop: n.stopFor, Describe: n.describe, Memory: n.memoryShare()}
 	n.members = membership.New(settings, n.store, n.folder, n.keys, n.guard, n.peers, n.copies, n.life, n.log)
 	st := &n.store.Store
 	vals := values.New(n.life.Ctx, st, n.copies)

@@ -83,6 +83,7 @@ type Config struct {
 	// FileSystem returns the free space and the size of a folder's file system, in bytes. Tests
 	// replace it.
 	fileSystem func(dir string) (free, size uint64, err error)
+	memory     int64 // bytes that the node can use; only tests set it
 }
 
 // Validate fills in defaults and returns an error if a setting is invalid.

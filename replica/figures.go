@@ -1,15 +1,18 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"farm/api"
+	"farm/internal/resources/offer"
 	"farm/internal/work/trouble"
 	"farm/replica/consensus"
 	"farm/replica/internal/membership"
@@ -76,6 +79,19 @@ func (n *figures) collectResources(s monitor.Scrape) {
 func (n *Node) describe(v *api.NodeInfo) {
 	v.Refused, v.Withdrawn = n.dispatch.LateWork()
 	v.NearLimits = service.NearLimits(n.limitUsages())
+}
+
+// memoryShare returns a function for the memory that the node can use. A soft limit such as GOMEMLIMIT does not count.
+func (n *Node) memoryShare() func() uint64 {
+	machine := offer.Enforced()
+	machine.Memory = cmp.Or(n.cfg.memory, machine.Memory)
+	isOwn := strings.HasPrefix(machine.MemorySource, "ulimit")
+	return func() uint64 {
+		if isOwn || !n.copies.Report().GetShared() {
+			return uint64(machine.Memory)
+		}
+		return uint64(machine.Memory) / uint64(max(len(n.store.Raft.Servers()), 1))
+	}
 }
 
 // limitUsages returns the usage of the limits that are in force for this node.

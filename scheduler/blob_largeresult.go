@@ -57,7 +57,7 @@ func (b *blobStore) largeResultAllowed(m *chunk.Manifest, level uint64) Result {
 // retainedBytes returns the size that a finished task has for the limits of retention.
 // record is the size of its record.
 func (t *TaskRecord) retainedBytes(record int) uint64 {
-	n := uint64(record) + t.separate.bytes()
+	n := uint64(record) + t.separate.bytes() + t.history.bytes()
 	if t.LargeResult != nil {
 		n += t.LargeResult.Size
 	}

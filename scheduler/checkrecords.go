@@ -36,9 +36,10 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		it, _ := readItem(b)
 		return s.blobs.chunks.checkComplete(it.Manifest)
 	})
-	held, bodies := s.liveHolds(), bodySizes{}
-	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.separate != nil }) {
+	held, bodies, histories := s.liveHolds(), bodySizes{}, historyRecords{}
+	for _, t := range s.live.where((*TaskRecord).hasFurtherRecords) {
 		bodies.add(t)
+		histories.add(t)
 	}
 	each("t/", func(_ string, b []byte) error {
 		t, err := decodeTask(b)
@@ -47,11 +48,17 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		}
 		held.addTask(t)
 		bodies.add(t)
+		histories.add(t)
 		return s.blobs.chunks.checkComplete(t.LargeResult)
 	})
 	each(bodyPrefix, bodies.check)
 	if err == nil && len(bodies) > 0 {
 		return fmt.Errorf("%d tasks lack the record of their body", len(bodies))
+	}
+	each(earlierPrefix, histories.check)
+	each(causesPrefix, histories.check)
+	if err == nil && len(histories) > 0 {
+		return fmt.Errorf("%d records of earlier attempts are missing", len(histories))
 	}
 	each(reusablePrefix, reusableTasks{s.rec}.check)
 	each(checkpointPrefix, s.checkpoints.checkData)

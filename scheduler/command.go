@@ -95,7 +95,8 @@ const (
 	cmdEndUploads      = 168
 	cmdOnHost          = 169 // host, then the WorkerUp to which it belongs
 	cmdDrops           = 170 // Write.Drop of each write, at the end of an Access
-	cmdNewest          = cmdDrops
+	cmdSetMemory       = 171
+	cmdNewest          = cmdSetMemory
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -706,6 +707,8 @@ func readPlain(t byte, r *wire.Reader) Command {
 		return &SetShift{Shift: r.Int()}
 	case cmdSetFull:
 		return &SetFull{Reason: r.String()}
+	case cmdSetMemory:
+		return &SetMemory{Bytes: r.Uint(), Node: r.String()}
 	case cmdConfirmBackup:
 		return &ConfirmBackup{Taken: r.Int()}
 	case cmdNodeStarted:

@@ -226,6 +226,9 @@ func (g *traffic) plainCommand() Command {
 	if g.s.Level >= Calendar && g.one(2) {
 		return &SetShift{Shift: g.rnd.Int64N(6*second) - 3*second}
 	}
+	if g.nodes && g.s.Level >= CountedMemory && g.one(2) {
+		return &SetMemory{Bytes: g.rnd.Uint64N(8) * 2000, Node: "n1"}
+	}
 	if g.nodes && g.s.Level >= FullDisks && g.one(2) {
 		return &SetFull{Reason: []string{"", "", "n1"}[g.rnd.IntN(3)]}
 	}
@@ -351,7 +354,7 @@ func (g *traffic) complete() Command {
 	}
 	switch g.rnd.IntN(12) {
 	case 0, 1:
-		c.Status, c.Cause = Failure, "failed"
+		c.Status, c.Cause = Failure, "failed"+strings.Repeat(".", int(t.Order%2)*MaxCauseBytes)
 	case 2:
 		c.Status, c.Cause = Permanent, "wrong"
 	case 3:

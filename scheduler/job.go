@@ -84,11 +84,16 @@ type Job struct {
 	dirty, stored bool
 }
 
+func (s *State) addOpenJob(j *Job) {
+	s.jobs[j.ID] = j
+	s.memory.jobs += uint64(len(j.Body))
+}
+
 func (s *State) loadJob(b []byte) error {
 	j, err := decodeJob(b)
 	if err == nil {
 		j.stored = true
-		s.jobs[j.ID] = j
+		s.addOpenJob(j)
 	}
 	return err
 }
@@ -332,7 +337,7 @@ func (s *State) openJob(c *OpenJob) Result {
 	s.blobs.hold(c.Attached)
 	j := &Job{ID: c.ID, Attached: c.Attached, Body: bytes.Clone(c.Body), Fold: c.Fold, By: s.access.actor, Created: s.Clock, Ordered: c.Ordered && c.Fold != ""}
 	j.Guard = newFoldGuard(c, s.Level)
-	s.jobs[c.ID] = j
+	s.addOpenJob(j)
 	s.touchJob(j)
 	s.awaitBegin(j)
 	return Result{Code: OK}
@@ -505,6 +510,7 @@ func (s *State) endJob(j *Job) {
 	j.endHold()
 	j.Finished = max(s.Clock, 1)
 	delete(s.jobs, j.ID)
+	s.memory.jobs -= uint64(len(j.Body))
 	if j.stored {
 		s.rec.Delete("j/" + j.ID)
 	}

@@ -23,7 +23,7 @@ func (s *State) FoldIsGivenUp(t *TaskRecord) bool {
 	}
 	j := s.jobs[t.Job]
 	isBroken := j != nil && j.Round == 0 && j.Folded == 0 && j.FoldFailed >= MaxVainFolds
-	isRetried := t.Failures == 0 && len(t.Earlier) > 0
+	isRetried := t.Failures == 0 && len(t.Earlier)+t.history.outcomes() > 0
 	return isBroken && !isRetried
 }
 

@@ -287,7 +287,7 @@ func firstKeys(rec Records, prefix, from string) (keys []string) {
 	return keys
 }
 
-// removeWithJob removes a finished task and leaves no spare of its attachments. It returns the work for its chunks and its body.
+// removeWithJob removes a finished task and leaves no spare of its attachments. It returns the work for its chunks, history and body.
 func (r *retentionStore) removeWithJob(id string, at moment) (chunks int) {
 	t := r.removeFinished(id)
 	r.releaseFinished(t, at)
@@ -297,7 +297,7 @@ func (r *retentionStore) removeWithJob(id string, at moment) (chunks int) {
 			chunks += len(m.Chunks)
 		}
 	}
-	return chunks + int(t.separate.bytes())/bodyBytesPerWork
+	return chunks + t.history.outcomes() + int(t.separate.bytes())/bodyBytesPerWork
 }
 
 // coversRemoval checks that a token applies to a job, or to the one that is being removed.

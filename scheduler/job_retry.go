@@ -343,7 +343,7 @@ func (s *State) reopenJob(j *Job) {
 	s.retention.removeEntry(listedJob, j.ID, j.Finished)
 	s.rec.Delete("h/" + j.ID)
 	j.Finished, j.stored = 0, false
-	s.jobs[j.ID] = j
+	s.addOpenJob(j)
 }
 
 // createReplacement creates item i of a command that replaces t, unless it exists. If requires is nil, it has the

@@ -247,6 +247,10 @@ const (
 	confinedSubtasks = 7
 	// RemovingCommits is the level from which a transaction can remove namespaces.
 	RemovingCommits = 7
+	// storedHistory is the level from which earlier outcomes and long causes have records of their own, see task_history.go.
+	storedHistory = 7
+	// CountedMemory is the level from which the account of memory can have a limit, see memory.go.
+	CountedMemory = 7
 )
 
 // RaiseLevel raises the feature level.

@@ -131,7 +131,7 @@ func (d *namespaceStore) settle() {
 			d.rec.Put("n/"+n.Name, n.append(nil))
 		}
 	}
-	d.dirty = d.dirty[:0]
+	d.dirty = emptied(d.dirty)
 }
 
 func (d *namespaceStore) load(b []byte) error {

@@ -147,7 +147,7 @@ func (h *history) follow(t *TaskRecord, c Command) error {
 
 // check compares all redundant data of the state.
 func (h *history) check(s *State) error {
-	for _, fn := range []func(*State) error{checkTasks, checkLines, checkBlocked, checkWorkers, checkReady, checkNeeds, h.flow.check, checkDue, checkSchedules, h.checkDependents, h.checkNamespaces, checkParts, checkJobs, checkOrdered, checkRetained, checkParked, checkBodies} {
+	for _, fn := range []func(*State) error{checkTasks, checkLines, checkBlocked, checkWorkers, checkReady, checkNeeds, h.flow.check, checkDue, checkSchedules, h.checkDependents, h.checkNamespaces, checkParts, checkJobs, checkOrdered, checkRetained, checkParked, checkBodies, checkHistories, checkAccount} {
 		if err := fn(s); err != nil {
 			return err
 		}

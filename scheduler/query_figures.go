@@ -114,6 +114,9 @@ func (s *State) LimitUsages() []LimitUsage {
 		queueKeys.add(x.Name, uint64(x.Keys))
 	}
 	list := append(s.namespaceUsages(func(string) bool { return true }), s.retention.usages(s.moment())...)
+	if memory := s.Memory(); memory.Max > 0 {
+		list = append(list, memory)
+	}
 	return append(list, queueTasks, queueKeys,
 		Usage("tasks", len(s.tasks), maxLive(s.Level)),
 		Usage("queues", len(p.Queues()), MaxQueues),

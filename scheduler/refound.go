@@ -41,6 +41,7 @@ type Refounding struct {
 func (s *State) Refound(c *Refounding) error {
 	s.raiseLevel(&RaiseLevel{RestoredFarms})
 	s.setFull(&SetFull{})
+	s.setMemory(&SetMemory{})
 	running := s.live.where(func(t *TaskRecord) bool { return t.State == Running })
 	s.forgetNodes()
 	s.Advance(s.logTime(c.Now))

@@ -74,7 +74,7 @@ func (r *retentionStore) retainTask(t *TaskRecord, size uint64, at moment) {
 		r.checkpoints.remove(t.ID)
 	}
 	kind, keep := byte(listedTask), t.timing().Keep
-	if t.hasValues() || t.separate != nil {
+	if t.hasValues() || t.hasFurtherRecords() {
 		kind = listedLarge
 	}
 	if t.parked() {
@@ -103,8 +103,8 @@ func (t *TaskRecord) hasValues() bool {
 	return t.LargeResult != nil || t.holds() || t.OutputFiles() != nil || t.reusable()
 }
 
-// hasOnlyLargeBody reports whether a task is listed as large only because of its body. Limits displace it like an ordinary task.
-func (t *TaskRecord) hasOnlyLargeBody() bool { return t.separate != nil && !t.hasValues() }
+// hasOnlyFurtherRecords reports whether a task is listed as large only because of its body or history. Limits displace it like an ordinary task.
+func (t *TaskRecord) hasOnlyFurtherRecords() bool { return t.hasFurtherRecords() && !t.hasValues() }
 
 // retainJob keeps a job that has just ended. size is that of its record.
 func (r *retentionStore) retainJob(j *Job, size uint64, at moment) {
@@ -170,7 +170,7 @@ func (r *retentionStore) dismiss(l *listed, aged bool, at moment) bool {
 	}
 	var forJob int64
 	// A busy farm removes a task for each one that ends. It does not read the records of ordinary ones.
-	mayStay := aged || (l.isLarge() && !r.task(l.id).hasOnlyLargeBody())
+	mayStay := aged || (l.isLarge() && !r.task(l.id).hasOnlyFurtherRecords())
 	if mayStay && r.kept.hasRoomForJobs(l.size) {
 		forJob = r.keptForJob(l.id, at)
 	}
@@ -300,9 +300,9 @@ func (r *retentionStore) removeFinished(id string) *TaskRecord {
 	return t
 }
 
-// releaseFinished removes the body, checkpoints, attachments and output files of a removed task.
+// releaseFinished removes the body, history, checkpoints, attachments and output files of a removed task.
 func (r *retentionStore) releaseFinished(t *TaskRecord, at moment) {
-	t.deleteBody(r.rec)
+	t.deleteFurtherRecords(r.rec)
 	r.checkpoints.remove(t.ID)
 	r.blobs.releaseTask(t, at.now)
 	r.blobs.files.release(t.OutputFiles(), 0)

@@ -19,7 +19,7 @@ func retainedSize(s *State, key string) uint64 {
 		size += mustTask(rec).LargeResult.Size
 	}
 	if strings.HasPrefix(key, "t/") {
-		size += mustTask(rec).separate.bytes()
+		size += mustTask(rec).separate.bytes() + mustTask(rec).history.bytes()
 	}
 	return size
 }

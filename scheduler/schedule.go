@@ -393,6 +393,9 @@ func (s *State) submitScheduled(x *Schedule, t *Submit) Result {
 	if r := s.Permits(x.By, t); r.Code != OK {
 		return r
 	}
+	if s.reserveIsUsed() {
+		return s.lackOfMemory()
+	}
 	return s.submit(t, x.By)
 }
 

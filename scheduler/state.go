@@ -76,6 +76,7 @@ type State struct {
 	counters
 	cluster string
 	full    string // see Full
+	memory  memoryAccount
 
 	blobs      blobStore
 	namespaces namespaceStore
@@ -116,8 +117,9 @@ type State struct {
 
 	fullBackoffs bool // see KeepFullBackoffs
 
-	effects []Effect
-	encoder taskEncoder
+	effects      []Effect
+	effectsTaken int // number of effects that the last call of Effects has returned
+	encoder      taskEncoder
 
 	dirtyTasks []*TaskRecord
 	dirtyJobs  []*Job
@@ -172,6 +174,7 @@ func Load(rec Records) (*State, error) {
 	if err = s.retention.finished.load(); err != nil {
 		return nil, fmt.Errorf("record %q: %w", outcomesKey, err)
 	}
+	each(memoryKey, s.memory.load)
 	each(heirPrefix, s.access.tokens.handOvers.load)
 	each("T/", s.access.tokens.load)
 	s.access.tokens.findNextExpiry(s.Clock)
@@ -200,7 +203,10 @@ func Load(rec Records) (*State, error) {
 	var live []*TaskRecord
 	each("q/", func(b []byte) error {
 		t, e := decodeTask(b)
-		live = append(live, t)
+		if e == nil {
+			t.leaveRecord()
+			live = append(live, t)
+		}
 		return e
 	})
 	if err != nil {
@@ -218,6 +224,9 @@ func Load(rec Records) (*State, error) {
 		s.placement.SetExact()
 	}
 	s.loadFolding()
+	for _, t := range live {
+		s.memory.count(t)
+	}
 	if err := s.loadTotals(); err != nil {
 		return nil, err
 	}
@@ -415,7 +424,7 @@ func (s *State) Settle() {
 	}
 	s.placement.Settle()
 	s.retention.settle()
-	s.dirtyTasks, s.dirtyJobs = s.dirtyTasks[:0], s.dirtyJobs[:0]
+	s.dirtyTasks, s.dirtyJobs = emptied(s.dirtyTasks), emptied(s.dirtyJobs)
 	s.rec.Put("m", s.encodeCounters())
 }
 
@@ -424,7 +433,12 @@ func (s *State) Unsettled() int {
 	return len(s.dirtyTasks) + len(s.namespaces.dirty) + len(s.dirtyJobs) + len(s.workers.dirty) + len(s.retention.shelves.dirty) + s.placement.Unsettled()
 }
 
+// touch marks a live task that the current command changes.
 func (s *State) touch(t *TaskRecord) {
+	if !t.changed {
+		t.changed = true
+		s.memory.changed = append(s.memory.changed, t)
+	}
 	if !t.dirty {
 		t.dirty = true
 		s.dirtyTasks = append(s.dirtyTasks, t)

@@ -100,6 +100,7 @@ func (s *State) Advance(now int64) {
 	s.foldMore()
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()
+	s.recountChanged()
 }
 
 // startDelayed queues the delayed tasks whose time has come.
@@ -178,6 +179,9 @@ func (s *State) Step(c Command) Result {
 	if r := s.roomForCommand(c); r.Code != OK {
 		return r
 	}
+	if r := s.memoryForCommand(c); r.Code != OK {
+		return r
+	}
 	var r Result
 	switch c := c.(type) {
 	case *As:
@@ -227,6 +231,8 @@ func (s *State) Step(c Command) Result {
 		r = s.setShift(c)
 	case *SetFull:
 		r = s.setFull(c)
+	case *SetMemory:
+		r = s.setMemory(c)
 	case *ConfirmBackup:
 		r = s.confirmBackup(c)
 	case *NodeStarted:
@@ -242,6 +248,7 @@ func (s *State) Step(c Command) Result {
 	}
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()
+	s.recountChanged()
 	return r
 }
 
@@ -262,7 +269,9 @@ func (s *State) stepUpload(c Command) (r Result) {
 // Step.
 func (s *State) Effects() []Effect {
 	e := s.effects
-	s.effects = s.effects[:0]
+	// The rest of the array has the effects of the previous call, which would keep finished tasks and their log entries in memory.
+	clear(e[len(e):min(max(len(e), s.effectsTaken), cap(e))])
+	s.effects, s.effectsTaken = e[:0], len(e)
 	return e
 }
 

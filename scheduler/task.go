@@ -47,22 +47,24 @@ type TaskRecord struct {
 	Options   *TaskOptions // nil: no options
 
 	State       TaskState
-	Attempt     uint32 // number of the current or last attempt; 0 before the first one
-	Failures    uint32 // attempts that failed
-	Losses      uint32 // attempts that ended with the loss of their worker
-	Worker      string // worker of the current or last attempt
-	Incarnation uint64 // incarnation of that worker
-	Epoch       uint64 // epoch of the namespace in that attempt
-	Started     int64  // unix nanoseconds at which that attempt was assigned
-	Finished    int64  // unix nanoseconds
-	Cancelling  bool   // must stop: it was cancelled while it ran
-	Causes      []string
+	Attempt     uint32   // number of the current or last attempt; 0 before the first one
+	Failures    uint32   // attempts that failed
+	Losses      uint32   // attempts that ended with the loss of their worker
+	Worker      string   // worker of the current or last attempt
+	Incarnation uint64   // incarnation of that worker
+	Epoch       uint64   // epoch of the namespace in that attempt
+	Started     int64    // unix nanoseconds at which that attempt was assigned
+	Finished    int64    // unix nanoseconds
+	Cancelling  bool     // must stop: it was cancelled while it ran
+	counted     uint32   // its bytes in the account of memory; the field fills a gap here
+	Causes      []string // of a live task perhaps only the newest: use ReadCauses for all
 	Outcome     []byte
 	LargeResult *chunk.Manifest  // manifest of the result if it is too large for Outcome, see blob_largeresult.go
-	Earlier     []EarlierAttempt // earlier attempts that have an outcome, oldest first
+	Earlier     []EarlierAttempt // earlier attempts that are not on disk: use ReadEarlier
 	Usage       AttemptUsage     // of the last attempt, after its report
 
 	separate   *separateBody      // replaces Body if it is not nil
+	history    *taskHistory       // nil unless earlier attempts are on disk
 	seq        uint64             // number of its assignment; orders the tasks of a worker
 	ready      int64              // log time at which it began to wait, or 0; only for WaitingSince
 	inputsDone uint64             // inputs that have a result according to the last report
@@ -74,6 +76,7 @@ type TaskRecord struct {
 	liveIndex     int32         // index in State.live
 	deadlineIndex heap.Position // position in the heap of deadlines
 	delayIndex    heap.Position // position in the heap of delayed tasks
+	changed       bool          // it is in memoryAccount.changed
 	dirty         bool          // the record is not up to date
 	stored        bool          // the task has a record q/<task>
 	awaiting      bool          // waits for other tasks, so it is in no queue
@@ -130,7 +133,7 @@ const (
 )
 
 func (t *TaskRecord) append(b []byte) []byte {
-	b = appendOwner(t.separate.append(b), t.By)
+	b = appendOwner(t.history.append(t.separate.append(b)), t.By)
 	used := t.hasUsage()
 	if used {
 		b = t.Usage.append(append(b, usedVersion))
@@ -198,11 +201,12 @@ func (t *TaskRecord) append(b []byte) []byte {
 func decodeTask(b []byte) (*TaskRecord, error) {
 	r := wire.NewReader(b)
 	separate := readSeparateBody(r)
+	history := readTaskHistory(r)
 	by, usage, used, v := readRecordHead(r)
 	if v < recordVersion || v > largeVersion {
 		return nil, &VersionError{What: "task record", Got: v, Want: largeVersion}
 	}
-	t := &TaskRecord{By: by, Usage: usage, separate: separate}
+	t := &TaskRecord{By: by, Usage: usage, separate: separate, history: history}
 	t.ID, t.Namespace, t.Job, t.FoldOf = r.String(), r.String(), r.String(), r.String()
 	t.Kind, t.State = Kind(r.Byte()), TaskState(r.Byte())
 	t.Body = r.Bytes()
@@ -243,6 +247,15 @@ func decodeTask(b []byte) (*TaskRecord, error) {
 	return t, r.Done()
 }
 
+// leaveRecord copies the bytes of a decoded task that becomes live. They would keep its whole record in memory, and often the
+// records beside it.
+func (t *TaskRecord) leaveRecord() {
+	t.Body = bytes.Clone(t.Body)
+	for i := range t.Earlier {
+		t.Earlier[i].Outcome = bytes.Clone(t.Earlier[i].Outcome)
+	}
+}
+
 // addCause records why the current or last attempt failed.
 func (t *TaskRecord) addCause(cause string) { t.addCauseOf(t.Attempt, cause) }
 
@@ -250,7 +263,7 @@ func (t *TaskRecord) addCause(cause string) { t.addCauseOf(t.Attempt, cause) }
 func (t *TaskRecord) addCauseOf(attempt uint32, cause string) {
 	cause = fmt.Sprintf("attempt %d: %s", attempt, cause)
 	if len(cause) > MaxCauseBytes {
-		cause = cause[:MaxCauseBytes]
+		cause = strings.Clone(cause[:MaxCauseBytes]) // or the task would hold the whole text
 	}
 	if len(t.Causes) == MaxCauses {
 		t.Causes = t.Causes[1:]

@@ -132,6 +132,7 @@ func (s *State) followUp() bool {
 
 func takeFirst[T any](list *[]T) T {
 	first := (*list)[0]
+	clear((*list)[:1]) // the array stays in use
 	*list = (*list)[1:]
 	return first
 }

@@ -54,20 +54,21 @@ func (s *State) completeCurrent(t *TaskRecord, c *Complete) Result {
 	}
 	rerun = rerun && r.Code == OK
 	s.workers.measureReport(t.Worker, c.Status, s.weightOf(t, c.Duration))
+	if c.Status == Success && !rerun && s.outgrowsMemory(c, children) {
+		s.emit(s.acceptance(t))
+		s.awaitMemory(t)
+		return Result{Code: OK, Order: t.Order}
+	}
 	if !rerun {
 		c = s.followReport(t, c)
 	}
 	if c.Status == Success && !rerun {
 		s.guardFold(t, c)
 	}
-	e := Effect{Kind: ReportAccepted, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()}
-	if n != nil {
-		if c.Status == Success && !rerun {
-			s.change(n, t.ID, &c.Delta)
-		}
-		e.Version = n.Version
+	if n != nil && c.Status == Success && !rerun {
+		s.change(n, t.ID, &c.Delta)
 	}
-	s.emit(e)
+	s.emit(s.acceptance(t))
 	switch {
 	case s.divides(t, c.Status, parts):
 		s.divide(t, c, parts)
@@ -79,6 +80,15 @@ func (s *State) completeCurrent(t *TaskRecord, c *Complete) Result {
 		s.endAttempt(t, c, children)
 	}
 	return Result{Code: OK, Order: t.Order}
+}
+
+// acceptance returns the effect that answers the report of a running task, with the version that its namespace has now.
+func (s *State) acceptance(t *TaskRecord) Effect {
+	e := Effect{Kind: ReportAccepted, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()}
+	if n := s.namespaces.get(t.Home()); n != nil {
+		e.Version = n.Version
+	}
+	return e
 }
 
 // outputsAllowed checks the files, tasks and folded results that a report leaves behind, and returns these tasks.
@@ -113,7 +123,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		}
 		s.noteDuplicates(t, c.Submits, children)
 		s.noteEndedSubtasks(t, c.Submits, children)
-		for _, child := range children { // before the task, and perhaps its job, becomes final
+		for _, child := range s.hurrySubtasks(t, children) { // before the task, and perhaps its job, becomes final
 			s.createTask(child, t, t.By)
 		}
 		if len(c.Submits) > 0 && t.Options != nil { // a task that reuses the result would not submit them

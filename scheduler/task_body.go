@@ -74,10 +74,13 @@ func (t *TaskRecord) ReadBody() []byte {
 // BodyBytes returns the size of the task's body without reading it.
 func (t *TaskRecord) BodyBytes() int { return len(t.Body) + int(t.separate.bytes()) }
 
-// in lets a decoded task read its body from the records, and returns the task.
+// in lets a decoded task read its body and history from the records, and returns the task.
 func (t *TaskRecord) in(rec Records) *TaskRecord {
 	if t.separate != nil {
 		t.separate.rec = rec
+	}
+	if t.history != nil {
+		t.history.rec = rec
 	}
 	return t
 }
@@ -97,10 +100,16 @@ func (s *State) setBody(t *TaskRecord, body []byte) {
 	s.rec.Put(x.key(), append([]byte{recordVersion}, body...))
 }
 
-// deleteBody removes the record of a task's body, if it has one.
-func (t *TaskRecord) deleteBody(rec Records) {
+// hasFurtherRecords reports whether the body or the history of a task has records of its own.
+func (t *TaskRecord) hasFurtherRecords() bool { return t.separate != nil || t.history != nil }
+
+// deleteFurtherRecords removes the records of a task's body and history.
+func (t *TaskRecord) deleteFurtherRecords(rec Records) {
 	if t.separate != nil {
 		rec.Delete(t.separate.key())
+	}
+	for _, key := range t.historyKeys() {
+		rec.Delete(key)
 	}
 }
 

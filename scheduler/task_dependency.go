@@ -218,7 +218,7 @@ func (d *dependencies) end(t *TaskRecord) {
 
 // next returns the next task that has ended, and the tasks that waited for it. There must be one.
 func (d *dependencies) next() (ended *TaskRecord, waiting []*TaskRecord) {
-	ended, d.ended = d.ended[0], d.ended[1:]
+	ended = takeFirst(&d.ended)
 	waiting = d.waiting[ended.ID]
 	delete(d.waiting, ended.ID)
 	return ended, waiting

@@ -19,7 +19,7 @@ func TestEarlierOutcomes(t *testing.T) {
 			s.Step(&Complete{Task: "a", Attempt: uint32(i + 1), Worker: "w", Incarnation: 1, Status: Failure, Outcome: bytes.Repeat([]byte{'x'}, n)})
 		}
 		var kept []uint32
-		for _, e := range s.Task("a").Earlier {
+		for _, e := range s.Task("a").ReadEarlier() {
 			kept = append(kept, e.Attempt)
 			if len(e.Outcome) != sizes[e.Attempt-1] {
 				t.Errorf("attempt %d has an outcome of %d bytes", e.Attempt, len(e.Outcome))
@@ -30,7 +30,7 @@ func TestEarlierOutcomes(t *testing.T) {
 			t.Errorf("level %d: the outcomes of attempts %v are kept, not of %v", level, kept, want)
 		}
 		other := mustLoad(s.settled())
-		if a, b := s.Task("a").Earlier, other.Task("a").Earlier; !reflect.DeepEqual(a, b) {
+		if a, b := s.Task("a").ReadEarlier(), other.Task("a").ReadEarlier(); !reflect.DeepEqual(a, b) {
 			t.Errorf("level %d: %d outcomes are loaded, not %d", level, len(b), len(a))
 		}
 	}

@@ -300,6 +300,8 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	}
 	s.blobs.chunks.pin(t.LargeResult)
 	t.State, t.Outcome, t.Finished = st, outcome, s.Clock
+	t.recallCauses() // the clients that wait for the task read it without the lock
+	s.memory.count(t)
 	switch st {
 	case Succeeded:
 		s.Succeeded++

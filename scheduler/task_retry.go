@@ -63,6 +63,7 @@ func (s *State) retry(c *Retry) Result {
 	s.retention.removeRetained(t)
 	s.reopenJobOf(t)
 	s.adoptIfOrphaned(t)
+	t.leaveRecord()
 	t.keepOutcome(t.Outcome, s.Level)
 	t.inheritSetback(t, s.Level)
 	s.noteStarter(t)

@@ -136,6 +136,9 @@ func fullLine(name string, tasks int, level uint64) string {
 // Room returns how many more tasks fit into a queue and a namespace. An empty name means no
 // namespace.
 func (s *State) Room(queue, namespace string) int {
+	if s.memoryIsFull() {
+		return 0
+	}
 	free := maxLive(s.Level) - len(s.tasks)
 	if q := s.placement.Queue(queue); q != nil {
 		free = min(free, MaxLive-q.Tasks())

@@ -147,6 +147,7 @@ func (s *State) resume(t *TaskRecord, w *Worker, lost *resumable) {
 	t.State = Running
 	if lost.blamed {
 		t.Losses--
+		t.recallCauses()
 		t.Causes = append([]string(nil), t.Causes[:len(t.Causes)-1]...)
 	}
 	if lost.inAdvance {

@@ -71,8 +71,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.job }} takes no new work, because disks are full"
-          description: "Free space on the nodes that `farm status` names. The farm then continues by itself."
+          summary: "{{ $labels.job }} takes no new work, because memory or disks are full"
+          description: "`farm status` names the nodes and the remedy. The farm then continues by itself."
 
       - alert: FarmQueueStuck
         expr: max by (job, queue) (farm_queue_oldest_waiting_seconds unless farm_queue_paused == 1) > 600

@@ -65,7 +65,7 @@ func Outcome(c *api.Complete) ([]byte, error) {
 // causes returns the causes of all failed attempts. The scheduler may have cut a cause in the
 // middle of a character.
 func causes(t *scheduler.TaskRecord) []string {
-	out := slices.Clone(t.Causes)
+	out := slices.Clone(t.ReadCauses())
 	for i, c := range out {
 		out[i] = strings.ToValidUTF8(c, "")
 	}
@@ -117,7 +117,7 @@ func schedulerError(t *scheduler.TaskRecord) *api.TaskError {
 
 // earlier returns the output, errors and usage of a task's attempts before the last.
 func earlier(t *scheduler.TaskRecord) (out []*api.AttemptLog) {
-	for _, e := range t.Earlier {
+	for _, e := range t.ReadEarlier() {
 		var o api.Outcome
 		if proto.Unmarshal(e.Outcome, &o) == nil {
 			out = append(out, &api.AttemptLog{Attempt: e.Attempt, Stdout: withEnd(o.Stdout, o.StdoutEnd, o.StdoutBytes), Stderr: withEnd(o.Stderr, o.StderrEnd, o.StderrBytes),

@@ -25,6 +25,8 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 	)
 	view(func(state *scheduler.State) {
 		queues, limits, full, newest = state.QueueCounts(), state.LimitUsages(), state.Full() != "", state.Order
+		memory := state.Memory()
+		full = full || memory.Max > 0 && memory.Used >= memory.Max
 		retention = state.RealRetention(now)
 		if taken := state.LastBackup(); taken != 0 {
 			backupAge = seconds(now + state.Shift - taken)
@@ -53,7 +55,7 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 		}
 	}
 	s.Gauge("farm_backup_age_seconds", "Age of the last complete backup, or +Inf if there is none.", backupAge)
-	s.Flag("farm_refusing_work", "1 if the farm takes no new work, because too many disks are full.", full)
+	s.Flag("farm_refusing_work", "1 if the farm takes no new work, because its memory or too many disks are full.", full)
 	for kind, c := range map[string]capacity{"cell": cells, "handler": handlers} {
 		s.Gauge("farm_workers", "Workers of the kind cell or handler.", float64(c.workers), "kind", kind)
 		for state, n := range map[string]int{"busy": c.busy, "free": c.free, "draining": c.draining} {

@@ -41,7 +41,7 @@ func spanOf(t *scheduler.TaskRecord) span {
 
 // findCause sets the cause that the task has stored for the attempt, if there is one.
 func (a *span) findCause(t *scheduler.TaskRecord) {
-	for _, stored := range t.Causes {
+	for _, stored := range t.ReadCauses() {
 		if number, cause := splitCause(stored); number == a.number && wording.KindOf(cause) != dropped {
 			a.outcome, a.cause = scheduler.Failed.String(), cause
 			if worker, ok := wording.LostWorker(cause); ok {

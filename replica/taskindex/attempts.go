@@ -142,14 +142,14 @@ func storedSpans(t *scheduler.TaskRecord) map[uint32]span {
 	}
 	last.findCause(t)
 	out := map[uint32]span{}
-	for _, stored := range t.Causes {
+	for _, stored := range t.ReadCauses() {
 		a := span{task: t.ID, job: t.Job, scope: last.scope}
 		a.number, _ = splitCause(stored)
 		a.outcome = returned // unless the cause is a failure
 		a.findCause(t)
 		out[a.number] = a
 	}
-	for _, e := range t.Earlier {
+	for _, e := range t.ReadEarlier() {
 		if a, ok := out[e.Attempt]; ok {
 			a.usage = e.Usage
 			out[e.Attempt] = a

@@ -16,6 +16,7 @@ type traits struct {
 	troubled bool   // the task has an error or a cause, in which a search can find text
 	cause    string // of a failed or retrying task, see generalize
 	retrying bool   // the task is unfinished, and an attempt has failed or it is circling
+	pooled   bool   // the scope lacks the names of the namespaces, see pool.go
 	wait     scheduler.WaitReason
 }
 
@@ -44,7 +45,7 @@ func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 
 func (x *traits) appendKey(b []byte) []byte {
 	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state)), x.troubled)
-	b = wire.AppendString(wire.AppendBool(b, x.retrying), x.cause)
+	b = wire.AppendString(wire.AppendBool(wire.AppendBool(b, x.retrying), x.pooled), x.cause)
 	return append(wire.AppendString(b, string(x.wait.Code)), x.wait.Text...)
 }
 
@@ -66,13 +67,19 @@ type classes struct {
 	byKey  map[string]*class
 	free   []uint32
 	causes int    // number of classes with a cause
+	named  int    // number of classes that name namespaces
 	key    []byte // reused memory
+}
+
+// find returns the class with these traits, or nil. It leaves their key in cs.key.
+func (cs *classes) find(x *traits) *class {
+	cs.key = x.appendKey(cs.key[:0])
+	return cs.byKey[string(cs.key)]
 }
 
 // add counts a task, and returns its class.
 func (cs *classes) add(x *traits) *class {
-	cs.key = x.appendKey(cs.key[:0])
-	c := cs.byKey[string(cs.key)]
+	c := cs.find(x)
 	switch {
 	case c != nil:
 	case x.cause != "" && cs.causes == maxCauses:
@@ -99,6 +106,9 @@ func (cs *classes) register(c *class) {
 	if c.cause != "" {
 		cs.causes++
 	}
+	if c.namesNamespaces() {
+		cs.named++
+	}
 }
 
 // remove undoes one call of add.
@@ -112,6 +122,9 @@ func (cs *classes) remove(id uint32) {
 	cs.byID[id], cs.free = nil, append(cs.free, id)
 	if c.cause != "" {
 		cs.causes--
+	}
+	if c.namesNamespaces() {
+		cs.named--
 	}
 }
 

@@ -73,14 +73,22 @@ func accepts(condition, value string) bool { return condition == "" || condition
 
 // hasTraits reports whether tasks with these traits can match.
 func (f *filter) hasTraits(x *traits) bool {
+	return f.hasAllButNamespaces(x) && f.hasNamespaces(x.scope)
+}
+
+// hasNamespaces reports whether a scope has the wanted namespace, and whether the token sees it.
+func (f *filter) hasNamespaces(scope scheduler.Scope) bool {
+	return accepts(f.scope.Namespace, scope.Namespace) && (f.token == nil || f.token.Sees(scope))
+}
+
+func (f *filter) hasAllButNamespaces(x *traits) bool {
 	switch {
 	case f.state != 0 && f.state != x.state, f.text != "" && !x.troubled, !accepts(f.waiting, x.wait.Text), f.retrying && !x.retrying:
 		return false
 	case f.cause != "" && (x.state != scheduler.Failed && !f.retrying || x.cause != "" && f.cause != x.cause && f.cause != wording.KindOf(x.cause)):
 		return false
 	}
-	return accepts(f.scope.Queue, x.scope.Queue) && accepts(f.scope.Namespace, x.scope.Namespace) && accepts(f.scope.By, x.scope.By) &&
-		containsAll(x.scope.Needs, f.scope.Needs) && (f.token == nil || f.token.Sees(x.scope))
+	return accepts(f.scope.Queue, x.scope.Queue) && accepts(f.scope.By, x.scope.By) && containsAll(x.scope.Needs, f.scope.Needs)
 }
 
 func (f *filter) hasTime(at int64) bool { return f.since <= at && at < f.until }
@@ -107,7 +115,7 @@ func (f *filter) hasError(t *scheduler.TaskRecord) bool {
 // hasText reports whether the text is in a cause of the task or in its error.
 func (f *filter) hasText(t *scheduler.TaskRecord) bool {
 	has := func(s string) bool { return strings.Contains(strings.ToLower(s), f.text) }
-	for _, stored := range t.Causes {
+	for _, stored := range t.ReadCauses() {
 		if _, cause := splitCause(stored); has(cause) {
 			return true
 		}

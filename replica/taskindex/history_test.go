@@ -41,6 +41,11 @@ func TestIndexAgreesWithScan(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			level := []uint64{scheduler.NewestLevel, scheduler.FirstLevel}[seed%2]
 			h := randomHistory{newIndexedState(t, level), rand.New(rand.NewPCG(seed, 0))}
+			if seed%4 != 2 { // most classes with a namespace are then pooled
+				h.index.maxNamed = 2
+				h.reload()
+				h.index.Build(t.Context())
+			}
 			h.apply(&scheduler.OpenJob{ID: "j1"}, &scheduler.OpenJob{ID: "j2"})
 			for i := range seed / 2 % 2 * (stepTasks + 100) { // searches then need the census
 				h.apply(submit(fmt.Sprint("stuck", i), scheduler.TaskOptions{Needs: []string{"label:rare=1"}}))

@@ -27,6 +27,7 @@ import (
 // Index is the index of one node. It is safe for concurrent use.
 type Index struct {
 	view     func(func(*scheduler.State))
+	maxNamed int           // maxNamedClasses, except in tests
 	replaced chan struct{} // holds a token if data needs Build
 	recount  chan int64    // holds the log time at which a query has used a census that is due
 
@@ -44,6 +45,7 @@ type contents struct {
 	complete bool // the table also has the tasks that ended before the observation began
 	table    table
 	classes  classes
+	maxNamed int             // see Index.maxNamed
 	jobBytes map[name]uint64 // of the finished tasks of each job
 	attempts attemptLog
 	activity activity
@@ -53,7 +55,7 @@ type contents struct {
 // New returns an empty index. view must call its argument with the state while no entry is applied,
 // or not at all if the node has stopped.
 func New(view func(func(*scheduler.State))) *Index {
-	return &Index{view: view, replaced: make(chan struct{}, 1), recount: make(chan int64, 1)}
+	return &Index{view: view, maxNamed: maxNamedClasses, replaced: make(chan struct{}, 1), recount: make(chan int64, 1)}
 }
 
 // Applied must be called after each log entry, while nobody else uses the state.
@@ -68,7 +70,7 @@ func (x *Index) Applied(s *scheduler.State) {
 // follow returns the contents for a state. It begins to observe a state that is new.
 func (x *Index) follow(s *scheduler.State) *contents {
 	if x.data == nil || x.data.state != s {
-		x.data = &contents{state: s, jobBytes: map[name]uint64{}, complete: s.Order == 0}
+		x.data = &contents{state: s, maxNamed: x.maxNamed, jobBytes: map[name]uint64{}, complete: s.Order == 0}
 		x.data.attempts.complete = s.Clock
 		s.Observe(x.data)
 		select {
@@ -87,12 +89,12 @@ func (d *contents) Retained(t *scheduler.TaskRecord) {
 	var buffer [maxNames]name
 	traits := traitsOf(t, scheduler.WaitReason{})
 	names := appendNames(buffer[:0], t, traits.cause)
-	c := d.classes.add(&traits)
+	c, namespaces := d.addFinished(&traits)
 	size := rowSize(0)
 	if t.Job != "" {
 		size = sizeOf(t.StoredBytes())
 	}
-	if !d.table.insert(place{t.Finished, t.ID}, c.id, size, names) {
+	if !d.table.insert(place{t.Finished, t.ID}, c.id, size, names, namespaces) {
 		d.classes.remove(c.id)
 		return
 	}

@@ -142,26 +142,25 @@ func trueFirst(a, b bool) int {
 }
 
 func (o *overviewer) addFinished() {
-	var failed selection
 	groups := map[string]*api.FailureGroup{}
-	o.eachClass(func(c *class) {
-		if !o.sees(&c.scope) {
-			return
-		}
-		o.out.Tasks[c.state.String()] += c.tasks
+	o.eachVisible(func(c *class, tasks uint64) {
+		o.out.Tasks[c.state.String()] += tasks
 		if c.state == scheduler.Failed {
-			o.queue(c.scope.Queue).Parked += c.tasks
+			o.queue(c.scope.Queue).Parked += tasks
 		}
 		if c.cause != "" {
 			if groups[c.cause] == nil {
 				groups[c.cause] = &api.FailureGroup{Cause: c.cause}
 			}
-			groups[c.cause].Count += c.tasks
-			failed.add(c)
+			groups[c.cause].Count += tasks
 		}
 	})
+	if len(groups) == 0 {
+		return
+	}
+	failed := o.selectClasses(&filter{token: o.token, state: scheduler.Failed})
 	for _, g := range largest(groups) {
-		o.findNewest(g, &failed)
+		o.findNewest(g, failed)
 		if g.Task != "" { // its tasks can have gone meanwhile
 			o.out.Failures = append(o.out.Failures, g)
 		}
@@ -170,7 +169,7 @@ func (o *overviewer) addFinished() {
 
 // findNewest sets the example of a group.
 func (o *overviewer) findNewest(g *api.FailureGroup, failed *selection) {
-	sc := scan{filter: &filter{names: appendName(nil, causeName, g.Cause), until: math.MaxInt64}, selection: failed, below: place{finished: math.MaxInt64}}
+	sc := scan{filter: &filter{token: o.token, names: appendName(nil, causeName, g.Cause), until: math.MaxInt64}, selection: failed, below: place{finished: math.MaxInt64}}
 	sc.visit = func(s *scheduler.State, p place) (int, bool) {
 		if t := s.Task(p.id); t != nil {
 			g.Task, g.Newest, g.Message = p.id, p.finished, lastCause(t)

@@ -21,21 +21,19 @@ func (x *Index) Recount(ctx context.Context, v *api.Status, token *scheduler.Tok
 		q.Waiting, q.Running, q.Delayed, q.Limited, q.Parked, q.Busiest = 0, 0, 0, 0, new(uint64), nil
 		queues[q.Name] = &queueCount{Queue: q, keys: map[string]*api.QueueKey{}}
 	}
-	add := func(c *class) *queueCount {
-		if !r.sees(&c.scope) {
-			return nil
+	add := func(c *class, tasks uint64) {
+		byState[c.state] += tasks
+		if q := queues[c.scope.Queue]; q != nil {
+			q.addTasks(c, tasks)
 		}
-		byState[c.state] += c.tasks
-		q := queues[c.scope.Queue]
-		if q != nil {
-			q.addClass(c)
-		}
-		return q
 	}
 	live := r.census()
 	queueOf := make([]*queueCount, len(live.classes.byID))
 	for id, c := range live.classes.byID {
-		queueOf[id] = add(c)
+		if r.sees(&c.scope) {
+			add(c, c.tasks)
+			queueOf[id] = queues[c.scope.Queue]
+		}
 	}
 	for _, row := range live.rows {
 		if q := queueOf[row.class]; q != nil && row.key != "" {
@@ -43,7 +41,7 @@ func (x *Index) Recount(ctx context.Context, v *api.Status, token *scheduler.Tok
 		}
 	}
 	if r.err == nil {
-		r.eachClass(func(c *class) { add(c) })
+		r.eachVisible(add)
 	}
 	v.Queued, v.Running = byState[scheduler.Queued], byState[scheduler.Running]
 	v.Succeeded, v.Failed, v.Cancelled = byState[scheduler.Succeeded], byState[scheduler.Failed], byState[scheduler.Cancelled]
@@ -70,18 +68,18 @@ type queueCount struct {
 	keys map[string]*api.QueueKey
 }
 
-func (q *queueCount) addClass(c *class) {
+func (q *queueCount) addTasks(c *class, tasks uint64) {
 	switch {
 	case c.state == scheduler.Failed:
-		*q.Parked += c.tasks
+		*q.Parked += tasks
 	case c.state == scheduler.Running:
-		q.Running += c.tasks
+		q.Running += tasks
 	case c.wait.Delayed:
-		q.Delayed += c.tasks
+		q.Delayed += tasks
 	case c.state == scheduler.Queued:
-		q.Waiting += c.tasks
+		q.Waiting += tasks
 		if c.wait.Limited {
-			q.Limited += c.tasks
+			q.Limited += tasks
 		}
 	}
 }

@@ -9,6 +9,7 @@ type selection struct {
 	byID  []*class // nil for other classes; a later class can have the ID of a selected one
 	bits  classBits
 	tasks uint64
+	byRow bool // only some tasks of its pooled classes match
 }
 
 func (sel *selection) add(c *class) {
@@ -25,7 +26,12 @@ func (sel *selection) has(d *contents, class uint32) bool {
 func (r *reader) selectClasses(f *filter) *selection {
 	sel := &selection{}
 	r.eachClass(func(c *class) {
-		if f.hasTraits(&c.traits) {
+		switch {
+		case !f.hasAllButNamespaces(&c.traits):
+		case c.pooled:
+			sel.add(c)
+			sel.byRow = sel.byRow || f.scope.Namespace != "" || !f.hasNamespaces(c.scope)
+		case f.hasNamespaces(c.scope):
 			sel.add(c)
 		}
 	})
@@ -40,6 +46,8 @@ type scan struct {
 	below     place // the scan continues before this place
 	// visit returns its work in rows, and whether the scan continues. nil: only count the rows.
 	visit func(*scheduler.State, place) (work int, more bool)
+	// counted receives the class of each counted row if the selection is checked by row. It can be nil.
+	counted func(*class)
 
 	count  uint64
 	work   int  // of the current step
@@ -64,7 +72,8 @@ func (sc *scan) readBlock(d *contents, b *block, rows []row) bool {
 		return true
 	}
 	names, since := sc.filter.names, sc.filter.since
-	if sc.visit == nil && len(rows) == len(b.rows) && rows[0].finished >= since && containsAll(b.totals().common, names) {
+	countsClasses := sc.visit == nil && !sc.selection.byRow
+	if countsClasses && len(rows) == len(b.rows) && rows[0].finished >= since && containsAll(b.totals().common, names) {
 		for _, t := range b.totals().classes {
 			if sc.selection.has(d, t.class) {
 				sc.count += uint64(t.rows)
@@ -78,8 +87,12 @@ func (sc *scan) readBlock(d *contents, b *block, rows []row) bool {
 		case row.finished < since:
 			return false
 		case !sc.selection.has(d, row.class) || !containsAll(b.namesOf(row), names):
+		case sc.selection.byRow && !sc.hasNamespaces(b, row):
 		case sc.visit == nil:
 			sc.count++
+			if sc.counted != nil {
+				sc.counted(sc.selection.byID[row.class])
+			}
 		default:
 			if work, more := sc.visit(d.state, b.place(row)); !more || !sc.spend(work, b, row) {
 				return false
@@ -87,6 +100,16 @@ func (sc *scan) readBlock(d *contents, b *block, rows []row) bool {
 		}
 	}
 	return sc.spend(len(rows), b, &rows[0])
+}
+
+// hasNamespaces reports whether a row of a selected class has namespaces that the filter accepts.
+func (sc *scan) hasNamespaces(b *block, r *row) bool {
+	c := sc.selection.byID[r.class]
+	if !c.pooled {
+		return true
+	}
+	sc.work += rowCheckWork
+	return sc.filter.hasNamespaces(unpooled(c.scope, b.namespaces(r)))
 }
 
 // spend counts the work up to a row, and reports whether the step has room for more.

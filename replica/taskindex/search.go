@@ -97,7 +97,7 @@ func (q *searcher) searchFinished() {
 	switch f := q.filter; {
 	case q.needsTasks():
 		sc.visit = q.visitFinished
-	case len(f.names) == 0 && f.since == 0 && min(f.until, sc.below.finished) == math.MaxInt64:
+	case !sc.selection.byRow && len(f.names) == 0 && f.since == 0 && min(f.until, sc.below.finished) == math.MaxInt64:
 		q.list.Count += sc.selection.tasks
 		return
 	}

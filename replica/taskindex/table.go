@@ -36,6 +36,7 @@ type row struct {
 	size      rowSize // 0 unless the task belongs to a job, which is then the first of its names
 	idStart   uint32  // range in block.ids
 	idEnd     uint32
+	spacesEnd uint32 // in a pooled class, the names of the namespaces follow the ID up to here
 	nameStart uint16 // range in block.names, which neighbours often share
 	nameEnd   uint16
 }
@@ -77,9 +78,10 @@ func (s *summary) mayHave(classes *classBits, names []name) bool {
 	return false
 }
 
-func (b *block) id(r *row) []byte      { return b.ids[r.idStart:r.idEnd] }
-func (b *block) namesOf(r *row) []name { return b.names[r.nameStart:r.nameEnd] }
-func (b *block) place(r *row) place    { return place{r.finished, string(b.id(r))} }
+func (b *block) id(r *row) []byte         { return b.ids[r.idStart:r.idEnd] }
+func (b *block) namespaces(r *row) []byte { return b.ids[r.idEnd:r.spacesEnd] }
+func (b *block) namesOf(r *row) []name    { return b.names[r.nameStart:r.nameEnd] }
+func (b *block) place(r *row) place       { return place{r.finished, string(b.id(r))} }
 
 // before reports whether row i comes before a place.
 func (b *block) before(i int, p place) bool {
@@ -91,7 +93,7 @@ func (b *block) isAt(i int, p place) bool {
 	return i < len(b.rows) && b.rows[i].finished == p.finished && string(b.id(&b.rows[i])) == p.id
 }
 
-func (b *block) insert(i int, p place, class uint32, size rowSize, names []name) {
+func (b *block) insert(i int, p place, class uint32, size rowSize, names []name, namespaces string) {
 	if !slices.Equal(b.names[max(len(b.names)-len(names), 0):], names) {
 		b.names = append(b.names, names...)
 		for _, n := range names {
@@ -99,9 +101,11 @@ func (b *block) insert(i int, p place, class uint32, size rowSize, names []name)
 		}
 	}
 	setBit(b.summary.classes[:], uint64(class))
-	b.ids = append(b.ids, p.id...)
-	b.rows = slices.Insert(b.rows, i, row{p.finished, class, size,
-		uint32(len(b.ids) - len(p.id)), uint32(len(b.ids)), uint16(len(b.names) - len(names)), uint16(len(b.names))})
+	idStart := len(b.ids)
+	b.ids = append(append(b.ids, p.id...), namespaces...)
+	b.rows = slices.Insert(b.rows, i, row{finished: p.finished, class: class, size: size,
+		idStart: uint32(idStart), idEnd: uint32(idStart + len(p.id)), spacesEnd: uint32(len(b.ids)),
+		nameStart: uint16(len(b.names) - len(names)), nameEnd: uint16(len(b.names))})
 	b.added++
 	b.cached = nil
 }
@@ -110,12 +114,12 @@ func (b *block) insert(i int, p place, class uint32, size rowSize, names []name)
 func (b *block) appendRows(from *block, rows []row) *block {
 	size := 0
 	for i := range rows {
-		size += len(from.id(&rows[i]))
+		size += int(rows[i].spacesEnd - rows[i].idStart)
 	}
 	b.rows, b.ids = slices.Grow(b.rows, len(rows)), slices.Grow(b.ids, size)
 	for i := range rows {
 		r := &rows[i]
-		b.insert(len(b.rows), from.place(r), r.class, r.size, from.namesOf(r))
+		b.insert(len(b.rows), from.place(r), r.class, r.size, from.namesOf(r), string(from.namespaces(r)))
 	}
 	return b
 }
@@ -136,7 +140,7 @@ func (t *table) find(p place) (k, i int) {
 }
 
 // insert adds a row. It returns false if the place has one already.
-func (t *table) insert(p place, class uint32, size rowSize, names []name) bool {
+func (t *table) insert(p place, class uint32, size rowSize, names []name, namespaces string) bool {
 	k, i := 0, 0
 	if len(t.blocks) == 0 {
 		t.blocks = []*block{{}}
@@ -154,9 +158,9 @@ func (t *table) insert(p place, class uint32, size rowSize, names []name) bool {
 		i = 0
 	default:
 		t.blocks = slices.Replace(t.blocks, k, k+1, new(block).appendRows(b, b.rows[:half]), new(block).appendRows(b, b.rows[half:]))
-		return t.insert(p, class, size, names)
+		return t.insert(p, class, size, names, namespaces)
 	}
-	b.insert(i, p, class, size, names)
+	b.insert(i, p, class, size, names, namespaces)
 	return true
 }
 

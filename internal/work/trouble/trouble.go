@@ -152,7 +152,9 @@ func (f *finder) nodes() {
 
 func (f *finder) limits(owner string, list []*api.LimitUsage) {
 	for _, l := range list {
-		if name := l.Name + owner; Near(l.Used, l.Max) {
+		if l.Name == memoryLimit {
+			f.memory(l)
+		} else if name := l.Name + owner; Near(l.Used, l.Max) {
 			if l.Object != "" {
 				name += " of " + l.Object
 			}
@@ -165,6 +167,19 @@ func (f *finder) limits(owner string, list []*api.LimitUsage) {
 			}
 			f.add(Limit, name, remedy, "the limit %s is near: %d of %d", name, l.Used, l.Max)
 		}
+	}
+}
+
+// memoryLimit is the name of the scheduler's account of memory among the limits.
+const memoryLimit = "memory"
+
+func (f *finder) memory(l *api.LimitUsage) {
+	const remedy = "start workers, cancel tasks, remove namespaces, or give the nodes more memory"
+	switch {
+	case l.Used >= l.Max:
+		f.add(Limit, memoryLimit, remedy, "no new work: tasks and namespaces fill the %d MiB that node %s has for them", l.Max>>20, l.Object)
+	case Near(l.Used, l.Max):
+		f.add(Limit, memoryLimit, remedy, "tasks and namespaces use %d of the %d MiB that node %s has for them", l.Used>>20, l.Max>>20, l.Object)
 	}
 }
 

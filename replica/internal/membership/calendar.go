@@ -57,13 +57,14 @@ func (c *clockErrors) set(ahead map[string]int64) {
 	c.ahead = ahead
 }
 
-// checkClocksAndDisks checks the calendar and the disks every second while this node leads. It
+// checkMachines checks the calendar, the disks and the memory every second while this node leads. It
 // returns when ctx ends.
-func (n *Members) checkClocksAndDisks(ctx context.Context) {
+func (n *Members) checkMachines(ctx context.Context) {
 	for background.Sleep(ctx, checkClocksEvery) {
 		if n.store.Leads() {
 			n.checkCalendar(ctx)
 			n.CheckDisks(ctx)
+			n.checkMemory(ctx)
 		}
 	}
 }
@@ -93,7 +94,7 @@ func (n *Members) checkCalendar(ctx context.Context) {
 }
 
 // readClocks returns how many nanoseconds the wall clock of each node is ahead of the calendar,
-// for all nodes that answer. It also records the free disk space of the other nodes.
+// for all nodes that answer. It also records the free disk space and the memory of the other nodes.
 func (n *Members) readClocks(ctx context.Context) map[string]int64 {
 	now := n.store.Clock.CalendarTime()
 	ahead := map[string]int64{n.store.ID: logtime.Difference(clock.Now(), now, n.store.Clock.CalendarTime())}
@@ -109,6 +110,7 @@ func (n *Members) readClocks(ctx context.Context) map[string]int64 {
 			i, err := n.peers.Ask(ctx, addr, &api.InfoRequest{LogTime: n.store.Clock.LogTime(), ClockAhead: n.clockErrors.get(s.ID)})
 			if err == nil && i.Id == s.ID {
 				n.disks.set(s.ID, folder.Disk{Path: i.Data, Free: i.Room, Needed: i.LeastRoom})
+				n.memories.set(s.ID, i.Memory)
 			} else {
 				n.disks.forget(s.ID)
 			}

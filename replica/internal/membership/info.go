@@ -37,6 +37,7 @@ func (n *Members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, 
 		n.copies.AwaitInventory(ctx)
 	}
 	v.Copies = n.copies.Report()
+	v.Memory = n.cfg.Memory()
 	n.cfg.Describe(v)
 	d := n.folder.ReadDisk(n.store.FSM, n.log)
 	v.Data, v.Room, v.LeastRoom = d.Path, d.Free, d.Needed

@@ -54,6 +54,7 @@ type Members struct {
 	clockErrors clockErrors
 	clockWrong  atomic.Bool // true while the wall clock is wrong and the node has logged that
 	disks       disks
+	memories    memories
 }
 
 // Config has the settings of a member.
@@ -65,6 +66,7 @@ type Config struct {
 	Heartbeat       time.Duration // heartbeat timeout of raft
 
 	Stop     func(ctx context.Context, reason error) error // stops the node
+	Memory   func() uint64                                 // returns the bytes that the node can use, or 0
 	Describe func(*api.NodeInfo)                           // adds the figures of the node's other parts
 }
 
@@ -76,7 +78,7 @@ func New(cfg Config, st *raftstore.Store, data *folder.Folder, keys *security.Ke
 
 // Start starts the goroutines that run from the beginning.
 func (n *Members) Start() {
-	n.life.Run(n.watchDivergence, n.promoteMembers, n.followLevel, n.checkClocksAndDisks)
+	n.life.Run(n.watchDivergence, n.promoteMembers, n.followLevel, n.checkMachines)
 }
 
 // Enter waits until this node is a member of a cluster that has a leader, and knows its keys. The

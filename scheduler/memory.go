@@ -1,0 +1,212 @@
+package scheduler
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"farm/internal/wire"
+)
+
+// Each node holds all live tasks, open jobs, keys and namespaces in memory. One account estimates that memory. It is a
+// function of the records, so all replicas agree. The state does not know the nodes: the leader sets the limit of the account
+// from the memory of the smallest node, with SetMemory.
+//
+// At the limit the farm refuses new work, as with full disks, but it still starts the tasks that it has. These can create
+// subtasks and namespaces in a reserve above the limit. To spare the reserve, their subtasks then start before other tasks.
+// When the reserve is used up too, an attempt that would add more than it removes has no effect, and its task runs again later.
+
+// SetMemory sets the limit of the account of memory. It needs the level CountedMemory.
+type SetMemory struct {
+	Bytes uint64 // 0: no limit
+	Node  string // the node whose memory decides the limit
+}
+
+// AppendTo implements Command.
+func (c *SetMemory) AppendTo(b []byte) []byte {
+	return wire.AppendString(wire.AppendUint(append(b, cmdSetMemory), c.Bytes), c.Node)
+}
+
+// memoryKey is the key of the record with the last SetMemory. The record exists while there is a limit.
+const memoryKey = "M"
+
+// reservePart divides the limit to give the reserve above it.
+const reservePart = 4
+
+// memoryAccount has the limit, and the parts of the account that no other list counts.
+type memoryAccount struct {
+	limit SetMemory
+	tasks uint64 // sum of TaskRecord.counted
+	jobs  uint64 // bytes of the bodies of open jobs
+
+	changed []*TaskRecord // tasks that the current command has touched
+}
+
+func (m *memoryAccount) load(b []byte) error {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != recordVersion {
+		return &VersionError{"memory record", v, recordVersion}
+	}
+	m.limit = SetMemory{Bytes: r.Uint(), Node: r.String()}
+	return r.Done()
+}
+
+// count brings the share of a task up to date.
+func (m *memoryAccount) count(t *TaskRecord) {
+	m.tasks -= uint64(t.counted)
+	t.counted = 0
+	if !t.State.Final() {
+		t.counted = uint32(t.footprint())
+	}
+	m.tasks += uint64(t.counted)
+}
+
+// recountChanged ends a command. A rule can touch a task before it changes the task, so counting any earlier would miss changes.
+func (s *State) recountChanged() {
+	for _, t := range s.memory.changed {
+		t.changed = false
+		if s.Level >= storedHistory && !t.State.Final() {
+			t.storeHistory(s.rec)
+		}
+		s.memory.count(t)
+	}
+	s.memory.changed = emptied(s.memory.changed)
+}
+
+func (s *State) setMemory(c *SetMemory) Result {
+	switch {
+	case s.Level < CountedMemory:
+		return refuse(Invalid, "the memory can be limited only from feature level %d on", CountedMemory)
+	case c.Bytes > math.MaxInt64, len(c.Node) > MaxIDBytes:
+		return refuse(Invalid, "a field of the limit of memory is out of range")
+	case *c == s.memory.limit:
+		return Result{Code: Duplicate}
+	case c.Bytes == 0:
+		s.rec.Delete(memoryKey)
+		s.memory.limit = SetMemory{}
+	default:
+		s.rec.Put(memoryKey, wire.AppendString(wire.AppendUint([]byte{recordVersion}, c.Bytes), c.Node))
+		s.memory.limit = *c
+	}
+	return Result{Code: OK}
+}
+
+// Memory returns the account of memory in bytes. Its Object is the node that decides the limit, and its Max is 0 without a limit.
+func (s *State) Memory() LimitUsage {
+	return LimitUsage{Name: "memory", Used: s.memoryUsed(), Max: s.memory.limit.Bytes, Object: s.memory.limit.Node}
+}
+
+func (s *State) memoryUsed() uint64 {
+	others := len(s.jobs)*jobMemory + s.placement.Keys()*keyMemory + s.namespaces.count()*namespaceMemory
+	return s.memory.tasks + s.memory.jobs + uint64(others)
+}
+
+// memoryIsFull reports whether the account has reached its limit.
+func (s *State) memoryIsFull() bool {
+	limit := s.memory.limit.Bytes
+	return limit > 0 && s.memoryUsed() >= limit
+}
+
+// reserveIsUsed reports whether the account has reached the end of the reserve above its limit.
+func (s *State) reserveIsUsed() bool {
+	limit := s.memory.limit.Bytes
+	return limit > 0 && s.memoryUsed() >= limit+limit/reservePart
+}
+
+// memoryForCommand refuses a command that adds work while the memory is full.
+func (s *State) memoryForCommand(c Command) Result {
+	if !s.memoryIsFull() || !s.needsMemory(c) {
+		return Result{Code: OK}
+	}
+	return s.lackOfMemory()
+}
+
+func (s *State) lackOfMemory() Result {
+	return noRoom("the farm takes no new work: its tasks and namespaces fill the %d MiB that node %s has for them; "+
+		"wait until tasks have ended, cancel tasks, remove namespaces, or give the nodes more memory", s.memory.limit.Bytes>>20, s.memory.limit.Node)
+}
+
+// needsMemory reports whether a command would add to a full account.
+func (s *State) needsMemory(c Command) bool {
+	switch c := c.(type) {
+	case *Upload: // chunks are on disk
+		return false
+	case *Submit:
+		if c.Kind != Run && !s.changeNeedsMemory(c) {
+			return false
+		}
+	}
+	return s.adds(c)
+}
+
+// changeNeedsMemory reports whether a task that needs no worker creates a namespace, or would wait beyond the reserve.
+// Other changes must pass, because accepted tasks may wait for them, and because they can remove namespaces.
+func (s *State) changeNeedsMemory(c *Submit) bool {
+	stays := func(name string) bool {
+		n := s.namespaces.get(name)
+		return n == nil || len(n.tasks) > 0 && s.reserveIsUsed()
+	}
+	if c.Namespace != "" && stays(c.Namespace) {
+		return true
+	}
+	return slices.ContainsFunc(c.Options.imports(), func(im Import) bool { return im.Written && stays(im.Name) })
+}
+
+// outgrowsMemory reports whether a successful report adds too much to take effect now. The end of its own task makes
+// room for one subtask or namespace, so a series always continues.
+func (s *State) outgrowsMemory(c *Complete, children []*Submit) bool {
+	if !s.reserveIsUsed() {
+		return false
+	}
+	added := len(children)
+	if c.Access != nil {
+		for i := range c.Access.Writes {
+			if w := &c.Access.Writes[i]; !w.onlyDrops() && s.namespaces.get(w.Namespace) == nil {
+				added++
+			}
+		}
+	}
+	return added > 1
+}
+
+// The wait of a task whose report has outgrown the memory doubles with each attempt, because a handler repeats its effects outside farm.
+const (
+	firstMemoryWait = 10 * second
+	memoryDoublings = 8
+)
+
+// awaitMemory ends an attempt without effect, and lets its task try again later. That uses no retry.
+func (s *State) awaitMemory(t *TaskRecord) {
+	s.blocked.dropCondition(t)
+	s.revokeFollowers(t)
+	if s.endIfCancelling(t) {
+		return
+	}
+	t.addCause(fmt.Sprintf("returned: node %s has no memory for the subtasks and namespaces that the task creates", s.memory.limit.Node))
+	t.NotBefore = s.Clock + firstMemoryWait<<min(t.Attempt-1, memoryDoublings)
+	t.ready = s.Clock
+	s.requeueWithSuccessors(t)
+	if n := s.namespaces.get(t.Home()); n != nil { // the holder's copy has the change
+		s.revokeNamespace(n)
+	}
+}
+
+// hurrySubtasks returns the subtasks of a report with the priority that they get. While the memory is full, several subtasks
+// start before the siblings of their parent. Otherwise a backlog of such parents would multiply before any subtask ends.
+func (s *State) hurrySubtasks(parent *TaskRecord, children []*Submit) []*Submit {
+	if len(children) < 2 || !s.memoryIsFull() || parent.Priority == math.MaxInt32 {
+		return children
+	}
+	hurried := make([]*Submit, len(children))
+	for i, child := range children {
+		hurried[i] = new(*child)
+		hurried[i].Priority = max(child.Priority, parent.Priority+1)
+	}
+	return hurried
+}
+
+// emptied returns a reused list without elements. A plain list[:0] would keep finished tasks and their log entries in memory.
+func emptied[T any](list []T) []T {
+	clear(list)
+	return list[:0]
+}

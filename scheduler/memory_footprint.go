@@ -1,0 +1,79 @@
+package scheduler
+
+import "farm/internal/chunk"
+
+// The bytes that objects count in the account of memory, without their texts and lists. They include the entries in the maps,
+// heaps and indexes of a node. The figures are rules of the level CountedMemory, so they cannot follow the size of a struct.
+// TestAccountFollowsTheHeap compares them with the real memory.
+const (
+	taskMemory      = 720
+	optionsMemory   = 360
+	partMemory      = 160 // an option or a history with an allocation of its own
+	elementMemory   = 48  // an element of a list
+	classMemory     = 500 // a task with namespaces can be the only one of its class in the census of package taskindex
+	keyMemory       = 500
+	namespaceMemory = 300
+	jobMemory       = 4 << 10
+)
+
+// footprint returns the bytes that a live task counts in the account of memory. It reads only what the task's record has.
+func (t *TaskRecord) footprint() int {
+	n := taskMemory + textMemory(t.ID, t.Namespace, t.Job, t.FoldOf, t.Parent, t.By, t.Worker) + allocated(len(t.Body)) + listMemory(t.Causes)
+	for i := range t.Earlier {
+		n += elementMemory + allocated(len(t.Earlier[i].Outcome))
+	}
+	if t.Namespace != "" || t.IsTransaction() {
+		n += classMemory
+	}
+	if t.separate != nil {
+		n += elementMemory
+	}
+	if t.history != nil {
+		n += elementMemory
+	}
+	if !t.Options.None() {
+		n += t.Options.footprint()
+	}
+	return n
+}
+
+func (o *TaskOptions) footprint() int {
+	n := optionsMemory + textMemory(o.Queue, o.Key, o.Trace, o.Work) + listMemory(o.Needs)
+	n += 3 * listMemory(o.After) // State.dependencies has two entries for each
+	if o.Unique != nil {
+		n += elementMemory + textMemory(o.Unique.Key)
+	}
+	if o.Sharing != nil {
+		n += partMemory
+	}
+	for _, im := range o.imports() {
+		n += 2*elementMemory + 2*textMemory(im.Name) // also in a line, and in the class
+	}
+	if o.Requires != nil {
+		n += partMemory
+	}
+	if o.Fingerprint != nil {
+		n += partMemory
+	}
+	if o.setbacks != nil {
+		n += partMemory + len(o.setbacks.list)*elementMemory
+	}
+	if o.Attached != nil {
+		for _, m := range o.Attached.Manifests() {
+			n += partMemory + len(m.Chunks)*chunk.HashBytes
+		}
+	}
+	return n
+}
+
+// allocated returns the memory for a number of bytes. Go rounds an allocation up by at most an eighth.
+func allocated(bytes int) int { return bytes + bytes/8 }
+
+func textMemory(texts ...string) (n int) {
+	for _, text := range texts {
+		n += len(text)
+	}
+	return allocated(n)
+}
+
+func listMemory(list []string) int { return len(list)*elementMemory + textMemory(list...) }

@@ -1,0 +1,267 @@
+package scheduler
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"weak"
+
+	"farm/internal/dev/seeds"
+)
+
+// checkAccount compares the account of memory with a count from the beginning.
+func checkAccount(s *State) error {
+	var tasks, jobs uint64
+	for _, t := range s.tasks {
+		tasks += uint64(t.footprint())
+	}
+	for _, j := range s.jobs {
+		jobs += uint64(len(j.Body))
+	}
+	if tasks != s.memory.tasks || jobs != s.memory.jobs {
+		return fmt.Errorf("the account has %d bytes of tasks and %d of jobs, want %d and %d", s.memory.tasks, s.memory.jobs, tasks, jobs)
+	}
+	return nil
+}
+
+// smallFarm is a state with one worker and a limit of memory.
+type smallFarm struct {
+	*State
+	t *testing.T
+}
+
+func newSmallFarm(t *testing.T, limit uint64, slots uint32) smallFarm {
+	f := smallFarm{mustLoad(plainRecords{}), t}
+	f.must(&RaiseLevel{NewestLevel}, &SetMemory{Bytes: limit, Node: "n1"}, &WorkerUp{Worker: "w", Incarnation: 1, Slots: slots})
+	return f
+}
+
+func (f smallFarm) must(commands ...Command) {
+	f.t.Helper()
+	for _, c := range commands {
+		if r := f.Step(c); r.Code != OK {
+			f.t.Fatalf("%T: %s: %s", c, r.Code, r.Detail)
+		}
+	}
+}
+
+// fill submits tasks until the farm refuses one. It returns their number, and the refusal.
+func (f smallFarm) fill() (int, Result) {
+	for n := 0; ; n++ {
+		if r := f.Step(&Submit{ID: fmt.Sprint("t", n), Kind: Run}); r.Code != OK {
+			return n, r
+		}
+	}
+}
+
+func success(t *TaskRecord, subtasks int) *Complete {
+	c := &Complete{Task: t.ID, Attempt: t.Attempt, Worker: t.Worker, Incarnation: t.Incarnation, Status: Success, Duration: second}
+	for i := range subtasks {
+		c.Submits = append(c.Submits, &Submit{ID: fmt.Sprint(t.ID, ".", i), Kind: Run})
+	}
+	return c
+}
+
+func TestFullMemoryRefusesOnlyNewWork(t *testing.T) {
+	f := newSmallFarm(t, 100_000, 1)
+	set := func(id, namespace string) *Submit {
+		delta := Delta{Put: []Item{{Key: id, Value: []byte("value")}}}
+		return &Submit{ID: id, Kind: Patch, Namespace: namespace, Body: delta.Encode()}
+	}
+	f.must(set("first", "old"), &Submit{ID: "gone", Kind: Run, Delay: second}, &Cancel{ID: "gone"})
+	accepted, refusal := f.fill()
+	if !refusal.Full || !strings.Contains(refusal.Detail, "node n1") {
+		t.Fatalf("the refusal does not let the client wait, or lacks the node: %+v", refusal)
+	}
+	f.State = mustLoad(f.settled())
+	if room := f.Room(DefaultQueue, ""); room != 0 {
+		t.Errorf("the full farm has room for %d tasks", room)
+	}
+	for _, x := range []struct {
+		command Command
+		want    Code
+	}{
+		{&Submit{ID: "more", Kind: Run}, Limit},
+		{&Submit{ID: "t0", Kind: Run}, Duplicate},
+		{&Retry{ID: "gone"}, Limit},
+		{&OpenJob{ID: "j"}, Limit},
+		{set("a", "new"), Limit},
+		{set("b", "old"), OK},
+		{&Submit{ID: "c", Kind: Drop, Namespace: "old"}, OK},
+	} {
+		if r := f.Step(x.command); r.Code != x.want {
+			t.Errorf("%T %+v: %s, want %s", x.command, x.command, r.Code, x.want)
+		}
+	}
+	for range accepted {
+		f.must(success(f.Assigned("w")[0], 0))
+	}
+	if used := f.Memory().Used; used != 0 {
+		t.Errorf("the empty farm counts %d bytes", used)
+	}
+	f.must(&Submit{ID: "more", Kind: Run})
+}
+
+// A backlog fills the memory, and each of its tasks is the root of a tree.
+func TestTreesFinishInFullMemory(t *testing.T) {
+	const limit, fanOut, depth = 1_500_000, 3, 3
+	f := newSmallFarm(t, limit, 4)
+	roots, _ := f.fill()
+	reports := 0
+	for ; len(f.Assigned("w")) > 0; reports++ {
+		x := f.Assigned("w")[0]
+		subtasks := fanOut
+		if x.Depth == depth {
+			subtasks = 0
+		}
+		f.must(success(x, subtasks))
+		if f.reserveIsUsed() {
+			t.Fatalf("report %d has used up the reserve", reports)
+		}
+	}
+	want := roots * (1 + 3 + 9 + 27)
+	if reports != want || f.Succeeded != uint64(want) {
+		t.Errorf("%d attempts have made %d tasks succeed, want %d of both", reports, f.Succeeded, want)
+	}
+}
+
+// The subtasks cannot start yet, so the backlog uses up the reserve. Its other tasks wait, and none fails.
+func TestSubtasksWaitForMemory(t *testing.T) {
+	const limit, fanOut = 100_000, 4
+	f := newSmallFarm(t, limit, 1)
+	roots, _ := f.fill()
+	postponed := 0
+	for len(f.tasks) > 0 {
+		if len(f.Assigned("w")) == 0 {
+			f.Advance(f.NextDeadline())
+			continue
+		}
+		x := f.Assigned("w")[0]
+		c := success(x, 0)
+		if x.Depth == 0 {
+			c = success(x, fanOut)
+		}
+		for _, child := range c.Submits {
+			child.Delay = 60 * second
+		}
+		f.must(c)
+		if x.State == Queued {
+			postponed++
+		}
+		if most := roots + roots/reservePart + fanOut; len(f.tasks) > most {
+			t.Fatalf("%d tasks are live, want at most %d", len(f.tasks), most)
+		}
+	}
+	if postponed == 0 {
+		t.Error("no task has waited for memory")
+	}
+	if want := uint64(roots * (1 + fanOut)); f.Succeeded != want {
+		t.Errorf("%d tasks have succeeded and %d have failed, want %d successes", f.Succeeded, f.Failed, want)
+	}
+}
+
+func liveHeap() int {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc)
+}
+
+// TestAccountFollowsTheHeap compares the account with the memory that a state needs beside its records.
+func TestAccountFollowsTheHeap(t *testing.T) {
+	const count = 7500 // the maps have just grown
+	handler := func(o TaskOptions) *TaskOptions {
+		o.Needs, o.Backoff, o.BackoffMax = []string{"handler:shop.mail"}, 3600*second, 3600*second
+		return &o
+	}
+	value := Delta{Put: []Item{{Key: "x", Value: []byte("1")}}}
+	shapes := map[string]func(name string) Submit{
+		"cell":        func(string) Submit { return Submit{Body: make([]byte, 30)} },
+		"small input": func(string) Submit { return Submit{Body: make([]byte, 800), Options: handler(TaskOptions{})} },
+		"large input": func(string) Submit { return Submit{Body: make([]byte, 2000), Options: handler(TaskOptions{})} },
+		"timer": func(name string) Submit {
+			return Submit{Delay: second, Options: handler(TaskOptions{Unique: &UniqueKey{Key: name, While: WhileQueued}})}
+		},
+		"key": func(name string) Submit { return Submit{Options: handler(TaskOptions{Key: name})} },
+		"dependency": func(string) Submit {
+			return Submit{Options: handler(TaskOptions{Timing: Timing{After: []string{"first"}, AfterWhen: AllSucceeded}})}
+		},
+		"message":   func(name string) Submit { return Submit{Namespace: name} },
+		"namespace": func(name string) Submit { return Submit{Kind: Patch, Namespace: name, Body: value.Encode()} },
+		"outage":    func(string) Submit { return Submit{Retries: 20, Options: handler(TaskOptions{})} },
+	}
+	for shape, submission := range shapes {
+		s := mustLoad(plainRecords{})
+		s.Step(&RaiseLevel{NewestLevel})
+		s.Step(&Submit{ID: "first", Kind: Run})
+		for i := range count {
+			c := submission(fmt.Sprintf("order-%012d", i))
+			c.ID, c.Kind = fmt.Sprintf("%026d", i), max(c.Kind, Run)
+			if r := s.Step(&c); r.Code != OK {
+				t.Fatalf("%s: %s", shape, r.Detail)
+			}
+			s.Effects()
+		}
+		if shape == "outage" {
+			failEach(s, 3)
+		}
+		s.Settle()
+		records, counted := s.rec, int(s.memoryUsed())
+		with := liveHeap()
+		runtime.KeepAlive(s)
+		needed := with - liveHeap()
+		runtime.KeepAlive(records)
+		t.Logf("%-12s counts %4d bytes, and needs %4d", shape, counted/count, needed/count)
+		if counted < needed || counted > 2*needed {
+			t.Errorf("%s: the account has %d bytes for each, and the heap %d", shape, counted/count, needed/count)
+		}
+	}
+}
+
+// failEach lets each task of the handler fail several times, with long errors.
+func failEach(s *State, times int) {
+	s.Step(&WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: []string{"handler:shop.mail"}})
+	outcome := make([]byte, 300)
+	for range times {
+		s.Advance(s.Clock + 3600*second)
+		for len(s.Assigned("w")) > 0 {
+			c := success(s.Assigned("w")[0], 0)
+			c.Status, c.Cause, c.Outcome = Failure, strings.Repeat("503 ", 100), outcome
+			s.Step(c)
+			s.Effects()
+		}
+	}
+}
+
+// TestFinishedTasksAreFreed checks that no list of the state keeps a finished task, whose outcome is part of a log entry.
+func TestFinishedTasksAreFreed(t *testing.T) {
+	for seed := range seeds.Range(4, 40) {
+		s := mustLoad(plainRecords{})
+		s.Step(&RaiseLevel{NewestLevel})
+		g := newTraffic(seed, s)
+		if seed%2 == 0 {
+			g.share()
+		}
+		var finished []weak.Pointer[TaskRecord]
+		for range 1500 {
+			s.Advance(g.advance())
+			s.Step(g.command())
+			s.TakeLost()
+			for _, e := range s.Effects() {
+				if e.Kind == TaskEnded {
+					finished = append(finished, weak.Make(e.Task))
+				}
+			}
+		}
+		s.Effects()
+		s.Settle()
+		runtime.GC()
+		for _, p := range finished {
+			if x := p.Value(); x != nil {
+				t.Errorf("seed %d: the state keeps the finished task %s: %+v", seed, x.ID, x)
+			}
+		}
+		runtime.KeepAlive(s)
+	}
+}
