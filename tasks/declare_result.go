@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/text/jsonfields"
 	"farm/namespace/value"
 )
 
@@ -91,13 +91,13 @@ func (l *resultLoss) inspectFields(v reflect.Value) {
 	for i := range t.NumField() {
 		f, field := t.Field(i), v.Field(i)
 		switch {
-		case field.IsZero(), f.Tag.Get("json") == "-":
-		case !plainjson.Writes(t, i):
+		case field.IsZero(), jsonfields.IsSkipped(f.Tag):
+		case !jsonfields.MayShow(t, i):
 			if l.private == nil {
 				l.private = droppedField(t, f)
 			}
 		case f.Anonymous && withoutPointer(f.Type).Kind() == reflect.Struct:
-			if clash := claimNames(t, map[string]string{}, "", nil); clash != nil {
+			if clash := checkNames(t); clash != nil {
 				l.private = clash // JSON has not visited the hidden fields, which can have cycles
 				continue
 			}
@@ -115,7 +115,7 @@ func hasParts(t reflect.Type) bool {
 // setsNamedField reports whether a value is a struct with data in an exported field that is not embedded.
 func setsNamedField(v reflect.Value) bool {
 	for i := 0; v.Kind() == reflect.Struct && i < v.NumField(); i++ {
-		if !v.Type().Field(i).Anonymous && plainjson.Writes(v.Type(), i) && !v.Field(i).IsZero() {
+		if !v.Type().Field(i).Anonymous && jsonfields.MayShow(v.Type(), i) && !v.Field(i).IsZero() {
 			return true
 		}
 	}

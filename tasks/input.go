@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"bytes"
-	"cmp"
 	"encoding"
 	"encoding/json"
 	"errors"
@@ -13,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"farm/internal/text/jsonfields"
 	"farm/internal/text/plainjson"
 )
 
@@ -128,7 +128,7 @@ func (s *jsonShape) inspect(t reflect.Type, addressable bool) {
 	case reflect.Struct:
 		s.inspectFields(t, addressable)
 		if s.loss == nil {
-			s.loss = claimNames(t, map[string]string{}, "", nil)
+			s.loss = checkNames(t)
 		}
 	case reflect.Interface:
 		s.hasAny = true
@@ -145,9 +145,9 @@ func (s *jsonShape) inspectFields(t reflect.Type, addressable bool) {
 		switch f := t.Field(i); {
 		case s.loss != nil:
 			return
-		case plainjson.Writes(t, i):
+		case jsonfields.MayShow(t, i):
 			s.inspect(f.Type, addressable)
-		case f.Tag.Get("json") != "-" && f.Name != "_" && f.Type.Size() > 0:
+		case !jsonfields.IsSkipped(f.Tag) && f.Name != "_" && f.Type.Size() > 0:
 			s.loss = droppedField(t, f)
 		}
 	}
@@ -157,32 +157,28 @@ func droppedField(t reflect.Type, f reflect.StructField) error {
 	return fmt.Errorf("JSON drops the unexported field %s of %v; export it, or give it the tag `json:\"-\"`", f.Name, t)
 }
 
-// claimNames returns an error if two fields of a struct have the same name in JSON, which then drops one or both. It
-// includes the fields of embedded structs. paths has the fields so far by that name. prefix is the path of the struct, and
-// outer has the structs that embed it.
-func claimNames(t reflect.Type, paths map[string]string, prefix string, outer []reflect.Type) error {
-	if slices.Contains(outer, t) {
-		return nil
-	}
-	for i := range t.NumField() {
-		if !plainjson.Writes(t, i) {
+// checkNames returns an error if two fields of a struct have the same name in JSON, which then drops one or both. It
+// includes the fields of embedded structs.
+func checkNames(t reflect.Type) error {
+	for _, f := range jsonfields.All(t, jsonfields.Reflected) {
+		if f.Rival == nil {
 			continue
 		}
-		f := t.Field(i)
-		tagged, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		name, path := cmp.Or(tagged, f.Name), prefix+f.Name
-		if inner := withoutPointer(f.Type); f.Anonymous && tagged == "" && inner.Kind() == reflect.Struct {
-			if err := claimNames(inner, paths, path+".", append(outer, t)); err != nil {
-				return err
-			}
-			continue
-		}
-		if other := paths[name]; other != "" {
-			return fmt.Errorf("JSON cannot carry both of the fields %s and %s, because each has the name %q; give one of them another name with a tag", other, path, name)
-		}
-		paths[name] = path
+		paths := [][]int{f.Path, f.Rival}
+		slices.SortFunc(paths, slices.Compare)
+		const text = "JSON cannot carry both of the fields %s and %s, because each has the name %q; give one of them another name with a tag"
+		return fmt.Errorf(text, selector(t, paths[0]), selector(t, paths[1]), f.Key)
 	}
 	return nil
+}
+
+// selector returns the names of the fields on a path, as in Base.ID.
+func selector(t reflect.Type, path []int) string {
+	var names []string
+	for i := range path {
+		names = append(names, t.FieldByIndex(path[:i+1]).Name)
+	}
+	return strings.Join(names, ".")
 }
 
 // checkInheritedEncoding returns an error if a struct has the JSON of a field that it embeds, such as a time.Time, and
@@ -197,7 +193,7 @@ func checkInheritedEncoding(t reflect.Type) error {
 		switch f := t.Field(i); {
 		case f.Anonymous && f.Type.Kind() != reflect.Pointer && encodesItself(f.Type, true):
 			embedded = &f
-		case plainjson.Writes(t, i):
+		case jsonfields.MayShow(t, i):
 			other = &f
 		}
 	}

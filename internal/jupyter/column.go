@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"go/types"
-	"reflect"
 	"slices"
 	"strings"
 
+	"farm/internal/text/jsonfields"
 	"farm/internal/text/present"
 )
 
@@ -30,6 +30,9 @@ func (r *run) column(path string) (column, error) {
 	v, err := r.namespace().Peek(r.work, name, maxPlotted)
 	if err != nil {
 		return column{}, err
+	}
+	if v.Warning != "" && v.Shown == "" { // otherwise the chart can show the hidden fields
+		r.io.Message("warning: %s: %s", name, v.Warning)
 	}
 	c := column{name, present.Value{JSON: v.JSON, Type: v.Type, Shown: v.Shown}, field{wanted, wanted}}
 	if wanted == "" {
@@ -73,26 +76,23 @@ func (c column) labelType(variable types.Type) (label types.Type, isKey bool) {
 }
 
 // fieldsOf returns the fields of a struct, or of the structs in a list. Embedded fields come last.
-func fieldsOf(t types.Type, seen map[types.Type]bool) []field {
+func fieldsOf(t types.Type, seen map[types.Type]bool) (fields []field) {
 	if t == nil || seen[t] {
 		return nil
 	}
 	seen[t] = true
-	var own, embedded []field
 	switch u := t.Underlying().(type) {
 	case *types.Map: // its columns are its keys
 	case interface{ Elem() types.Type }:
 		return fieldsOf(u.Elem(), seen)
 	case *types.Struct:
-		for i := range u.NumFields() {
-			tag, _, _ := strings.Cut(reflect.StructTag(u.Tag(i)).Get("json"), ",")
-			own = append(own, field{u.Field(i).Name(), cmp.Or(tag, u.Field(i).Name())})
-			if u.Field(i).Embedded() && tag == "" {
-				embedded = append(embedded, fieldsOf(u.Field(i).Type(), seen)...)
-			}
+		all := jsonfields.OfChecked(u)
+		slices.SortStableFunc(all, func(a, b jsonfields.Field[types.Type]) int { return cmp.Compare(len(a.Path), len(b.Path)) })
+		for _, f := range all {
+			fields = append(fields, field{f.Name, f.Key})
 		}
 	}
-	return append(own, embedded...)
+	return fields
 }
 
 func (c column) texts() ([]string, bool) { return present.TextsOf(c.value.JSON, c.field.inJSON) }

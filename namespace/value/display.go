@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"farm/internal/text/jsonfields"
 )
 
 // Display returns root index of a unit for people, if its JSON hides a part of it, and nil
@@ -70,11 +72,12 @@ func (w *jsonWriter) withPrivateFields(t int, fields []jsonField[int]) []jsonFie
 		visited[t] = true
 		for i, f := range w.descs[t].fields {
 			at := append(slices.Clone(path), i)
-			known, inner, public := jsonFieldOf(structField[int](f), w.shape)
+			declared := jsonfields.Declared[int]{Name: f.name, Tag: f.tag, Embedded: f.embedded, Type: f.typ}
+			known, inner, promotes := jsonfields.Read(declared, forJSON(w.shape))
 			inJSON := slices.ContainsFunc(fields, func(x jsonField[int]) bool { return slices.Equal(x.path, at) })
-			leftOutByTag := !public && token.IsExported(f.name)
+			leftOutByTag := known.Fate == jsonfields.Skipped && token.IsExported(f.name)
 			switch d := &w.descs[inner]; {
-			case public && known.name == "" && !hasDisplay(d):
+			case promotes && !hasDisplay(d):
 				if !visited[inner] {
 					add(inner, at)
 				}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"farm/internal/text/jsonfields"
 	"farm/internal/text/plainjson"
 )
 
@@ -273,8 +274,9 @@ func (w *textWriter) fieldsOf(t reflect.Type) []jsonField[reflect.Type] {
 		taken[f.name]++
 	}
 	for _, f := range reflect.VisibleFields(t) {
-		_, _, inJSON := jsonFieldOf(structField[reflect.Type]{f.Name, string(f.Tag), f.Anonymous, f.Type}, reflectShape)
-		if inJSON || token.IsExported(f.Name) || f.Name == "_" {
+		declared := jsonfields.Declared[reflect.Type]{Name: f.Name, Tag: string(f.Tag), Embedded: f.Anonymous, Type: f.Type}
+		known, _, _ := jsonfields.Read(declared, forJSON(reflectShape))
+		if known.Fate == jsonfields.Shown || token.IsExported(f.Name) || f.Name == "_" {
 			continue
 		}
 		name := f.Name

@@ -2,7 +2,6 @@ package host
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -13,6 +12,7 @@ import (
 	"unicode"
 
 	"farm/internal/program/protocol"
+	"farm/internal/text/jsonfields"
 )
 
 // A client converts the key unit_price for the field UnitPrice. This file warns of the keys that arrive without
@@ -62,12 +62,11 @@ func missedKey(t reflect.Type, tree any) (key, field string) {
 
 func missedKeyOfStruct(t reflect.Type, object map[string]any) (key, field string) {
 	keys := slices.Sorted(maps.Keys(object))
-	for _, f := range reflect.VisibleFields(t) {
-		tag, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if !f.IsExported() || tag == "-" {
+	for _, f := range fieldsOf(t) {
+		if f.Fate != jsonfields.Shown {
 			continue
 		}
-		name := cmp.Or(tag, f.Name)
+		name := f.Key
 		isOwn := func(key string) bool { return strings.EqualFold(key, name) }
 		isSimilar := func(key string) bool { return !strings.HasPrefix(key, "_") && letters(key) == letters(name) }
 		if i := slices.IndexFunc(keys, isOwn); i >= 0 {

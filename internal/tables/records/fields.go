@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode"
 
+	"farm/internal/text/jsonfields"
 	"farm/internal/text/unicode15"
 )
 
@@ -39,74 +40,52 @@ func (f *Field) needsKey() bool {
 	return !f.Type.mayBeNull() && !f.Type.takesJSON() && !f.behindPointer
 }
 
-// candidate is a field that other fields with the same name may hide.
-type candidate struct {
-	Field
-	level  int // number of embedded structs around it
-	tagged bool
-}
-
 // fields adds the fields that encoding/json sets in a struct, including embedded ones.
 func (t *Type) fields(s *types.Struct, depth int) {
-	all := t.candidates(s, depth, []*types.Struct{s})
-	for i, c := range all {
-		hidden := false
-		for j, other := range all {
-			hidden = hidden || i != j && other.Name == c.Name && (other.level < c.level || other.level == c.level && (other.tagged || !c.tagged))
+	for _, x := range jsonfields.OfChecked(s) {
+		f := Field{Name: x.Key, behindPointer: pointersTo(s, x.Path) != ""}
+		f.readTags(reflect.StructTag(x.Tag), x.Tagged)
+		switch x.Fate {
+		case jsonfields.Skipped:
+		case jsonfields.Unexported:
+			t.Private = append(t.Private, x.Name)
+		case jsonfields.Shown:
+			f.Type = describe(x.Type, depth+1)
+			f.Type.Quoted, f.Type.Optional = x.Quoted, x.OmitEmpty || x.OmitZero
+			t.Fields = append(t.Fields, f)
+			t.renames = t.renames || f.Tag != "" || f.Type.renames
+		default:
+			t.Hidden = append(t.Hidden, cmp.Or(f.Tag, f.Name))
 		}
-		if hidden {
-			t.Hidden = append(t.Hidden, cmp.Or(c.Tag, c.Name))
-			continue
-		}
-		t.Fields = append(t.Fields, c.Field)
-		t.renames = t.renames || c.Tag != "" || c.Type.renames
 	}
 }
 
-// candidates returns the exported fields of s, which is the last of the nested structs in path.
-func (t *Type) candidates(s *types.Struct, depth int, path []*types.Struct) (all []candidate) {
-	for i := range s.NumFields() {
-		f := s.Field(i)
-		tag := reflect.StructTag(s.Tag(i)).Get("json")
-		if tag == "-" {
-			continue
-		}
-		name, rest, _ := strings.Cut(tag, ",")
-		options := strings.Split(rest, ",")
-		c := candidate{level: len(path), tagged: validTag(name)}
-		if whole := withoutOptions(tag); whole != name || !c.tagged {
-			c.Tag = whole
-		}
-		if hasOddName := name != "" && !c.tagged; hasOddName || strings.Contains(c.Tag, ", ") {
-			c.column = c.Tag
-		}
-		if column := reflect.StructTag(s.Tag(i)).Get(columnTag); column != "" {
-			c.Tag, c.column = column, column
-		}
-		inner := structOf(f.Type())
-		switch {
-		case f.Embedded() && inner != nil && !c.tagged:
-			if !slices.Contains(path, inner) {
-				_, isPointer := types.Unalias(f.Type()).(*types.Pointer)
-				for _, promoted := range t.candidates(inner, depth, append(slices.Clip(path), inner)) {
-					promoted.behindPointer = promoted.behindPointer || isPointer
-					all = append(all, promoted)
-				}
-			}
-			continue
-		case !f.Exported() && (!f.Embedded() || inner == nil):
-			t.Private = append(t.Private, f.Name())
-			continue
-		}
-		c.Name, c.Type = f.Name(), describe(f.Type(), depth+1)
-		if c.tagged {
-			c.Name = name
-		}
-		c.Type.Quoted = slices.Contains(options, "string") && isBasic(f.Type())
-		c.Type.Optional = slices.Contains(options, "omitempty") || slices.Contains(options, "omitzero")
-		all = append(all, c)
+// readTags sets the name of the field's column. hasKey reports whether encoding/json takes a name from the tags.
+func (f *Field) readTags(tags reflect.StructTag, hasKey bool) {
+	tag := tags.Get("json")
+	name, _, _ := strings.Cut(tag, ",")
+	if whole := withoutOptions(tag); whole != name || !hasKey {
+		f.Tag = whole
 	}
-	return all
+	if hasOddName := name != "" && !hasKey; hasOddName || strings.Contains(f.Tag, ", ") {
+		f.column = f.Tag
+	}
+	if column := tags.Get(columnTag); column != "" {
+		f.Tag, f.column = column, column
+	}
+}
+
+// pointersTo returns the way to the last embedded pointer before a field, as in "A.B*", or "" if there is none.
+func pointersTo(s *types.Struct, path []int) string {
+	var way string
+	for _, embedded := range jsonfields.Vars(s, path[:len(path)-1]) {
+		end := "."
+		if _, isPointer := types.Unalias(embedded.Type()).(*types.Pointer); isPointer {
+			end = "*"
+		}
+		way += embedded.Name() + end
+	}
+	return way[:strings.LastIndex(way, "*")+1]
 }
 
 // withoutOptions returns a json tag without the options at its end. Other commas are probably
@@ -121,33 +100,8 @@ func withoutOptions(tag string) string {
 	}
 }
 
-// validTag reports whether encoding/json accepts a name in a tag.
-func validTag(name string) bool {
-	return name != "" && !strings.ContainsFunc(name, func(c rune) bool {
-		return !strings.ContainsRune("!#$%&()*+-./:;<=>?@[]^_{|}~ ", c) && !isAlphanumeric(c)
-	})
-}
-
 func isAlphanumeric(c rune) bool {
 	return (unicode.IsLetter(c) || unicode.IsDigit(c)) && unicode15.Has(c)
-}
-
-// structOf returns the struct that t is or points to, or nil.
-func structOf(t types.Type) *types.Struct {
-	if p, ok := types.Unalias(t).(*types.Pointer); ok {
-		t = p.Elem()
-	}
-	s, _ := t.Underlying().(*types.Struct)
-	return s
-}
-
-// isBasic reports whether t is a basic type or a pointer to one.
-func isBasic(t types.Type) bool {
-	if p, ok := t.(*types.Pointer); ok {
-		t = p.Elem()
-	}
-	_, ok := t.Underlying().(*types.Basic)
-	return ok
 }
 
 // matchers are the ways in which the name of a column can fit a field, the best first.

@@ -11,6 +11,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"farm/internal/text/jsonfields"
 )
 
 const (
@@ -302,7 +304,7 @@ func inferredTag(i int, names, keys []string) string {
 	case hasComma: // a name in a json tag ends there
 		tag = columnTag + ":" + strconv.Quote(key)
 		isShared := slices.ContainsFunc(keys, func(other string) bool { return other != key && strings.HasPrefix(other+",", inJSON+",") })
-		if validTag(inJSON) && inJSON != "-" && !isShared && !slices.Contains(names, inJSON) {
+		if jsonfields.IsValidKey(inJSON) && inJSON != "-" && !isShared && !slices.Contains(names, inJSON) {
 			tag = "json:" + strconv.Quote(inJSON) + " " + tag
 		}
 	}

@@ -1,13 +1,12 @@
 package records
 
 import (
-	"cmp"
 	"encoding/json"
 	"go/types"
-	"reflect"
 	"slices"
 	"strings"
 
+	"farm/internal/text/jsonfields"
 	"farm/internal/work/jsonfit"
 )
 
@@ -204,13 +203,12 @@ func keySchema(key types.Type) *Schema {
 }
 
 func (m *schemaMaker) structSchema(s *types.Struct) *Schema {
-	all := writtenFields(s, nil, "")
-	if m.fields+len(all) > maxSchemaFields {
+	written := writtenFields(s)
+	if m.fields+len(written) > maxSchemaFields {
 		return &Schema{Kind: Other}
 	}
-	m.fields += len(all)
+	m.fields += len(written)
 	out := &Schema{Kind: Struct}
-	written := slices.DeleteFunc(slices.Clone(all), func(f *writtenField) bool { return slices.ContainsFunc(all, f.yieldsTo) })
 	for _, f := range written {
 		field := SchemaField{f.name, m.schema(f.typ)}
 		omitted := omissionOf(f, field.Schema, written)
@@ -224,47 +222,22 @@ func (m *schemaMaker) structSchema(s *types.Struct) *Schema {
 	return out
 }
 
-// writtenField is a field that encoding/json writes, unless it yields to another one.
+// writtenField is a field that encoding/json writes.
 type writtenField struct {
 	name     string
 	typ      types.Type
-	level    int    // number of embedded structs around it
-	pointers string // the way to the innermost embedded pointer around it; "" if there is none
+	pointers string // see pointersTo
 
-	tagged, quoted, omitEmpty, omitZero bool
+	quoted, omitEmpty, omitZero bool
 }
 
-func (f *writtenField) yieldsTo(other *writtenField) bool {
-	return other != f && other.name == f.name && (other.level < f.level || other.level == f.level && (other.tagged || !f.tagged))
-}
-
-// writtenFields returns the fields of a struct and of those that it embeds. outer are the structs that embed it,
-// and way has the names of these embedded fields, each followed by "*" for a pointer and by "." otherwise.
-func writtenFields(s *types.Struct, outer []*types.Struct, way string) (all []*writtenField) {
-	if slices.Contains(outer, s) {
-		return nil
-	}
-	for i := range s.NumFields() {
-		f, tag := s.Field(i), reflect.StructTag(s.Tag(i)).Get("json")
-		name, options, _ := strings.Cut(tag, ",")
-		if !validTag(name) {
-			name = ""
-		}
-		embedsStruct := f.Embedded() && structOf(f.Type()) != nil
-		switch {
-		case tag == "-":
-		case embedsStruct && name == "":
-			step := f.Name() + "."
-			if _, isPointer := types.Unalias(f.Type()).(*types.Pointer); isPointer {
-				step = f.Name() + "*"
-			}
-			all = append(all, writtenFields(structOf(f.Type()), append(slices.Clip(outer), s), way+step)...)
-		case embedsStruct, f.Exported():
-			has := func(option string) bool { return slices.Contains(strings.Split(options, ","), option) }
+// writtenFields returns the fields of a struct and of those that it embeds.
+func writtenFields(s *types.Struct) (all []*writtenField) {
+	for _, f := range jsonfields.OfChecked(s) {
+		if f.Fate == jsonfields.Shown {
 			all = append(all, &writtenField{
-				name: cmp.Or(name, f.Name()), typ: f.Type(), level: len(outer), pointers: way[:strings.LastIndex(way, "*")+1],
-				tagged: name != "", omitEmpty: has("omitempty"), omitZero: has("omitzero"),
-				quoted: has("string") && isBasic(f.Type()) && methodOf(f.Type(), "MarshalJSON", true) == nil,
+				name: f.Key, typ: f.Type, pointers: pointersTo(s, f.Path), omitEmpty: f.OmitEmpty, omitZero: f.OmitZero,
+				quoted: f.Quoted && methodOf(f.Type, "MarshalJSON", true) == nil,
 			})
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"farm/internal/text/jsonfields"
 )
 
 // MarshalExact is like Marshal, but returns an error for text that is not valid UTF-8. Marshal replaces its bytes.
@@ -121,22 +123,10 @@ func partsOf(v reflect.Value) (parts []reflect.Value) {
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if Writes(v.Type(), i) {
+			if jsonfields.MayShow(v.Type(), i) {
 				parts = append(parts, v.Field(i))
 			}
 		}
 	}
 	return parts
-}
-
-// Writes reports whether encoding/json writes field i of a struct, or the fields that it embeds.
-func Writes(t reflect.Type, i int) bool {
-	f := t.Field(i)
-	inner := f.Type
-	if inner.Kind() == reflect.Pointer {
-		inner = inner.Elem()
-	}
-	embedsFields := f.Anonymous && inner.Kind() == reflect.Struct && inner != t
-	visible := f.IsExported() || embedsFields
-	return visible && f.Tag.Get("json") != "-"
 }

@@ -2,9 +2,10 @@ package jobcode
 
 import (
 	"go/types"
-	"reflect"
+	"slices"
 
 	"farm/api"
+	"farm/internal/text/jsonfields"
 	"farm/internal/work/finding"
 	"farm/internal/work/jsonfit"
 )
@@ -51,12 +52,12 @@ func hiddenStruct(t types.Type, seen map[types.Type]bool) types.Type {
 	case interface{ Elem() types.Type }: // a pointer, slice, array or map
 		return hiddenStruct(u.Elem(), seen)
 	case *types.Struct:
-		fields := exportedFields(u, map[*types.Struct]bool{})
+		fields := slices.DeleteFunc(jsonfields.OfChecked(u), isHiddenByDeclaration)
 		if len(fields) == 0 && u.NumFields() > 0 {
 			return t
 		}
 		for _, f := range fields {
-			if hidden := hiddenStruct(f.Type(), seen); hidden != nil {
+			if hidden := hiddenStruct(f.Type, seen); hidden != nil {
 				return hidden
 			}
 		}
@@ -64,25 +65,9 @@ func hiddenStruct(t types.Type, seen map[types.Type]bool) types.Type {
 	return nil
 }
 
-// exportedFields returns the fields in the JSON of a struct, including embedded ones.
-func exportedFields(s *types.Struct, seen map[*types.Struct]bool) (fields []*types.Var) {
-	seen[s] = true
-	for i := range s.NumFields() {
-		f, tag := s.Field(i), reflect.StructTag(s.Tag(i)).Get("json")
-		t := f.Type()
-		if p, ok := t.(*types.Pointer); ok {
-			t = p.Elem()
-		}
-		inner, isStruct := t.Underlying().(*types.Struct)
-		switch {
-		case tag == "-", f.Embedded() && seen[inner]:
-		case f.Embedded() && isStruct && tag == "":
-			fields = append(fields, exportedFields(inner, seen)...)
-		case f.Exported(), f.Embedded() && isStruct:
-			fields = append(fields, f)
-		}
-	}
-	return fields
+// isHiddenByDeclaration reports whether its own name or tag keeps a field out of JSON. Clashes have another warning.
+func isHiddenByDeclaration(f jsonfields.Field[types.Type]) bool {
+	return f.Fate == jsonfields.Skipped || f.Fate == jsonfields.Unexported
 }
 
 // encodesItself reports whether a type has a method that gives its JSON.

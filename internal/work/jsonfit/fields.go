@@ -5,60 +5,29 @@ package jsonfit
 import (
 	"go/types"
 	"reflect"
-	"slices"
-	"strings"
+
+	"farm/internal/text/jsonfields"
 )
 
 // field is a field of a struct, or of a struct that it embeds.
 type field struct {
 	*types.Var
 	name   string // in JSON
-	depth  int    // number of embedded structs around it
-	tagged bool
-	quoted bool // the tag has the option "string"
+	quoted bool   // the tag option "string" applies
 }
 
 // fieldsOf returns the fields that the JSON of a struct has, those that their names or tags hide, and those that
 // hide each other because they have the same name.
 func fieldsOf(s *types.Struct) (shown, hidden, clashing []field) {
-	var all []field
-	var add func(s *types.Struct, around []*types.Struct)
-	add = func(s *types.Struct, around []*types.Struct) {
-		for i := range s.NumFields() {
-			tag := reflect.StructTag(s.Tag(i)).Get("json")
-			name, options, _ := strings.Cut(tag, ",")
-			f := field{Var: s.Field(i), name: name, depth: len(around), tagged: name != "", quoted: slices.Contains(strings.Split(options, ","), "string")}
-			inner, isStruct := target(f.Type()).Underlying().(*types.Struct)
-			embedded := f.Embedded() && isStruct
-			if !f.tagged || tag == "-" {
-				f.name = f.Name()
-			}
-			switch {
-			case tag == "-", !f.Exported() && !embedded:
-				hidden = append(hidden, f)
-			case !embedded || f.tagged:
-				all = append(all, f)
-			case inner != s && !slices.Contains(around, inner):
-				add(inner, append(slices.Clip(around), s))
-			}
-		}
-	}
-	add(s, nil)
-	for i, f := range all {
-		shadowed, clashes := false, false
-		for k, other := range all {
-			if k != i && other.name == f.name {
-				shadowed = shadowed || other.depth < f.depth || other.depth == f.depth && other.tagged && !f.tagged
-				clashes = clashes || other.depth == f.depth && other.tagged == f.tagged
-			}
-		}
-		switch {
-		case shadowed:
-			hidden = append(hidden, f)
-		case clashes:
+	for _, x := range jsonfields.OfChecked(s) {
+		f := field{Var: jsonfields.Vars(s, x.Path)[len(x.Path)-1], name: x.Key, quoted: x.Quoted}
+		switch x.Fate {
+		case jsonfields.Shown:
+			shown = append(shown, f)
+		case jsonfields.Clashing:
 			clashing = append(clashing, f)
 		default:
-			shown = append(shown, f)
+			hidden = append(hidden, f)
 		}
 	}
 	return shown, hidden, clashing
@@ -90,7 +59,7 @@ func method(t types.Type, verb string) (found bool, embedded, omitted *types.Var
 		for _, i := range path[:len(path)-1] {
 			s := target(t).Underlying().(*types.Struct)
 			for k := range s.NumFields() {
-				if k != i && s.Field(k).Exported() && reflect.StructTag(s.Tag(k)).Get("json") != "-" {
+				if k != i && s.Field(k).Exported() && !jsonfields.IsSkipped(reflect.StructTag(s.Tag(k))) {
 					return true, s.Field(i), s.Field(k)
 				}
 			}
