@@ -143,7 +143,7 @@ func (h Handler[In, Out]) Result(ctx context.Context, c *Client, id string) (out
 // Decode returns the result of a task, such as one from [Attempt.After]. If the task failed or was cancelled, the error is
 // a *TaskError. If it has not ended, or does not call this handler, the error is ErrConflict. If an interface in Out would
 // get a rounded integer, or the log of the task says that an exported field has lost its value, Decode returns the rest of
-// the result with ErrInvalid.
+// the result with ErrInvalid. It ignores fields that Out lacks, but a result of which Out reads nothing is ErrInvalid too.
 func (h Handler[In, Out]) Decode(task *Info) (out Out, err error) {
 	switch {
 	case task.Handler != h.name:
@@ -154,6 +154,9 @@ func (h Handler[In, Out]) Decode(task *Info) (out Out, err error) {
 		return out, task.Err()
 	}
 	err = task.Decode(&out)
+	if err == nil {
+		err = checkRead(task, reflect.ValueOf(&out).Elem())
+	}
 	if err == nil && h.inspectsResults {
 		err = errors.Join(loggedLoss(task), checkIntegers(task.Value, &out))
 	}

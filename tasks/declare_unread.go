@@ -1,0 +1,115 @@
+package tasks
+
+import (
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"farm/internal/text/jsonfields"
+)
+
+// A caller ignores the fields of a result that its type lacks, so that a newer worker can add some. But if it ignores all
+// of them, the two sides disagree about the names, and the zeros that it would get are no result.
+
+// checkRead returns an error if a result has data, of which the decoded value has nothing.
+func checkRead(task *Info, decoded reflect.Value) error {
+	if !mayBeUnread(decoded) {
+		return nil
+	}
+	var tree any
+	_ = json.Unmarshal(task.Value, &tree) // the caller has decoded it
+	var r reading
+	if r.readsAny(decoded.Type(), tree) || r.missed == "" {
+		return nil
+	}
+	return fmt.Errorf("%w: task %s has succeeded, but nothing of its result fits the type %v, which lacks the field %.100q; "+
+		"the worker may have another version of that type", ErrInvalid, task.ID, decoded.Type(), r.missed)
+}
+
+// mayBeUnread reports whether a value consists only of containers and zeros. It saves most results a second decoding.
+func mayBeUnread(v reflect.Value) bool {
+	switch v.Kind() {
+	case reflect.Pointer:
+		return v.IsNil() || readsItself(v.Type().Elem()) || mayBeUnread(v.Elem())
+	case reflect.Struct:
+		for f, field := range v.Fields() {
+			isSet := f.IsExported() || f.Anonymous
+			if isSet && !readsItself(f.Type) && !mayBeUnread(field) {
+				return false
+			}
+		}
+		return true
+	case reflect.Slice, reflect.Array, reflect.Map:
+		for _, element := range v.Seq2() {
+			if !readsItself(element.Type()) && !mayBeUnread(element) {
+				return false
+			}
+		}
+		return true
+	}
+	return v.IsZero()
+}
+
+func readsItself(t reflect.Type) bool {
+	p := reflect.PointerTo(t)
+	return p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+}
+
+// reading compares decoded JSON with a type.
+type reading struct {
+	missed string // the first key that has data, but no field
+	fields map[reflect.Type][]jsonfields.Field[reflect.Type]
+}
+
+// readsAny reports whether a variable of a type gets any part of decoded JSON.
+func (r *reading) readsAny(t reflect.Type, tree any) bool {
+	object, _ := tree.(map[string]any)
+	members, _ := tree.([]any)
+	if len(object)+len(members) == 0 || t.Kind() == reflect.Interface || readsItself(t) {
+		return true
+	}
+	switch t.Kind() {
+	case reflect.Pointer:
+		return r.readsAny(t.Elem(), tree)
+	case reflect.Struct:
+		return r.readsField(t, object)
+	}
+	members = slices.AppendSeq(members, maps.Values(object))
+	isRead := func(member any) bool { return member != nil && r.readsAny(t.Elem(), member) }
+	return slices.ContainsFunc(members, isRead)
+}
+
+func (r *reading) readsField(t reflect.Type, object map[string]any) bool {
+	if t.NumField() == 0 { // struct{} declares that the caller needs nothing
+		return true
+	}
+	if r.fields == nil {
+		r.fields = map[reflect.Type][]jsonfields.Field[reflect.Type]{}
+	}
+	if r.fields[t] == nil {
+		r.fields[t] = jsonfields.Of(t, jsonfields.Reflected)
+	}
+	for _, key := range slices.Sorted(maps.Keys(object)) {
+		switch f := jsonfields.Find(r.fields[t], key); {
+		case f != nil && r.readsAny(f.Type, object[key]):
+			return true
+		case f == nil && r.missed == "" && !isBlank(object[key]):
+			r.missed = key
+		}
+	}
+	return false
+}
+
+// isBlank reports whether decoded JSON is what a missing key would mean too.
+func isBlank(tree any) bool {
+	switch x := tree.(type) {
+	case []any:
+		return len(x) == 0
+	case map[string]any:
+		return len(x) == 0
+	}
+	return tree == nil || reflect.ValueOf(tree).IsZero()
+}
