@@ -14373,6 +14373,7 @@ type Dependency struct {
 	Missing       string                 `protobuf:"bytes,3,opt,name=missing,proto3" json:"missing,omitempty"`                            // reason why value is empty
 	LargeResult   *Manifest              `protobuf:"bytes,4,opt,name=large_result,json=largeResult,proto3" json:"large_result,omitempty"` // instead of value: as in Complete
 	ResultType    string                 `protobuf:"bytes,515,opt,name=result_type,json=resultType,proto3" json:"result_type,omitempty"`  // "command output" for the result of a command; otherwise empty
+	Encoded       []byte                 `protobuf:"bytes,1770,opt,name=encoded,proto3" json:"encoded,omitempty"`                         // for a program: the result of a method that a message or a client in Go has called
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14440,6 +14441,13 @@ func (x *Dependency) GetResultType() string {
 		return x.ResultType
 	}
 	return ""
+}
+
+func (x *Dependency) GetEncoded() []byte {
+	if x != nil {
+		return x.Encoded
+	}
+	return nil
 }
 
 // Load contains the items that the worker needs to have a version of a namespace. Without Load,
@@ -17779,7 +17787,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x14may_keep_large_files\x18\x80\n" +
 	" \x01(\bR\x11mayKeepLargeFiles\x12\x17\n" +
 	"\x06folder\x18\xe4\x05 \x01(\tR\x06folder\x12\x19\n" +
-	"\acluster\x18\xe8\a \x01(\tR\acluster\"\xa8\x01\n" +
+	"\acluster\x18\xe8\a \x01(\tR\acluster\"\xc3\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -17787,7 +17795,8 @@ const file_farm_proto_rawDesc = "" +
 	"\amissing\x18\x03 \x01(\tR\amissing\x124\n" +
 	"\flarge_result\x18\x04 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12 \n" +
 	"\vresult_type\x18\x83\x04 \x01(\tR\n" +
-	"resultType\"[\n" +
+	"resultType\x12\x19\n" +
+	"\aencoded\x18\xea\r \x01(\fR\aencoded\"[\n" +
 	"\x04Load\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12#\n" +

@@ -609,8 +609,17 @@ func dependencies(s *scheduler.State, t *scheduler.TaskRecord) (out []*api.Depen
 			if d.Missing != "" {
 				d.Value = nil
 			}
+			if t.Options.Work == string(kinds.Program) && x.State == scheduler.Succeeded {
+				d.Encoded = v.Encoded
+			}
 		}
 		out = append(out, d)
+	}
+	for _, d := range out { // the encoded results get only the room that the JSON has left
+		if size+len(d.Encoded) > MaxDependencyBytes {
+			d.Encoded = nil
+		}
+		size += len(d.Encoded)
 	}
 	return out
 }

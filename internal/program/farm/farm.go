@@ -5,7 +5,7 @@
 // in the values of package-level variables, unless the task runs the function main. In a test, where no worker has
 // started the process, they describe an empty task, and Submit panics.
 //
-// It has the members of package farm for cells, except Wait.
+// It has the members of package farm for cells, except Wait. Only programs have SendWith and ExactResult.
 package farm
 
 import (
@@ -44,6 +44,19 @@ func Send(namespace, function string, args ...any) string {
 	return id
 }
 
+// SendWith is Send for a message with options, such as a Delay or Retries, and with needs. The task has a Namespace and a
+// Call, but no Inputs.
+func SendWith(t Task, n Needs, args ...any) string {
+	id, err := host.Current("SendWith").SendWith(t.Namespace, t.Call, args, struct {
+		Task
+		Needs
+	}{t, n})
+	if err != nil {
+		panic("farm.SendWith: " + err.Error())
+	}
+	return id
+}
+
 // Source returns "". So a task with this Source and a Call calls a function of the same program, as in a cell.
 func Source() string { return "" }
 
@@ -59,6 +72,9 @@ func ScheduledFor() time.Time {
 // Result stores the result of another task in v, as json.Unmarshal does. This task must run after the other
 // task. If the other task failed or has no result, the error has the reason.
 func Result(id string, v any) error { return host.Current("Result").Result(id, v) }
+
+// ExactResult is like Result for a message to a method. It does not use JSON, so it also sets unexported fields.
+func ExactResult(id string, v any) error { return host.Current("ExactResult").ExactResult(id, v) }
 
 // Arg returns the task's argument with the given name, or "" if there is none.
 func Arg(name string) string { return host.Current("Arg").Args[name] }

@@ -56,7 +56,7 @@ func TestSameMembersAsInCells(t *testing.T) {
 		return list
 	}
 	cells := members(cell.FarmPackage(imports), "Wait", "InternalDecodePart", "InternalEncodePart")
-	programs := members(own, "InternalRegister", "InternalRegisterMethod", "InternalRegisterType", "InternalRegisterVariable", "InternalOnlyComputes", "InternalServe")
+	programs := members(own, "SendWith", "ExactResult", "InternalRegister", "InternalRegisterMethod", "InternalRegisterType", "InternalRegisterVariable", "InternalOnlyComputes", "InternalServe")
 	if !slices.Equal(cells, programs) {
 		t.Errorf("cells have\n%q\nbut programs\n%q", cells, programs)
 	}

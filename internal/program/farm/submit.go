@@ -128,11 +128,12 @@ func submit(function string, t Task, n Needs, o Options) string {
 	return id
 }
 
-// Input returns the arguments of one call as JSON.
+// Input returns the arguments of one call as JSON. It warns if that drops a field with data; SendWith keeps all fields.
 func Input(args ...any) string {
 	b, err := plainjson.Arguments(args)
 	if err != nil {
 		panic("farm.Input: " + err.Error())
 	}
+	host.WarnOfDropped(args)
 	return string(b)
 }

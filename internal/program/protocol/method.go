@@ -39,7 +39,7 @@ func (m *Method) append(b []byte) []byte {
 }
 
 func readMethod(in *wire.Reader) *Method {
-	if len(in.Rest()) == 0 || in.Byte() != methodMark {
+	if !skipMark(in, methodMark) {
 		return nil
 	}
 	return &Method{Namespace: in.String(), Current: in.Bool(), ValueBytes: int(in.Uint()), Exact: in.Bool(), Arguments: frame.ReadBlobs(in)}

@@ -49,7 +49,9 @@ const (
 	FrameBind  = 10 // the JSON of a schema.Receiver; the reply has the strings of schema.Binding.New
 	FrameLoad  = 11 // the reply has the next Field that the process lacks, or nothing
 	FrameStore = 12 // a Change; there is no reply
-	FrameSend  = 13 // like FrameSubmit, with a namespace, a function and the encoded arguments in place of the JSON
+	// FrameSend is like FrameSubmit, with a namespace, a function and the encoded arguments in place of the JSON. With
+	// Setting.ExactReplies, that JSON can follow them, for the options.
+	FrameSend = 13
 )
 
 // Events in FrameTemp.
@@ -91,17 +93,19 @@ type Setting struct {
 	EndsContexts bool
 	// ReadsTemp reports whether the worker knows FrameTemp.
 	ReadsTemp bool
+	// ExactReplies reports whether the worker reads options in FrameSend, and sends Dependency.Encoded.
+	ExactReplies bool
 }
 
 // String returns the value of Variable.
 func (s Setting) String() string {
-	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting, s.EndsContexts, s.ReadsTemp)
+	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting, s.EndsContexts, s.ReadsTemp, s.ExactReplies)
 }
 
 // ParseSetting is the opposite of String. It ignores what a later worker appends.
 func ParseSetting(text string) (s Setting, ok bool) {
 	const required = 2 // an earlier worker sets no further fields
-	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp)
+	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp, &s.ExactReplies)
 	return s, n >= required
 }
 
@@ -110,6 +114,7 @@ type Dependency struct {
 	JSON    []byte
 	Type    string // as in api.Dependency
 	Missing string // reason why JSON is empty
+	Encoded []byte // as in api.Dependency
 }
 
 // FolderState describes the private folder at the start of a request.
@@ -155,7 +160,42 @@ func (r *Request) Append(b []byte) []byte {
 	b = frame.AppendMap(b, r.Units, frame.AppendStrings)
 	b = frame.AppendBlobs(wire.AppendString(b, r.Call), r.Inputs)
 	b = append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
-	return r.Method.append(b)
+	return r.appendEncoded(r.Method.append(b))
+}
+
+// encodedMark begins the encoded results of the dependencies. An earlier program takes it for the lack of a method.
+const encodedMark = 2
+
+// appendEncoded appends the encoded results of the dependencies, if there are any.
+func (r *Request) appendEncoded(b []byte) []byte {
+	encoded := map[string][]byte{}
+	for id, d := range r.After {
+		if len(d.Encoded) > 0 {
+			encoded[id] = d.Encoded
+		}
+	}
+	if len(encoded) == 0 {
+		return b
+	}
+	return frame.AppendMap(append(b, encodedMark), encoded, wire.AppendBytes)
+}
+
+func (r *Request) readEncoded(in *wire.Reader) {
+	if !skipMark(in, encodedMark) {
+		return
+	}
+	for id, encoded := range frame.ReadMap(in, in.Bytes) {
+		if d, known := r.After[id]; known {
+			d.Encoded = encoded
+			r.After[id] = d
+		}
+	}
+}
+
+// skipMark reports whether an optional part of a request follows, and skips its mark.
+func skipMark(in *wire.Reader, mark byte) bool {
+	rest := in.Rest()
+	return len(rest) > 0 && rest[0] == mark && in.Byte() == mark
 }
 
 // ReadRequest is the opposite of Append. It ignores what a later worker appends.
@@ -163,12 +203,13 @@ func ReadRequest(body []byte) (*Request, error) {
 	in := wire.NewReader(body)
 	r := &Request{Number: in.Uint(), Task: in.String(), Job: in.String(), Attempt: uint32(in.Uint()), ScheduledFor: in.Int()}
 	r.Args = frame.ReadMap(in, in.String)
-	r.After = frame.ReadMap(in, func() Dependency { return Dependency{in.Bytes(), in.String(), in.String()} })
+	r.After = frame.ReadMap(in, func() Dependency { return Dependency{JSON: in.Bytes(), Type: in.String(), Missing: in.String()} })
 	r.CPUs, r.Memory = int(in.Int()), in.Int()
 	r.Units = frame.ReadMap(in, func() []string { return frame.ReadStrings(in) })
 	r.Call, r.Inputs = in.String(), frame.ReadBlobs(in)
 	r.Skipped, r.ForFold, r.Strict, r.Folder = int(in.Uint()), in.Bool(), in.Bool(), FolderState(in.Byte())
 	r.Method = readMethod(in)
+	r.readEncoded(in)
 	return r, in.Err()
 }
 

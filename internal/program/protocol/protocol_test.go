@@ -1,6 +1,7 @@
 package protocol
 
 import (
+	"bytes"
 	"encoding/hex"
 	"reflect"
 	"testing"
@@ -10,7 +11,7 @@ import (
 
 // Stored programs speak this protocol for ever, so these bytes must never change.
 func TestBytesOfVersion1(t *testing.T) {
-	req := &Request{Number: 9, Task: "t", Job: "j", Attempt: 2, ScheduledFor: 3, Args: map[string]string{"a": "b"}, After: map[string]Dependency{"d": {[]byte("1"), "y", "m"}},
+	req := &Request{Number: 9, Task: "t", Job: "j", Attempt: 2, ScheduledFor: 3, Args: map[string]string{"a": "b"}, After: map[string]Dependency{"d": {[]byte("1"), "y", "m", nil}},
 		CPUs: 4, Memory: 5, Units: map[string][]string{"g": {"0"}}, Call: "F", Inputs: [][]byte{[]byte("6")}, Skipped: 7, ForFold: true, Folder: FolderForOneCall}
 	if got := hex.EncodeToString(req.Append(nil)); got != "090174016a0206010161016201016401310179016d080a010167010130014601013607010002" {
 		t.Errorf("request: %s", got)
@@ -32,9 +33,28 @@ func TestBytesOfVersion1(t *testing.T) {
 	if got, ok := ParseSetting("true 8"); !ok || got != (Setting{Main: true, StackBytes: 8}) {
 		t.Errorf("the setting of a released worker: %+v, %v", got, ok)
 	}
-	setting := Setting{true, 8, true, true, true, true}
-	if got, ok := ParseSetting("true 8 true true true true later"); !ok || got != setting || setting.String() != "true 8 true true true true" {
+	setting := Setting{true, 8, true, true, true, true, true}
+	if got, ok := ParseSetting("true 8 true true true true true later"); !ok || got != setting || setting.String() != "true 8 true true true true true" {
 		t.Errorf("%+v, %v", got, ok)
+	}
+}
+
+// An earlier program ignores the end of a request, so the encoded results must come last.
+func TestEncodedResultsFollowTheRequest(t *testing.T) {
+	for _, method := range []*Method{nil, {Namespace: "a", Arguments: [][]byte{{1}}}} {
+		req := &Request{After: map[string]Dependency{"d": {JSON: []byte("1")}}, Method: method}
+		earlier := req.Append(nil)
+		req.After["d"] = Dependency{JSON: []byte("1"), Encoded: []byte("e")}
+		if !bytes.HasPrefix(req.Append(nil), earlier) {
+			t.Errorf("%x does not begin with %x", req.Append(nil), earlier)
+		}
+		got, err := ReadRequest(req.Append(nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !reflect.DeepEqual(got.After, req.After) || !reflect.DeepEqual(got.Method, method) {
+			t.Errorf("got %+v, want %+v", got, req)
+		}
 	}
 }
 

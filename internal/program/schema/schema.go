@@ -11,6 +11,8 @@ type Receiver struct {
 	Name   string // of the struct, which is one of Types
 	Fields []Decl
 	Types  []Decl // with their underlying types
+	// OwnJSON has the names of the Types that have JSON methods in the program.
+	OwnJSON []string `json:",omitempty"`
 }
 
 // Decl is a name with a type. The type is Go source that can contain results of Imported.

@@ -79,7 +79,11 @@ func (x *execution) dependencies() (map[string]protocol.Dependency, error) {
 				return nil, fmt.Errorf("the result of task %s: %w", d.Task, err)
 			}
 		}
-		all[d.Task] = protocol.Dependency{JSON: o.Value, Type: d.ResultType, Missing: d.Missing}
+		encoded := d.Encoded
+		if len(o.Encoded) == 1 && len(o.Results) == 0 { // the results of a batch are encoded for a fold
+			encoded = o.Encoded[0]
+		}
+		all[d.Task] = protocol.Dependency{JSON: o.Value, Type: d.ResultType, Missing: d.Missing, Encoded: encoded}
 	}
 	return all, nil
 }

@@ -96,6 +96,10 @@ func (x *execution) send(body []byte) (string, error) {
 	for range min(count, namespace.DefaultMaxInputs) {
 		t.Encoded = append(t.Encoded, r.Bytes())
 	}
+	var options []byte
+	if len(r.Rest()) > 0 {
+		options = r.Bytes()
+	}
 	size := sizeOf(t.Encoded)
 	s.argumentBytes += size
 	var err error
@@ -112,9 +116,31 @@ func (x *execution) send(body []byte) (string, error) {
 		err = &namespace.LimitError{What: "bytes of the messages of a task", Limit: maxMessageBytes, Got: int64(s.argumentBytes)}
 	default:
 		t.Inputs = make([]string, count)
-		return x.accept(&t, 0)
+		if err = addOptions(&t, options); err == nil {
+			return x.accept(&t, 0)
+		}
 	}
 	return "", refusalOf(&namespace.SubmitError{Number: len(s.list) + 1, Err: err})
+}
+
+// addOptions gives a message the options in the description of a task, which can be empty.
+func addOptions(message *subtask.Task, description []byte) error {
+	switch {
+	case len(description) == 0:
+		return nil
+	case len(description) > maxSubmitFrame:
+		return subtask.TooLarge(0)
+	}
+	var t subtask.Task
+	if err := json.Unmarshal(description, &t); err != nil {
+		return err
+	}
+	hasWork := t.Source+t.Engine+t.Handler+t.Input != "" || len(t.Inputs)+len(t.Files) > 0
+	if hasWork || t.InJob {
+		return errors.New("a message has arguments, but no Source, Engine, Handler, Input, Inputs, Files or InJob")
+	}
+	message.ID, message.Args, message.Values = t.ID, t.Args, t.Values
+	return nil
 }
 
 func sizeOf(arguments [][]byte) (size int) {
