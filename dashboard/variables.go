@@ -50,6 +50,7 @@ func (r *variableRow) load(ctx context.Context, ns *tasks.Namespace) error {
 	switch {
 	case err == nil:
 		r.Value = preview(shownJSON(value), value.Type, address("picture", "ns", ns.Name(), "name", r.Name, "version", value.Version), 2*maxLine)
+		r.Value.Warning = value.Warning
 	case unanswered(err):
 		return err
 	case !errors.Is(err, tasks.ErrLimit):
@@ -134,6 +135,7 @@ func valuePage(ctx context.Context, v *visit) (*screen, error) {
 	list := present.Elements(shown)
 	if len(list) == 0 {
 		d.Value = preview(shown, value.Type, "picture"+query, maxText)
+		d.Value.Warning = value.Warning
 		return s, nil
 	}
 	d.Pager = newPager(page+query, from, PageRows, len(list))
@@ -143,6 +145,7 @@ func valuePage(ctx context.Context, v *visit) (*screen, error) {
 	} else {
 		d.Value = display{Charts: chartsOf(0, list, chartHeight), Grid: newGrid(from, present.NewTable(rows))}
 	}
+	d.Value.Warning = value.Warning
 	return s, nil
 }
 

@@ -164,6 +164,9 @@ func (x Given) Set(items Items, name string) (Delta, error) {
 		return Delta{}, fmt.Errorf("%w: %s shares memory with other variables (%s); %s", ErrNeedsEngine, name, others, remedy)
 	default:
 		a, err = x.next(items, name, v)
+		if err == nil && !x.Unit && !x.isExact() {
+			err = checkForeignJSON(items, name, v, a.data)
+		}
 	}
 	if err != nil {
 		return Delta{}, wrapSetError(name, err)

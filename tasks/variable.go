@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"farm/api"
@@ -34,6 +35,9 @@ type Variable struct {
 	// Shown is the value for people, if JSON hides a part of it, such as private fields or the elements
 	// of a matrix. It is JSON, unless it was cut after 64 KiB. Its form can change between releases.
 	Shown string
+	// Warning says how JSON differs from the value: it lacks a field that has data, or it is not what the JSON methods of
+	// a program's type would write. Otherwise it is empty. The text is for people.
+	Warning string
 }
 
 // Variable reads a variable. If a type in it has its own JSON methods, such as MarshalJSON, a task
@@ -136,8 +140,16 @@ func (n *Namespace) newVariable(ctx context.Context, key string, r *api.Reply) (
 		v.JSON, err = n.evaluate(ctx, key)
 	} else if err == nil {
 		v.Shown = string(value.Display(unit, int(a.GetRoot()), v.JSON, value.DefaultViewBytes))
+		v.Warning = jsonWarning(unit, a)
 	}
 	return v, valueError(err)
+}
+
+// jsonWarning returns Variable.Warning for the JSON that the client writes itself.
+func jsonWarning(unit []byte, a *api.Variable) string {
+	root, methods := int(a.GetRoot()), marshalOptions(a).Methods
+	warnings := []string{value.ForeignJSON(unit, root, methods), value.HiddenData(unit, root, methods)}
+	return strings.Join(slices.DeleteFunc(warnings, func(w string) bool { return w == "" }), "; ")
 }
 
 func marshalOptions(a *api.Variable) value.MarshalOptions {

@@ -679,6 +679,7 @@ components:
         type: {type: string, description: "its Go type"}
         version: {type: integer, format: int64, description: "version of the namespace that changed it last"}
         index: {type: integer, format: int64, description: "log index to which all printed values belong"}
+        warning: {type: string, description: "how the JSON differs from the value, if it does"}
     Warning:
       type: object
       required: [code, message]

@@ -46,6 +46,6 @@ func getVariable(c *call) error {
 		if err != nil {
 			return nil, err
 		}
-		return view.VariableJSON{Namespace: ns, Key: key, Value: v.JSON, Type: v.Type, Version: v.Version, Index: v.Index}, nil
+		return view.VariableJSON{Namespace: ns, Key: key, Value: v.JSON, Type: v.Type, Version: v.Version, Index: v.Index, Warning: v.Warning}, nil
 	})
 }

@@ -54,6 +54,7 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 			}
 			return err
 		}
+		t.warnOfForeignJSON(&r)
 		display := r.display()
 		if len(u.Out) == 1 {
 			res.Value, res.JSON, res.Display = r.encoded, r.json, string(display)
@@ -70,6 +71,17 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 		res.Display = string(jsonArray(shown))
 	}
 	return nil
+}
+
+// warnOfForeignJSON warns if a result has a type whose JSON methods exist only in its program.
+func (t *tx) warnOfForeignJSON(r *result) {
+	if r.encoded == nil || r.methods {
+		return
+	}
+	isMarked := func(name, method string) bool { return method == value.InGoForm && t.env.Find(name+method) != nil }
+	if warning := value.ForeignJSON(r.encoded, 0, isMarked); warning != "" {
+		fmt.Fprintln(t.live.opt.Stderr, "warning:", warning)
+	}
 }
 
 // jsonArray joins JSON values to an array.

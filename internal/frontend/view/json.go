@@ -150,6 +150,7 @@ type VariableJSON struct {
 	Type      string          `json:"type" about:"its Go type"`
 	Version   uint64          `json:"version" about:"version of the namespace that changed it last"`
 	Index     uint64          `json:"index,omitempty" about:"log index to which all printed values belong"`
+	Warning   string          `json:"warning,omitempty" about:"how the JSON differs from the value, if it does"`
 }
 
 // NamespaceJSON is a namespace.

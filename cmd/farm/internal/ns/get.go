@@ -3,6 +3,7 @@ package ns
 import (
 	"context"
 	"errors"
+	"sync"
 
 	"github.com/urfave/cli/v2"
 
@@ -17,7 +18,8 @@ func (a *actions) getCommand() *cli.Command {
 		Name: "get", Usage: "print a variable of a namespace as JSON", UsageText: "farm get [flags] NS KEY",
 		Description: "KEY is the name of the variable. " + connect.SelectionHelp + " Each line of output then begins with the namespace, and all values belong to one moment. The JSON is complete, and equals the output of Go's " +
 			"encoding/json. NaN, infinities and complex numbers are strings. A terminal shows only the beginning of a long " +
-			"value. It also shows what JSON omits: fields in lower case, and the rows of matrices.",
+			"value. It also shows what JSON omits: fields in lower case, and the rows of matrices. " +
+			"A warning names a field that JSON omits, or a type whose own JSON methods only its program can run.",
 		Flags: cmdline.ClientFlags(
 			&cli.BoolFlag{Name: "type", Usage: "print the Go type instead"},
 			&cli.BoolFlag{Name: "stale", Usage: "allow an old value: any node answers from its own copy"}),
@@ -57,6 +59,7 @@ func (a *actions) runGet(ctx context.Context, conn *connect.Connection, o *getOp
 	for i, name := range names {
 		values[name] = list[i]
 	}
+	var warned sync.Once
 	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, ns string) (func() error, error) {
 		v, err := values[ns], errs[ns]
 		if err != nil && (v == nil || !o.showType) {
@@ -67,9 +70,12 @@ func (a *actions) runGet(ctx context.Context, conn *connect.Connection, o *getOp
 			text = v.Type
 		}
 		return func() error {
+			if v.Warning != "" && !o.showType {
+				warned.Do(func() { a.io.Message("warning: %s in %s: %s", o.key, ns, v.Warning) })
+			}
 			switch {
 			case o.json:
-				return a.io.PrintJSON(view.VariableJSON{Namespace: ns, Key: o.key, Value: v.JSON, Type: v.Type, Version: v.Version, Index: v.Index})
+				return a.io.PrintJSON(view.VariableJSON{Namespace: ns, Key: o.key, Value: v.JSON, Type: v.Type, Version: v.Version, Index: v.Index, Warning: v.Warning})
 			case many:
 				a.io.PrintValue(ns+": ", text)
 			default:
