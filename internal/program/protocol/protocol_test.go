@@ -33,7 +33,7 @@ func TestBytesOfVersion1(t *testing.T) {
 	if got, ok := ParseSetting("true 8"); !ok || got != (Setting{Main: true, StackBytes: 8}) {
 		t.Errorf("the setting of a released worker: %+v, %v", got, ok)
 	}
-	setting := Setting{true, 8, true, true, true, true, true}
+	setting := Setting{Main: true, StackBytes: 8, ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true, ExactReplies: true}
 	if got, ok := ParseSetting("true 8 true true true true true later"); !ok || got != setting || setting.String() != "true 8 true true true true true" {
 		t.Errorf("%+v, %v", got, ok)
 	}
