@@ -89,6 +89,10 @@ test-tables: ## exchange tables with other programs; needs python3 with pyarrow,
 	$(GO) test -count=1 -vet=off -v -run '^TestTablesWithPython$$' ./cmd/farm -tables
 	$(GO) test -count=1 -vet=off -v -run '^TestRoundTripsWithPython$$' ./internal/jupyter -tables
 
+.PHONY: test-libraries
+test-libraries: program-runtime ## keep the types of real libraries in fields, with a new process for each call; downloads their modules
+	$(GO) test -count=1 -vet=off -timeout 30m -run '^TestTypesOfLibraries$$' ./chaos/methods -libraries
+
 .PHONY: test-comparison
 test-comparison: ## compare commands in a shell and in farm, as root and as another user; needs root, acl, python3, rsync, ssh, xz and zip
 	$(GO) test -count=1 -vet=off ./worker/internal/comparison -compare

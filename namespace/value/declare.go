@@ -3,6 +3,7 @@ package value
 import (
 	"fmt"
 	"go/token"
+	"hash/crc32"
 	"slices"
 	"strconv"
 	"strings"
@@ -62,13 +63,16 @@ func (d *declarer) translate(from *plan, path string) declaredType {
 	if from.kind == kInterface && (from.id == "any" || from.id == "error") {
 		return declaredType{from, from.id}
 	}
+	if isZone(from) {
+		return declaredType{from, "*" + d.scope.Imported("time", "Location")}
+	}
 	if from.kind != kRefused && isLibrary(from.pkg) {
 		if source := d.scope.Imported(from.pkg, from.name); source != "" {
 			return declaredType{from, source}
 		}
 	}
 	if from.kind >= kInterface || from.kind == kUnsafePointer {
-		panic(&MismatchError{path, fmt.Sprintf("a namespace cannot declare the type %s", shortID(from))})
+		panic(&MismatchError{path, fmt.Sprintf("a namespace cannot declare the type %s: %s", shortID(from), remedyWrap)})
 	}
 	to := &plan{kind: from.kind, len: from.len, minSize: from.minSize}
 	if from.name == "" {
@@ -76,15 +80,38 @@ func (d *declarer) translate(from *plan, path string) declaredType {
 		to.id = unnamedID(to)
 		return declaredType{to, source}
 	}
-	to.pkg, to.name = declaredPath, d.scope.Name(identifierOf(from.name))
+	to.pkg, to.name = declaredPath, d.freeName(from)
 	to.id = declaredPath + "." + to.name
 	if other := d.owners[to.name]; other != nil {
-		panic(&MismatchError{path, fmt.Sprintf("the types %s and %s would have the same name in the namespace", other.id, from.id)})
+		panic(&MismatchError{path, fmt.Sprintf("the types %s and %s would have the same name in the namespace: rename one of them", other.id, from.id)})
 	}
 	d.owners[to.name], d.named[from] = from, declaredType{to, to.name}
 	source := d.underlying(from, to, path)
 	d.declared = append(d.declared, declaredType{to, source})
 	return d.named[from]
+}
+
+// freeName returns the name of a type in the namespace. The first type with a name keeps it. A type of another package
+// becomes payment_Status, and a further instance of a generic type gets a checksum.
+func (d *declarer) freeName(from *plan) string {
+	plain := identifierOf(from.name)
+	name := d.scope.Name(plain)
+	other := d.owners[name]
+	if other == nil {
+		return name
+	}
+	if qualified := identifierOf(from.pkg) + "_" + plain; other.pkg != from.pkg && token.IsIdentifier(qualified) {
+		name = d.scope.Name(qualified)
+	}
+	if d.owners[name] == nil {
+		return name
+	}
+	return d.scope.Name(withChecksum(plain, from.id))
+}
+
+// withChecksum returns a name that differs for types with different ids.
+func withChecksum(name, id string) string {
+	return fmt.Sprintf("%s_%08x", name, crc32.ChecksumIEEE([]byte(id)))
 }
 
 // underlying translates the components of a type, and returns the source of its underlying type.

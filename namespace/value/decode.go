@@ -140,7 +140,7 @@ func (c Codec) Decode(data []byte, roots []Root) (err error) {
 	defer recoverError(&err)
 	if len(roots) == 1 {
 		pl := planOf(roots[0].Type, roots[0].Value.Type())
-		if pl.kind <= kString && bytes.HasPrefix(data, pl.singleTable().header) {
+		if pl.kind <= kString && pl.opaque == nil && bytes.HasPrefix(data, pl.singleTable().header) {
 			decodeBasic(data, pl, roots[0].Value.Addr().UnsafePointer())
 			return nil
 		}
@@ -307,18 +307,21 @@ func (d *decoder) mapEntries(o *object) {
 		return
 	}
 	var last []byte
+	twin := 0 // of the last key, see timekeys.go
 	for i := range o.count {
 		key, elem := reflect.New(kp.rt).Elem(), reflect.New(ep.rt).Elem()
 		from := d.off
 		d.value(kp, key.Addr().UnsafePointer(), 1)
-		if b := d.data[from:d.off]; !kp.refs {
-			if i > 0 && bytes.Compare(last, b) >= 0 {
-				d.fail("map keys out of order")
-			}
-			last = b
+		order := bytes.Compare(last, d.data[from:d.off])
+		if i > 0 && order > 0 && !kp.refs {
+			d.fail("map keys out of order")
 		}
+		last = d.data[from:d.off]
 		if !key.Comparable() || !key.Equal(key) {
 			d.fail("a map key that differs from itself")
+		}
+		if t := timeIn(kp, key.Addr().UnsafePointer()); t != nil && !kp.refs {
+			twin = d.separateKey(m, key, t, twin)
 		}
 		d.value(ep, elem.Addr().UnsafePointer(), 1)
 		m.SetMapIndex(key, elem)
@@ -388,6 +391,9 @@ func (d *decoder) elements(pl *plan, p unsafe.Pointer, n int, depth int) {
 		}
 		return
 	case kString:
+		if pl.opaque != nil {
+			break
+		}
 		s := unsafe.Slice((*string)(p), n)
 		for i := range s {
 			s[i] = d.string()
@@ -449,6 +455,10 @@ func (d *decoder) value(pl *plan, p unsafe.Pointer, depth int) {
 	case kComplex128:
 		*(*[2]uint64)(p) = [2]uint64{binary.LittleEndian.Uint64(d.bytes(8)), binary.LittleEndian.Uint64(d.bytes(8))}
 	case kString:
+		if pl.opaque != nil {
+			d.opaqueValue(pl, p)
+			return
+		}
 		*(*string)(p) = d.string()
 	default:
 		d.composite(pl, p, depth)
@@ -469,10 +479,7 @@ func (d *decoder) composite(pl *plan, p unsafe.Pointer, depth int) {
 			d.value(f.plan, unsafe.Add(p, f.offset), depth+1)
 		}
 	case kOpaque:
-		b := d.bytes(d.count(1))
-		if err := pl.opaque.decode(p, b); err != nil {
-			d.fail("%s: %v", shortID(pl), err)
-		}
+		d.opaqueValue(pl, p)
 	case kPointer:
 		*(*unsafe.Pointer)(p) = d.pointer(pl)
 	case kSlice:
@@ -499,6 +506,13 @@ func (d *decoder) composite(pl *plan, p unsafe.Pointer, depth int) {
 		}
 	default:
 		d.fail("a value of type %s", shortID(pl))
+	}
+}
+
+// opaqueValue decodes a value whose type has an encoding of its own.
+func (d *decoder) opaqueValue(pl *plan, p unsafe.Pointer) {
+	if err := pl.opaque.decode(p, d.bytes(d.count(1))); err != nil {
+		d.fail("%s: %v", shortID(pl), err)
 	}
 }
 
@@ -672,6 +686,9 @@ func (d *decoder) withName(pl, dyn *plan, v reflect.Value) reflect.Value {
 
 // box returns the content that the engine stores in an interface of type pl for value v.
 func (d *decoder) box(pl, dyn *plan, v reflect.Value) reflect.Value {
+	if _, inProgram := d.codec.Engine.(*programTypes); inProgram {
+		return v
+	}
 	if d.codec.Engine == nil || dyn.typ == nil {
 		d.fail("a value of type %s in an interface, which only an engine can restore", shortID(dyn))
 	}

@@ -12,7 +12,7 @@
 // Encode refuses a value that it cannot store with *UnserializableError, which has the variable's
 // name and the path to the value. It never copies or drops anything silently, except for two
 // properties of times: a time.Time loses its monotonic reading, and a time in the zone Local of
-// another machine keeps its offset and abbreviation instead of the zone.
+// another machine keeps its offset and abbreviation instead of the zone, but is stored as local again.
 //
 // Marshal writes encoded values as encoding/json does. It returns the complete JSON or an error.
 // FromJSON, InferJSON and DecodeJSON encode or set values from JSON. View returns a shortened JSON

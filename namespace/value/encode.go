@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 	"unsafe"
 )
 
@@ -344,6 +345,9 @@ func (w *writer) elements(pl *plan, p unsafe.Pointer, n int, depth int) error {
 		w.floats(unsafe.Slice((*float64)(p), n))
 		return nil
 	case kString:
+		if pl.opaque != nil {
+			break
+		}
 		for _, v := range unsafe.Slice((*string)(p), n) {
 			w.string(v)
 		}
@@ -412,6 +416,9 @@ func (w *writer) value(pl *plan, p unsafe.Pointer, depth int) error {
 		w.out = binary.LittleEndian.AppendUint64(w.out, c[0])
 		w.out = binary.LittleEndian.AppendUint64(w.out, c[1])
 	case kString:
+		if pl.opaque != nil {
+			return w.opaqueValue(pl, p)
+		}
 		s := *(*string)(p)
 		if len(s) > w.lim.MaxBytes {
 			return &LimitError{"MaxBytes", w.lim.MaxBytes, len(s)}
@@ -429,6 +436,7 @@ func (w *writer) composite(pl *plan, p unsafe.Pointer, depth int) error {
 	case kArray:
 		return w.elements(pl.elem, p, pl.len, depth+1)
 	case kStruct:
+		p = withoutMonotonic(pl, p)
 		for i := range pl.fields {
 			f := &pl.fields[i]
 			if err := w.value(f.plan, unsafe.Add(p, f.offset), depth+1); err != nil {
@@ -436,13 +444,7 @@ func (w *writer) composite(pl *plan, p unsafe.Pointer, depth int) error {
 			}
 		}
 	case kOpaque:
-		w.rec.noteOpaque(pl, p)
-		b, err := pl.opaque.encode(p)
-		if err != nil {
-			return w.refuse("a %s, which cannot be encoded: %v", shortID(pl), err)
-		}
-		w.uint(uint64(len(b)))
-		w.out = append(w.out, b...)
+		return w.opaqueValue(pl, p)
 	case kPointer:
 		return w.pointer(pl, *(*unsafe.Pointer)(p))
 	case kSlice:
@@ -458,6 +460,18 @@ func (w *writer) composite(pl *plan, p unsafe.Pointer, depth int) error {
 	default:
 		return w.refuse("%s", pl.reason)
 	}
+	return nil
+}
+
+// opaqueValue encodes a value whose type has an encoding of its own.
+func (w *writer) opaqueValue(pl *plan, p unsafe.Pointer) error {
+	w.rec.noteOpaque(pl, p)
+	b, err := pl.opaque.encode(p)
+	if err != nil {
+		return w.refuse("a %s, which cannot be encoded: %v", shortID(pl), err)
+	}
+	w.uint(uint64(len(b)))
+	w.out = append(w.out, b...)
 	return nil
 }
 
@@ -669,7 +683,7 @@ func (w *writer) mapEntries(r *region) error {
 	for i := range es {
 		w.beginEntry()
 		if i > 0 && bytes.Equal(es[i].sort, es[i-1].sort) {
-			return w.refuse("a map with keys that would be equal when stored, such as values that differ only in the name of their type")
+			return w.refuse("%s", reasonEqualKeys)
 		}
 		if err := w.value(kp, es[i].key.Addr().UnsafePointer(), 1); err != nil {
 			return err
@@ -693,8 +707,18 @@ func (w *writer) mapByBytes(pl *plan, m reflect.Value) error {
 	key, values := reflect.New(pl.key.rt).Elem(), reflect.MakeSlice(reflect.SliceOf(pl.elem.rt), n, n)
 	keys := writer{g: w.g, lim: w.lim, rec: w.rec}
 	encoded := func(i int) []byte { return keys.out[ends[i]:ends[i+1]] }
+	var twins []int // see timekeys.go; nil if the keys have no time
+	var lastZone *time.Location
+	keyTime := timeIn(pl.key, key.Addr().UnsafePointer())
 	for i, it := 0, m.MapRange(); it.Next(); i++ {
 		key.SetIterKey(it)
+		if keyTime != nil {
+			twins = append(twins, twinNumber(*keyTime))
+			if keyTime.Location() != lastZone {
+				lastZone = keyTime.Location()
+				w.checkKeyZone(pl, *keyTime)
+			}
+		}
 		values.Index(i).SetIterValue(it)
 		if err := keys.value(pl.key, key.Addr().UnsafePointer(), 1); err != nil {
 			return err
@@ -704,13 +728,21 @@ func (w *writer) mapByBytes(pl *plan, m reflect.Value) error {
 		copy(prefix[:], encoded(i))
 		order[i] = sortKey{binary.BigEndian.Uint64(prefix[:]), i}
 	}
-	slices.SortFunc(order, func(a, b sortKey) int {
+	compare := func(a, b sortKey) int {
 		if a.prefix != b.prefix {
 			return cmp.Compare(a.prefix, b.prefix)
 		}
-		return bytes.Compare(encoded(a.index), encoded(b.index))
-	})
-	for _, k := range order {
+		byBytes := bytes.Compare(encoded(a.index), encoded(b.index))
+		if byBytes != 0 || twins == nil {
+			return byBytes
+		}
+		return cmp.Compare(twins[a.index], twins[b.index])
+	}
+	slices.SortFunc(order, compare)
+	for i, k := range order {
+		if i > 0 && compare(order[i-1], k) == 0 {
+			return w.refuse("%s", reasonEqualKeys)
+		}
 		w.beginEntry()
 		w.out = append(w.out, encoded(k.index)...)
 		if err := w.value(pl.elem, values.Index(k.index).Addr().UnsafePointer(), 1); err != nil {

@@ -3,6 +3,7 @@ package value
 import (
 	"reflect"
 	"runtime"
+	"time"
 	"unsafe"
 )
 
@@ -21,6 +22,76 @@ type globals map[unsafe.Pointer]string
 // RefuseGlobal makes the codec refuse the pointer that a package-level variable holds.
 func (r *Receiver) RefuseGlobal(name string, pointer reflect.Value) {
 	r.types.globals[pointer.UnsafePointer()] = name
+}
+
+// maxSharedValues limits the values that WatchGlobal visits in one variable, so that a process starts quickly.
+const maxSharedValues = 2000
+
+// WatchGlobal makes the codec warn of the pointers in a package-level variable. Decoded times get the zones in it.
+// With deep, it follows pointers, and nothing may change their targets during the call.
+func (r *Receiver) WatchGlobal(name string, variable reflect.Value, deep bool) {
+	queue := []reflect.Value{variable}
+	add := func(v reflect.Value) bool {
+		if len(queue) < maxSharedValues && v.IsValid() {
+			queue = append(queue, v)
+		}
+		return len(queue) < maxSharedValues
+	}
+	for i := 0; i < len(queue); i++ {
+		v := queue[i]
+		if v.Kind() != reflect.Pointer {
+			eachComponent(v, add)
+		} else if r.types.noteShared(name, v) && deep {
+			add(v.Elem())
+		}
+	}
+}
+
+// eachComponent passes the values inside a value to yield, until that returns false.
+func eachComponent(v reflect.Value, yield func(reflect.Value) bool) {
+	switch v.Kind() {
+	case reflect.Interface:
+		yield(v.Elem())
+	case reflect.Struct:
+		if isStdPackage(v.Type().PkgPath()) { // its pointers are private, and the runtime can change them
+			return
+		}
+		for _, f := range v.Fields() {
+			yield(f)
+		}
+	case reflect.Slice, reflect.Array, reflect.Map:
+		if k := reflectKinds[v.Type().Elem().Kind()]; k <= kString {
+			return
+		}
+		for _, element := range v.Seq2() {
+			if !yield(element) {
+				return
+			}
+		}
+	}
+}
+
+// noteShared notes a pointer of a package-level variable, and reports whether it is new.
+func (t *programTypes) noteShared(name string, pointer reflect.Value) bool {
+	q := pointer.UnsafePointer()
+	if q == nil || t.shared[q] != "" {
+		return false
+	}
+	t.shared[q] = name
+	if pointer.Type() == reflect.TypeFor[*time.Location]() {
+		adoptZone((*time.Location)(q))
+	}
+	return true
+}
+
+// checkShared warns if the graph's current variable has a pointer that a package-level variable has too.
+func (t *programTypes) checkShared(g *graph, elem *plan, q unsafe.Pointer) {
+	name := t.shared[q]
+	if name == "" || elem.kind == kOpaque || g.current.owner >= len(g.names) {
+		return
+	}
+	t.warn("the field " + g.names[g.current.owner] + " shares a *" + elem.rt.String() + " with the package-level variable " + name +
+		". Another process gets a copy, for which == and errors.Is are false: store a name, a code or your own copy")
 }
 
 // describe returns the reason to refuse a pointer to a value of the given type, or "".

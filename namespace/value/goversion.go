@@ -55,7 +55,7 @@ func hasUnstoredCause(rt reflect.Type, p unsafe.Pointer) bool {
 func storedFields(rt reflect.Type) []reflect.StructField {
 	fields := make([]reflect.StructField, 0, rt.NumField())
 	for f := range rt.Fields() {
-		if rt == unmarshalTypeError && f.Name == causeField {
+		if isCause := rt == unmarshalTypeError && f.Name == causeField; isCause || isMessageState(f) {
 			continue
 		}
 		f.Tag = reflect.StructTag(celljson.DeclaredTag(f.Tag))

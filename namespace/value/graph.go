@@ -269,6 +269,7 @@ func (g *graph) walkPointer(pl *plan, q unsafe.Pointer) error {
 		if reason := program.globals.describe(pl.elem, q); reason != "" {
 			return g.refuse("%s", reason)
 		}
+		program.checkShared(g, pl.elem, q)
 	}
 	g.addRegion(k, &region{addr: q, plan: pl.elem, count: 1})
 	return nil

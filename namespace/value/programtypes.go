@@ -1,14 +1,12 @@
 package value
 
 import (
-	"errors"
 	"go/token"
 	"go/types"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"farm/internal/program/schema"
 )
@@ -29,7 +27,24 @@ type programTypes struct {
 	declared   map[string]*plan // by their names in the namespace
 	used       map[*plan]bool
 	decls      []schema.Decl // of the used types
-	globals    globals
+	globals    globals       // pointers that are refused
+	shared     globals       // pointers that get a warning
+
+	receiver reflect.Type                     // while it is planned
+	onlyCopy bool                             // no type stores itself
+	atStart  *programTypes                    // the types that every process knows
+	linked   func() map[string][]reflect.Type // see indexLinked
+	held     map[reflect.Type]*plan           // results of planOfHeld
+	warnings map[string]bool                  // true until they are taken
+}
+
+func newProgramTypes(importable, reserved []string) *programTypes {
+	t := &programTypes{
+		importable: importable, reserved: reserved, plans: map[reflect.Type]*plan{}, declared: map[string]*plan{}, used: map[*plan]bool{},
+		globals: globals{}, shared: globals{}, held: map[reflect.Type]*plan{}, warnings: map[string]bool{},
+	}
+	t.linked = t.indexLinked()
+	return t
 }
 
 // isLeftOut reports whether a field has no part in the stored state.
@@ -58,8 +73,17 @@ func (t *programTypes) build(rt reflect.Type) *plan {
 	p.typ, t.unfinished[p] = compiledType{p}, p
 	if pkg != "" {
 		p.pkg, p.name = declaredPath, t.nameOf(rt)
+		if t.declared[p.name] != nil && t.receiver != nil { // only the receiver is planned in the same order by every process
+			p.name = withChecksum(p.name, storedID(rt))
+		}
 		p.id = declaredPath + "." + p.name
 		t.plans[rt] = p // its components can mention it
+	}
+	if !t.onlyCopy && rt != t.receiver {
+		p.opaque = selfEncoding(rt, func() bool { return !t.canCopy(rt) })
+	}
+	if p.opaque != nil {
+		p.kind = kString
 	}
 	p.reason = t.obstacle(p)
 	if p.reason != "" {
@@ -75,6 +99,28 @@ func (t *programTypes) build(rt reflect.Type) *plan {
 	}
 	t.plans[rt] = p
 	return p
+}
+
+// canCopy reports whether a type can be stored field by field, down to the last level.
+func (t *programTypes) canCopy(rt reflect.Type) bool {
+	trial := newProgramTypes(t.importable, t.reserved)
+	trial.onlyCopy = true
+	_, reason := findUnstorable(trial.planOf(rt), map[*plan]bool{})
+	return reason == ""
+}
+
+// isAtomicPointer reports whether a type is an atomic.Pointer.
+func isAtomicPointer(rt reflect.Type) bool {
+	return rt.PkgPath() == "sync/atomic" && strings.HasPrefix(rt.Name(), "Pointer[")
+}
+
+// keptFields returns the stored fields of a struct.
+func keptFields(rt reflect.Type) []reflect.StructField {
+	fields := slices.DeleteFunc(storedFields(rt), isLeftOut)
+	if isAtomicPointer(rt) { // its blank first field has the true type of its unsafe.Pointer
+		fields[0].Type = rt.Field(0).Type.Elem()
+	}
+	return fields
 }
 
 // cellsImport reports whether cells can name a type of another package.
@@ -101,7 +147,7 @@ func (t *programTypes) nameOf(rt reflect.Type) string {
 func (t *programTypes) obstacle(p *plan) string {
 	pkg, _ := storedName(p.rt)
 	switch {
-	case isStdPackage(pkg) && p.kind == kStruct && hasPrivate(p.rt):
+	case isStdPackage(pkg) && p.kind == kStruct && hasPrivate(p.rt) && !isAtomicPointer(p.rt):
 		return "a " + p.rt.String() + ", whose state is private"
 	case t.declared[p.name] != nil:
 		return "a " + p.rt.String() + ", which would have the same name in the namespace as a type of " + t.declared[p.name].rt.PkgPath()
@@ -122,7 +168,7 @@ func (t *programTypes) buildComponents(p *plan) {
 	case kMap:
 		p.key, p.elem = t.build(p.rt.Key()), t.build(p.rt.Elem())
 	case kStruct:
-		for _, f := range slices.DeleteFunc(storedFields(p.rt), isLeftOut) {
+		for _, f := range keptFields(p.rt) {
 			own := t.build(f.Type)
 			named := own
 			if own.name == "" && own.kind == kPointer {
@@ -137,7 +183,7 @@ func (t *programTypes) buildComponents(p *plan) {
 // findUnstorable returns the path to a part of a type that no namespace can keep, and a description of that part. The
 // description is empty if there is no such part.
 func findUnstorable(p *plan, seen map[*plan]bool) (path, reason string) {
-	if p == nil || seen[p] || p.rt == reflect.TypeFor[*time.Location]() {
+	if p == nil || seen[p] || isZone(p) {
 		return "", ""
 	}
 	seen[p] = true
@@ -172,6 +218,9 @@ func (t *programTypes) use(p *plan) string {
 	case p.pkg != "" && p.pkg != declaredPath:
 		return schema.Imported(p.pkg, p.name)
 	case p.pkg == declaredPath && isNew:
+		if p.kind == kStruct {
+			t.checkOnce(p.rt)
+		}
 		source := t.underlying(p)
 		t.decls = append(t.decls, schema.Decl{Name: p.name, Type: source})
 	}
@@ -211,37 +260,4 @@ func (t *programTypes) leavesOutBelow(top *plan) bool {
 		}
 	}
 	return false
-}
-
-// Unbox implements Engine. It accepts the declared types, and pointers and slices that lead to them.
-func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Value, error) {
-	base := v.Type()
-	for base.Name() == "" && (base.Kind() == reflect.Pointer || base.Kind() == reflect.Slice) {
-		base = base.Elem()
-	}
-	if known := t.plans[base]; known == nil || known.pkg != declaredPath {
-		return nil, v, nil
-	}
-	p := t.planOf(v.Type())
-	if !t.used[p] {
-		if path, reason := findUnstorable(p, map[*plan]bool{}); reason != "" {
-			return nil, v, errors.New("an interface with a " + p.rt.String() + ", and " + base.Name() + path + " is " + reason)
-		}
-		t.use(p)
-	}
-	return p.typ, v, nil
-}
-
-// Box implements Engine.
-func (t *programTypes) Box(_ types.Type, _ reflect.Type, _ types.Type, v reflect.Value) (reflect.Value, error) {
-	return v, nil
-}
-
-// Named implements Engine.
-func (t *programTypes) Named(pkg, name string) (types.Type, reflect.Type, error) {
-	p := t.declared[name]
-	if p == nil || pkg != declaredPath {
-		return nil, nil, errors.New("the program has no such type")
-	}
-	return p.typ, p.rt, nil
 }

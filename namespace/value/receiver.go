@@ -21,21 +21,24 @@ type Receiver struct {
 	types *programTypes
 }
 
-// NewReceiver returns a zero struct. Its interfaces can hold the other types. importable lists the packages of cells. The
+// NewReceiver returns a zero struct. The other types have priority over linked types with the same name. importable lists the packages of cells. The
 // error is an *UnserializableError for a field whose type no namespace can keep.
 func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, lim CodecLimits) (*Receiver, error) {
-	t := &programTypes{importable: importable, plans: map[reflect.Type]*plan{}, declared: map[string]*plan{}, used: map[*plan]bool{}, globals: globals{}}
-	kept := slices.DeleteFunc(storedFields(rt), isLeftOut)
+	t := newProgramTypes(importable, nil)
+	kept := keptFields(rt)
 	for _, f := range kept {
 		t.reserved = append(t.reserved, f.Name)
 	}
+	t.receiver = rt
 	r := &Receiver{Pointer: reflect.New(rt), Codec: Codec{Limits: lim, Engine: t}, plan: t.planOf(rt), types: t}
+	t.receiver = nil
 	if path, reason := findUnstorable(r.plan, map[*plan]bool{}); reason != "" {
 		return nil, &UnserializableError{Variable: strings.TrimPrefix(path, "."), Reason: reason}
 	}
 	for _, other := range others {
 		t.planOf(other)
 	}
+	t.atStart = t.clone()
 	t.use(r.plan)
 	for i, f := range r.plan.fields {
 		r.Roots = append(r.Roots, Root{Name: f.name, Type: compiledType{f.plan}, Value: settable(r.Pointer.Elem().FieldByIndex(kept[i].Index))})

@@ -33,7 +33,7 @@ import (
 	celljson "farm/internal/text/celljson"
 )
 
-// opaque is the encoding of a standard library type that is not encoded field by field. The
+// opaque is the encoding of a type that is not encoded field by field. The
 // functions get the address of a value of the type.
 type opaque struct {
 	check  func(p unsafe.Pointer) string // returns the reason to refuse a value, or ""; nil if no value is refused
@@ -156,7 +156,7 @@ func hasPrivate(rt reflect.Type) bool {
 // opaques has the types with a special encoding.
 var opaques = map[reflect.Type]*opaque{
 	reflect.TypeFor[time.Time](): {
-		encode: func(p unsafe.Pointer) ([]byte, error) { return appendTime(nil, *(*time.Time)(p)), nil },
+		encode: func(p unsafe.Pointer) ([]byte, error) { return encodeTime(*(*time.Time)(p)) },
 		decode: func(p unsafe.Pointer, b []byte) (err error) {
 			*(*time.Time)(p), err = parseTime(b)
 			return err

@@ -1,6 +1,7 @@
 package value
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -16,6 +17,9 @@ const (
 	zoneFixed = 3 // zone of time.FixedZone
 )
 
+// zoneAt is the offset of the kind of zone in an encoded time.
+const zoneAt = 12
+
 // maxZoneName limits the name of a time zone in encoded times, in bytes.
 const maxZoneName = 255
 
@@ -26,21 +30,93 @@ const maxZoneName = 255
 func appendTime(b []byte, t time.Time) []byte {
 	b = binary.BigEndian.AppendUint64(b, uint64(t.Unix()))
 	b = binary.BigEndian.AppendUint32(b, uint32(t.Nanosecond()))
-	loc := t.Location()
-	abbr, off := t.Zone()
-	switch {
-	case loc == time.UTC:
-		return append(b, zoneUTC)
-	case loc == time.Local:
-		b = append(b, zoneLocal)
-	case loc.String() == abbr && isFixed(t):
-		b = append(b, zoneFixed)
-	default:
-		b = append(b, zoneNamed)
+	mark := markOfTime(t)
+	b = append(b, mark.kind)
+	if mark.kind == zoneUTC {
+		return b
 	}
+	abbr, off := t.Zone()
 	b = binary.BigEndian.AppendUint32(b, uint32(int32(off)))
 	b = appendString(b, abbr)
-	return appendString(b, loc.String())
+	return appendString(b, mark.name)
+}
+
+// encodeTime is appendTime for a time that Decode must be able to load.
+func encodeTime(t time.Time) ([]byte, error) {
+	b := appendTime(nil, t)
+	if t.Location() == time.UTC {
+		return b, nil
+	}
+	if abbr, _ := t.Zone(); max(len(abbr), len(t.Location().String())) > maxZoneName {
+		return nil, fmt.Errorf("the name of its zone has more than %d bytes", maxZoneName)
+	}
+	if b[zoneAt] == zoneNamed {
+		if _, err := namedZone(t.Location().String()); err != nil {
+			return nil, fmt.Errorf("%w: store the time in UTC", err)
+		}
+	}
+	return b, nil
+}
+
+// zoneMark describes a zone as encoded times do.
+type zoneMark struct {
+	kind byte
+	name string
+	twin int // see timekeys.go
+}
+
+// markOfTime returns the description of a time's zone.
+func markOfTime(t time.Time) zoneMark {
+	loc := t.Location()
+	switch loc {
+	case time.UTC:
+		return zoneMark{kind: zoneUTC}
+	case time.Local:
+		return zoneMark{kind: zoneLocal, name: loc.String()}
+	}
+	if mark := markOf(loc); mark != (zoneMark{}) {
+		return mark
+	}
+	if abbr, _ := t.Zone(); loc.String() == abbr && isFixed(t) {
+		return zoneMark{kind: zoneFixed, name: abbr}
+	}
+	return zoneMark{kind: zoneNamed, name: loc.String()}
+}
+
+// marked has the zones that Decode has made in place of a zone that this process cannot have, such as the local zone
+// of another machine. Their times are encoded as they were decoded. No entry is ever removed.
+var marked = struct {
+	sync.RWMutex
+	zones map[markedKey]*time.Location
+	marks map[*time.Location]zoneMark
+}{zones: map[markedKey]*time.Location{}, marks: map[*time.Location]zoneMark{}}
+
+type markedKey struct {
+	rules *time.Location
+	mark  zoneMark
+}
+
+// maxMarkedZones limits the entries of marked.
+const maxMarkedZones = 1 << 16
+
+// markOf returns the mark of a result of markedZone, and the zero mark for any other zone.
+func markOf(loc *time.Location) zoneMark {
+	marked.RLock()
+	defer marked.RUnlock()
+	return marked.marks[loc]
+}
+
+// markedZone returns a copy of a zone that is encoded with a mark. It returns nil if there are too many.
+func markedZone(rules *time.Location, mark zoneMark) *time.Location {
+	marked.Lock()
+	defer marked.Unlock()
+	key := markedKey{rules, mark}
+	if marked.zones[key] == nil && len(marked.zones) < maxMarkedZones {
+		_ = rules.String() // loads the rules of time.Local
+		loc := new(*rules)
+		marked.zones[key], marked.marks[loc] = loc, mark
+	}
+	return marked.zones[key]
 }
 
 // isFixed reports whether a time's zone has the same offset and abbreviation at all times, as
@@ -68,7 +144,7 @@ func parseClock(b []byte) (time.Time, error) {
 
 func parseTimeIn(b []byte, zoneOf func(t time.Time, zone byte, off int, abbr, name string) (*time.Location, error)) (time.Time, error) {
 	bad := errors.New("not an encoded time")
-	if len(b) < 13 {
+	if len(b) <= zoneAt {
 		return time.Time{}, bad
 	}
 	nano := binary.BigEndian.Uint32(b[8:])
@@ -76,7 +152,7 @@ func parseTimeIn(b []byte, zoneOf func(t time.Time, zone byte, off int, abbr, na
 		return time.Time{}, bad
 	}
 	t := time.Unix(int64(binary.BigEndian.Uint64(b)), int64(nano))
-	zone, b := b[12], b[13:]
+	zone, b := b[zoneAt], b[zoneAt+1:]
 	if zone == zoneUTC {
 		if len(b) != 0 {
 			return time.Time{}, bad
@@ -119,7 +195,9 @@ func decodedZone(t time.Time, zone byte, off int, abbr, name string) (*time.Loca
 		if a, o := t.Local().Zone(); a == abbr && o == off {
 			return time.Local, nil
 		}
-		return fixedZone(abbr, off), nil // the local zone differs on this machine: keep offset and abbreviation
+		// The local zone differs on this machine. The time keeps its offset, and stays local for the machines where it fits.
+		fixed := fixedZone(abbr, off)
+		return cmp.Or(markedZone(fixed, zoneMark{kind: zoneLocal, name: name}), fixed), nil
 	case zoneFixed:
 		return fixedZone(name, off), nil
 	}
@@ -141,6 +219,30 @@ func namedZone(name string) (*time.Location, error) {
 func fixedZone(name string, off int) *time.Location {
 	loc, _ := cachedZone(fmt.Sprintf("%d %s", off, name), func() (*time.Location, error) { return time.FixedZone(name, off), nil })
 	return loc
+}
+
+// adoptZone makes Decode use a zone for all times whose zones have the same rules.
+func adoptZone(loc *time.Location) {
+	if loc == time.UTC || loc == time.Local {
+		return
+	}
+	text := zoneText(loc)
+	usual, err := parseZone(text)
+	if text == "" || err != nil {
+		return
+	}
+	zones.Lock()
+	defer zones.Unlock()
+	for key, cached := range zones.m {
+		if cached == usual {
+			zones.m[key] = loc
+		}
+	}
+}
+
+// isZone reports whether a type is *time.Location, whose values are stored by their names.
+func isZone(pl *plan) bool {
+	return pl.kind == kPointer && pl.name == "" && pl.elem.id == "time.Location"
 }
 
 // cachedZone returns the cached zone for a key. It calls make if there is none.

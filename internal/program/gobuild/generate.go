@@ -17,10 +17,7 @@ import (
 // The code is valid in every version of the language, and uses no predeclared name, which the package
 // could declare again. With the name of a release, it is exactly the code that this release has generated.
 func (p *Package) generate(ctx context.Context, s *Source, arch, release string) (files map[string][]byte, mainDir string, err error) {
-	farm := "farm_"
-	for slices.ContainsFunc(s.Files, func(f *File) bool { return bytes.Contains(f.Text, []byte(farm)) }) {
-		farm += "_"
-	}
+	farm := s.runtimeName()
 	code := fmt.Appendf(nil, "package %s\n\nimport %s %q\n\nvar _ = %[2]s.InternalServe\n\nfunc init() {\n", s.Name, farm, p.runtimePath)
 	for fn := range s.functions() {
 		if s.callable(fn) {
@@ -50,17 +47,37 @@ func (p *Package) generate(ctx context.Context, s *Source, arch, release string)
 		code = fmt.Appendf(code, "}\n\nfunc main() {\n\tvar %[1]smain func()\n\t%[1]s.InternalServe(%[1]smain)\n}\n", farm)
 	default: // a package below this one can import it, also if it is internal
 		code = append(code, "}\n"...)
-		mainDir = p.unusedName("_farm", "main")
+		mainDir = unusedName(p.dir, "_farm", "main")
 		files[filepath.Join(p.dir, mainDir, "main.go")] = fmt.Appendf(nil, "package main\n\nimport (\n\t_ %q\n\tfarm %q\n)\n\nfunc main() { farm.InternalServe(nil) }\n", s.Path, p.runtimePath)
 	}
-	name := p.unusedName(stemAfter(slices.Max(s.listed.GoFiles)), "farm.go")
+	name := unusedName(p.dir, stemAfter(slices.Max(s.listed.GoFiles)), "farm.go")
 	files[filepath.Join(p.dir, name)] = code
+	if pattern := s.patternFor(name); pattern != "" {
+		return nil, "", fmt.Errorf("%s embeds %q, which would include the Go file that farm adds to the package: use a pattern that matches no Go files, such as *.txt or a folder", p.Dir, pattern)
+	}
+	if release == "" {
+		err = p.addVariablesOfImports(ctx, s, arch, files)
+	}
+	return files, mainDir, err
+}
+
+// runtimeName returns a name for the import of the runtime that the package does not use.
+func (s *Source) runtimeName() string {
+	farm := "farm_"
+	for slices.ContainsFunc(s.Files, func(f *File) bool { return bytes.Contains(f.Text, []byte(farm)) }) {
+		farm += "_"
+	}
+	return farm
+}
+
+// patternFor returns a pattern of the package's embedded files that matches a name, or "".
+func (s *Source) patternFor(name string) string {
 	for _, pattern := range s.listed.EmbedPatterns {
 		if matches, _ := path.Match(strings.TrimPrefix(pattern, "all:"), name); matches { // the compiler reports a bad pattern
-			return nil, "", fmt.Errorf("%s embeds %q, which would include the Go file that farm adds to the package: use a pattern that matches no Go files, such as *.txt or a folder", p.Dir, pattern)
+			return pattern
 		}
 	}
-	return files, mainDir, nil
+	return ""
 }
 
 // stemAfter returns the beginning of a file name that sorts after last. The go command accepts letters,
@@ -73,11 +90,11 @@ func stemAfter(last string) string {
 	return string(max(first+1, 'à'))
 }
 
-// unusedName returns a name that the package's folder does not have.
-func (p *Package) unusedName(prefix, suffix string) string {
+// unusedName returns a name that a folder does not have.
+func unusedName(dir, prefix, suffix string) string {
 	for {
 		prefix += "_"
-		if _, err := os.Lstat(filepath.Join(p.dir, prefix+suffix)); err != nil {
+		if _, err := os.Lstat(filepath.Join(dir, prefix+suffix)); err != nil {
 			return prefix + suffix
 		}
 	}

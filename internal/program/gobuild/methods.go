@@ -2,9 +2,11 @@ package gobuild
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"go/ast"
 	"go/token"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -61,14 +63,45 @@ func (s *Source) appendMethods(code []byte, farm string) []byte {
 	for _, name := range types {
 		code = fmt.Appendf(code, "\t%s.InternalRegisterType([]*%s{})\n", farm, name)
 	}
+	return s.appendVariables(code, farm, "")
+}
+
+// appendVariables appends the statements that register the package-level variables, with a prefix before their names.
+func (s *Source) appendVariables(code []byte, farm, prefix string) []byte {
 	for _, d := range newIndex(s).all {
 		for _, name := range d.names {
 			if d.is(token.VAR) && name != "_" {
-				code = fmt.Appendf(code, "\t%s.InternalRegisterVariable(%q, &%[2]s)\n", farm, name)
+				code = fmt.Appendf(code, "\t%s.InternalRegisterVariable(%q, &%s)\n", farm, prefix+name, name)
 			}
 		}
 	}
 	return code
+}
+
+// addVariablesOfImports adds a file to each package of the user's modules that a package with methods imports, also
+// indirectly. That file registers the variables, so that the runtime notices their pointers in fields.
+func (p *Package) addVariablesOfImports(ctx context.Context, s *Source, arch string, files map[string][]byte) error {
+	if methods, _ := s.findMethods(); len(methods) == 0 || s.onlyComputes() {
+		return nil
+	}
+	imports, err := p.ownImports(ctx, arch, s)
+	if err != nil {
+		return err
+	}
+	for _, imported := range imports {
+		farm := imported.runtimeName()
+		statements := imported.appendVariables(nil, farm, imported.Name+".")
+		if len(statements) == 0 {
+			continue
+		}
+		name := unusedName(imported.listed.Dir, stemAfter(slices.Max(imported.listed.GoFiles)), "farm.go")
+		if imported.patternFor(name) != "" { // the file would change the embedded data
+			continue
+		}
+		const format = "package %s\n\nimport %s %q\n\nfunc init() {\n%s}\n"
+		files[filepath.Join(imported.listed.Dir, name)] = fmt.Appendf(nil, format, imported.Name, farm, p.runtimePath, statements)
+	}
+	return nil
 }
 
 // CheckMethod returns an error unless a task with a namespace can call the method with this name.

@@ -234,9 +234,11 @@ func (p *Package) run(ctx context.Context, in invocation) ([]byte, error) {
 func (p *Package) writeOverlay(temp string, generated map[string][]byte) (string, error) {
 	replace := map[string]string{}
 	maps.Copy(replace, p.replaced)
-	for i, files := range []map[string][]byte{p.added, generated} {
+	written := 0 // files of different folders can have the same name
+	for _, files := range []map[string][]byte{p.added, generated} {
 		for path, content := range files {
-			actual := filepath.Join(temp, fmt.Sprintf("%d-%s", i, filepath.Base(path)))
+			written++
+			actual := filepath.Join(temp, fmt.Sprintf("%d-%s", written, filepath.Base(path)))
 			if err := os.WriteFile(actual, content, 0o600); err != nil {
 				return "", err
 			}

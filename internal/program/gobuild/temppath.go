@@ -16,11 +16,20 @@ func (p *Package) ownFiles(ctx context.Context, arch string, s *Source) ([]*File
 	if s.onlyComputes() {
 		return s.Files, nil
 	}
+	imports, err := p.ownImports(ctx, arch, s)
+	files := slices.Clone(s.Files)
+	for _, imported := range imports {
+		files = append(files, imported.Files...)
+	}
+	return files, err
+}
+
+// ownImports returns the packages of the user's modules that a package imports, also indirectly.
+func (p *Package) ownImports(ctx context.Context, arch string, s *Source) (imports []*Source, err error) {
 	list, err := p.list(ctx, arch, nil, "-deps", ".")
 	if err != nil {
 		return nil, p.compileError(err)
 	}
-	files := slices.Clone(s.Files)
 	for _, l := range list {
 		if l.Module == nil || !l.Module.Main || l.ImportPath == s.Path {
 			continue
@@ -29,9 +38,9 @@ func (p *Package) ownFiles(ctx context.Context, arch string, s *Source) ([]*File
 		if err != nil {
 			return nil, err
 		}
-		files = append(files, imported.Files...)
+		imports = append(imports, imported)
 	}
-	return files, nil
+	return imports, nil
 }
 
 // keepsTempPath reports whether the initialization of the files may ask for the temporary folder, directly or through

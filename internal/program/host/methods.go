@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,6 +25,7 @@ var (
 	methods  = map[string]any{}           // by names such as Shard.Assign; the first parameter points to the receiver
 	ownTypes []reflect.Type               // that the interfaces in a receiver can hold
 	globals  = map[string]reflect.Value{} // the first pointers in the package-level variables, by their names
+	watched  = map[string]reflect.Value{} // the package-level variables of all packages of the user, by their names
 	// answerMethod is nil in a program without methods, so that the linker leaves out their runtime.
 	answerMethod func(*server, *protocol.Request, *protocol.Response)
 )
@@ -37,9 +39,11 @@ func RegisterMethod(name string, method any) {
 // RegisterType makes the type T of the user's package known, given a []*T. Only init functions can call it.
 func RegisterType(sample any) { ownTypes = append(ownTypes, reflect.TypeOf(sample).Elem().Elem()) }
 
-// RegisterVariable notes the pointer in a variable of the user's package, if it has one. Only init functions can call it.
+// RegisterVariable notes a package-level variable, and its pointer if it has one. The name is qualified, as in plans.Pro, if
+// the variable belongs to another package than the methods. Only init functions can call it.
 func RegisterVariable(name string, address any) {
 	v := reflect.ValueOf(address).Elem()
+	watched[name] = v
 	if v.Kind() == reflect.Interface {
 		v = v.Elem()
 	}
@@ -93,6 +97,7 @@ func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
 		if s.state, err = newState(method.Type().In(0).Elem(), req.Method.ValueBytes); err != nil {
 			return nil, err
 		}
+		s.state.noteGlobals(isQuiet())
 	}
 	if c, err = callerOf(method, []reflect.Value{s.state.Pointer}, req); err != nil {
 		return nil, err
@@ -105,6 +110,16 @@ func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
 		c.encodeResult = encodeExactly
 	}
 	return c, s.state.load(req.Method.Current)
+}
+
+// isQuiet reports whether all other goroutines belong to Go or to this package.
+func isQuiet() bool {
+	stacks, complete := allStacks()
+	isForeign := func(stack string) bool {
+		creators := []string{"runtime.", "os/signal.", reflect.TypeFor[server]().PkgPath() + "."}
+		return !slices.ContainsFunc(creators, func(creator string) bool { return strings.Contains(stack, "\ncreated by "+creator) })
+	}
+	return complete && !slices.ContainsFunc(stacks[1:], isForeign) // the first stack is the caller's
 }
 
 // awaitEnd reports whether the goroutines with the user's code end within methodGrace.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -33,16 +35,34 @@ func newState(receiver reflect.Type, valueBytes int) (*state, error) {
 	if err != nil {
 		return nil, explainField(receiver, err)
 	}
-	for name, pointer := range globals {
-		r.RefuseGlobal(name, pointer)
-	}
 	return &state{Receiver: r, units: map[string]value.Unit{}}, nil
+}
+
+// noteGlobals tells the codec about the package-level variables. Unless the process is quiet, a goroutine could change
+// them, so only their first pointers count.
+func (s *state) noteGlobals(quiet bool) {
+	for name, pointer := range globals {
+		if !strings.Contains(name, ".") {
+			s.RefuseGlobal(name, pointer)
+		}
+	}
+	if !quiet {
+		for _, name := range slices.Sorted(maps.Keys(globals)) {
+			s.WatchGlobal(name, globals[name], false)
+		}
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(watched)) {
+		s.WatchGlobal(name, watched[name], true)
+	}
 }
 
 // explainField words an error of the codec for the author of a struct.
 func explainField(receiver reflect.Type, err error) error {
 	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
-		return fmt.Errorf("%s.%s%s cannot be kept: it is %s: store plain data, or leave the field out with the tag `farm:\"-\"`", receiver.Name(), e.Variable, e.Path, e.Reason)
+		const remedy = "store plain data, or wrap it in a struct that has the methods MarshalBinary and UnmarshalBinary, in a field with " +
+			"the tag `farm:\"binary\"`. Only a cache that your code rebuilds can have the tag `farm:\"-\"`, which discards the value"
+		return fmt.Errorf("%s.%s%s cannot be kept: it is %s: %s", receiver.Name(), e.Variable, e.Path, e.Reason, remedy)
 	}
 	return fmt.Errorf("a field of %s cannot be kept: %w: divide the data among more namespaces", receiver.Name(), err)
 }
@@ -140,6 +160,9 @@ func (s *state) store() error {
 	}
 	if len(s.Schema().Types) > s.bound {
 		s.bind()
+	}
+	for _, text := range s.TakeWarnings() {
+		fmt.Fprintln(os.Stderr, "warning:", text)
 	}
 	return nil
 }

@@ -1,0 +1,115 @@
+package value
+
+import (
+	"errors"
+	"go/types"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+)
+
+// This file lets the interfaces of a program hold the types of all linked packages.
+
+// Unbox implements Engine. It accepts each storable type that a new process would find.
+func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Value, error) {
+	p, known := t.held[v.Type()]
+	if !known {
+		var err error
+		if p, err = t.planOfHeld(v.Type()); err != nil {
+			return nil, v, err
+		}
+		t.held[v.Type()] = p
+	}
+	if p == nil {
+		return nil, v, nil
+	}
+	return compiledType{p}, v, nil
+}
+
+// planOfHeld returns the plan for a type in an interface, and declares that type. It returns nil if the codec needs no engine.
+func (t *programTypes) planOfHeld(rt reflect.Type) (*plan, error) {
+	base := rt
+	for base.Name() == "" && (base.Kind() == reflect.Pointer || base.Kind() == reflect.Slice) {
+		base = base.Elem()
+	}
+	isOwn := t.atStart.plans[base] != nil && t.atStart.plans[base].pkg == declaredPath
+	if !isOwn && isPlainContent(planOfReflect(rt)) {
+		return nil, nil
+	}
+	p := t.planOf(rt)
+	if path, reason := findUnstorable(p, map[*plan]bool{}); reason != "" {
+		return nil, errors.New("an interface with a " + rt.String() + ", and " + base.Name() + path + " is " + reason)
+	}
+	if !isOwn && !t.restores(p) {
+		return nil, errors.New("an interface with a value of type " + rt.String() + ", which farm cannot restore, because the type has no unique name")
+	}
+	t.use(p)
+	return p, nil
+}
+
+// isPlainContent reports whether the codec itself stores or refuses a type in an interface.
+func isPlainContent(p *plan) bool {
+	return p.unfindable() == "" || p.name == "" && (p.kind == kFunc || p.kind == kChan)
+}
+
+// restores reports whether a new process would get a type back from its description.
+func (t *programTypes) restores(p *plan) bool {
+	table := newTable(nil)
+	table.add(p)
+	description := writer{}
+	description.uint(uint64(len(table.plans)))
+	d := decoder{reader: reader{data: append(description.out, table.data...)}, codec: Codec{Engine: t.atStart.clone()}}
+	err := caught(func() { d.dynamicTypes(newTable(nil)) })
+	return err == nil && d.plans[0].rt == p.rt
+}
+
+// clone returns a copy that can find and plan further types.
+func (t *programTypes) clone() *programTypes {
+	return &programTypes{importable: t.importable, reserved: t.reserved, linked: t.linked, plans: maps.Clone(t.plans), declared: maps.Clone(t.declared)}
+}
+
+// Box implements Engine.
+func (t *programTypes) Box(_ types.Type, _ reflect.Type, _ types.Type, v reflect.Value) (reflect.Value, error) {
+	return v, nil
+}
+
+// Named implements Engine.
+func (t *programTypes) Named(pkg, name string) (types.Type, reflect.Type, error) {
+	if p := t.declared[name]; p != nil && pkg == declaredPath {
+		return p.typ, p.rt, nil
+	}
+	switch found := t.linked()[pkg+"."+name]; {
+	case len(found) == 0:
+		return nil, nil, errors.New("the program has no such type")
+	case len(found) > 1:
+		return nil, nil, errors.New("the program has several types with that name")
+	case pkg == declaredPath:
+		return compiledType{t.planOf(found[0])}, found[0], nil
+	default:
+		return compiledType{planOfReflect(found[0])}, found[0], nil
+	}
+}
+
+// indexLinked returns a function that lists the types of the executable by their ids. A type that cells cannot import has
+// two ids, because a type of their libraries can contain it.
+func (t *programTypes) indexLinked() func() map[string][]reflect.Type {
+	return sync.OnceValue(func() map[string][]reflect.Type {
+		index := map[string][]reflect.Type{}
+		add := func(id string, rt reflect.Type) {
+			if !slices.Contains(index[id], rt) {
+				index[id] = append(index[id], rt)
+			}
+		}
+		for _, rt := range linkedTypes() {
+			pkg, name := storedName(rt)
+			if pkg != declaredPath {
+				add(pkg+"."+name, rt)
+			}
+			if !t.cellsImport(pkg, name) {
+				add(declaredPath+"."+t.nameOf(rt), rt)
+			}
+		}
+		return index
+	})
+}
