@@ -6,6 +6,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 )
 
@@ -66,7 +67,10 @@ func (t *programTypes) restores(p *plan) bool {
 
 // clone returns a copy that can find and plan further types.
 func (t *programTypes) clone() *programTypes {
-	return &programTypes{importable: t.importable, reserved: t.reserved, linked: t.linked, plans: maps.Clone(t.plans), declared: maps.Clone(t.declared)}
+	return &programTypes{
+		importable: t.importable, reserved: t.reserved, started: t.started, linked: t.linked,
+		plans: maps.Clone(t.plans), declared: maps.Clone(t.declared),
+	}
 }
 
 // Box implements Engine.
@@ -87,12 +91,12 @@ func (t *programTypes) Named(pkg, name string) (types.Type, reflect.Type, error)
 	case pkg == declaredPath:
 		return compiledType{t.planOf(found[0])}, found[0], nil
 	default:
-		return compiledType{planOfReflect(found[0])}, found[0], nil
+		return compiledType{libraryPlan(found[0])}, found[0], nil
 	}
 }
 
 // indexLinked returns a function that lists the types of the executable by their ids. A type that cells cannot import has
-// two ids, because a type of their libraries can contain it.
+// its names in the namespace, and also its own id, because a type of their libraries can contain it.
 func (t *programTypes) indexLinked() func() map[string][]reflect.Type {
 	return sync.OnceValue(func() map[string][]reflect.Type {
 		index := map[string][]reflect.Type{}
@@ -103,11 +107,15 @@ func (t *programTypes) indexLinked() func() map[string][]reflect.Type {
 		}
 		for _, rt := range linkedTypes() {
 			pkg, name := storedName(rt)
+			if strings.Contains(name, "go.shape.") { // the compiler's stand-in for the instances of a generic type
+				continue
+			}
 			if pkg != declaredPath {
 				add(pkg+"."+name, rt)
 			}
 			if !t.cellsImport(pkg, name) {
 				add(declaredPath+"."+t.nameOf(rt), rt)
+				add(declaredPath+"."+withChecksum(t.nameOf(rt), storedID(rt)), rt)
 			}
 		}
 		return index

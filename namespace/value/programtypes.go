@@ -32,6 +32,7 @@ type programTypes struct {
 
 	receiver reflect.Type                     // while it is planned
 	onlyCopy bool                             // no type stores itself
+	started  bool                             // further types come from interfaces
 	atStart  *programTypes                    // the types that every process knows
 	linked   func() map[string][]reflect.Type // see indexLinked
 	held     map[reflect.Type]*plan           // results of planOfHeld
@@ -67,13 +68,13 @@ func (t *programTypes) build(rt reflect.Type) *plan {
 	}
 	pkg, name := storedName(rt)
 	if rt == anyType || rt == errorType || t.cellsImport(pkg, name) {
-		return planOfReflect(rt)
+		return libraryPlan(rt)
 	}
 	p := &plan{rt: rt, kind: reflectKinds[rt.Kind()]}
 	p.typ, t.unfinished[p] = compiledType{p}, p
 	if pkg != "" {
 		p.pkg, p.name = declaredPath, t.nameOf(rt)
-		if t.declared[p.name] != nil && t.receiver != nil { // only the receiver is planned in the same order by every process
+		if t.needsChecksum(p.name) {
 			p.name = withChecksum(p.name, storedID(rt))
 		}
 		p.id = declaredPath + "." + p.name
@@ -98,6 +99,33 @@ func (t *programTypes) build(rt reflect.Type) *plan {
 		p.id = unnamedID(p)
 	}
 	t.plans[rt] = p
+	return p
+}
+
+// needsChecksum reports whether a name would be ambiguous. All processes plan the receiver in the same order, so there
+// the first type keeps the name. They meet the types in interfaces in any order.
+func (t *programTypes) needsChecksum(name string) bool {
+	if t.started {
+		return len(t.linked()[declaredPath+"."+name]) > 1
+	}
+	return t.receiver != nil && t.declared[name] != nil
+}
+
+// libraryPlan returns the plan of a type that cells can import. Unlike their plan, it can store a recursive type of gonum.
+func libraryPlan(rt reflect.Type) *plan {
+	p := planOfReflect(rt)
+	if isStdPackage(p.pkg) {
+		return p
+	}
+	list := p.singleTable().plans
+	i := slices.IndexFunc(list, func(part *plan) bool { return part.id == recursiveID })
+	if i < 0 || namedWithin(list[i].rt) == nil {
+		return p
+	}
+	b := planBuilder{memo: map[planKey]*plan{}, extended: true}
+	b.ofReflect(namedWithin(list[i].rt)) // first, because its name ends the recursion
+	p = b.ofReflect(rt)
+	finishAll(b.memo)
 	return p
 }
 

@@ -61,7 +61,7 @@ type boxOf[T any] struct{ content T }
 func TestInterfacesHoldLinkedTypes(t *testing.T) {
 	for _, v := range []any{
 		token.ADD, &token.Position{Line: 3}, map[string][2]token.Pos{"a": {1, 2}}, netip.MustParseAddr("192.0.2.1"),
-		boxOf[string]{"a"}, []any{anyField{boxOf[any]{token.Pos(7)}}},
+		boxOf[string]{"a"}, boxOf[*string]{new("b")}, []any{anyField{boxOf[any]{token.Pos(7)}}},
 	} {
 		if got := move(t, anyField{v}).V; !reflect.DeepEqual(got, v) {
 			t.Errorf("%#v has become %#v", v, got)

@@ -38,6 +38,7 @@ func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, li
 	for _, other := range others {
 		t.planOf(other)
 	}
+	t.started = true
 	t.atStart = t.clone()
 	t.use(r.plan)
 	for i, f := range r.plan.fields {

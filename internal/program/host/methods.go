@@ -116,6 +116,9 @@ func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
 func isQuiet() bool {
 	stacks, complete := allStacks()
 	isForeign := func(stack string) bool {
+		if strings.HasPrefix(stack, "goroutine 1 ") { // it has started the runtime
+			return false
+		}
 		creators := []string{"runtime.", "os/signal.", reflect.TypeFor[server]().PkgPath() + "."}
 		return !slices.ContainsFunc(creators, func(creator string) bool { return strings.Contains(stack, "\ncreated by "+creator) })
 	}
