@@ -17,6 +17,11 @@ import (
 // such a type is foreign to it: 1200 where the program says 12, or {} for a decimal. This file has the warning for
 // readers of that JSON, and the check for writers.
 
+// hasOwnJSON reports whether a declared type needs the mark InGoForm: it has JSON methods, or stores itself.
+func hasOwnJSON(pl *plan) bool {
+	return pl.opaque != nil || implementsMarshaler(pl.rt) || implementsUnmarshaler(pl.rt)
+}
+
 // ForeignJSON returns a warning if the JSON of a root differs from what the methods of its types would write, and
 // otherwise "". methods is like MarshalOptions.Methods.
 func ForeignJSON(unit []byte, index int, methods func(name, method string) bool) string {

@@ -54,6 +54,11 @@ func (r *Receiver) Schema() schema.Receiver {
 	for _, f := range r.plan.fields {
 		s.Fields = append(s.Fields, schema.Decl{Name: f.name, Type: r.types.use(f.plan)})
 	}
+	for _, d := range s.Types {
+		if hasOwnJSON(r.types.declared[d.Name]) {
+			s.OwnJSON = append(s.OwnJSON, d.Name)
+		}
+	}
 	return s
 }
 

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"farm/internal/program/protocol"
-	"farm/internal/wire"
-	"farm/internal/wire/frame"
 	"farm/namespace/value"
 )
 
@@ -183,22 +181,11 @@ func encodeExactly(v reflect.Value) protocol.Result {
 
 // Send passes a message to the worker, and returns the ID of its task.
 func (t *Task) Send(namespace, function string, args []any) (string, error) {
-	if t.Method == nil {
-		return "", errors.New("only a method that runs in a namespace can send messages: use farm.Submit")
+	message, err := t.encodeMessage(namespace, function, args)
+	if err != nil {
+		return "", err
 	}
-	encoded := make([][]byte, len(args))
-	for i, arg := range args {
-		var err error
-		encoded[i], err = value.Exact.Encode(reflect.ValueOf(arg))
-		if e, ok := errors.AsType[*value.UnserializableError](err); ok {
-			e.Variable = "value"
-		}
-		if err != nil {
-			return "", fmt.Errorf("argument %d: %w", i+1, withoutCellAdvice(err))
-		}
-	}
-	message := wire.AppendString(wire.AppendString(nil, namespace), function)
-	id, err := t.call(protocol.FrameSend, frame.AppendBlobs(message, encoded))
+	id, err := t.call(protocol.FrameSend, message)
 	return string(id), err
 }
 
