@@ -51,7 +51,8 @@ func (t *programTypes) planOfHeld(rt reflect.Type) (*plan, error) {
 
 // isPlainContent reports whether the codec itself stores or refuses a type in an interface.
 func isPlainContent(p *plan) bool {
-	return p.unfindable() == "" || p.name == "" && (p.kind == kFunc || p.kind == kChan)
+	isFuncOrChan := p.name == "" && (p.kind == kFunc || p.kind == kChan)
+	return isFuncOrChan || p.unfindable() == ""
 }
 
 // restores reports whether a new process would get a type back from its description.
