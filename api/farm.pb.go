@@ -4185,7 +4185,10 @@ type SetKey struct {
 	Example []byte `protobuf:"bytes,154,opt,name=example,proto3" json:"example,omitempty"` // JSON from which a new variable gets its type; empty: the value decides
 	// Only in Access.sets, with nothing but the namespace: remove that namespace before the other sets. From feature level 7.
 	// Earlier releases refuse such a set, because it has no key.
-	Drop          bool `protobuf:"varint,155,opt,name=drop,proto3" json:"drop,omitempty"`
+	Drop bool `protobuf:"varint,155,opt,name=drop,proto3" json:"drop,omitempty"`
+	// With unit: ignore the fields that the variable's type lacks, and name them in the notice of the task. Earlier
+	// releases refuse such fields.
+	Lenient       bool `protobuf:"varint,1780,opt,name=lenient,proto3" json:"lenient,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4293,6 +4296,13 @@ func (x *SetKey) GetExample() []byte {
 func (x *SetKey) GetDrop() bool {
 	if x != nil {
 		return x.Drop
+	}
+	return false
+}
+
+func (x *SetKey) GetLenient() bool {
+	if x != nil {
+		return x.Lenient
 	}
 	return false
 }
@@ -16830,7 +16840,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x06GetKey\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x19\n" +
-	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\x93\x02\n" +
+	"\aencoded\x18\x96\x01 \x01(\bR\aencoded\"\xae\x02\n" +
 	"\x06SetKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -16842,7 +16852,8 @@ const file_farm_proto_rawDesc = "" +
 	"\arequest\x18\x98\x01 \x01(\tR\arequest\x12\x13\n" +
 	"\x04mode\x18\x99\x01 \x01(\rR\x04mode\x12\x19\n" +
 	"\aexample\x18\x9a\x01 \x01(\fR\aexample\x12\x13\n" +
-	"\x04drop\x18\x9b\x01 \x01(\bR\x04drop\"K\n" +
+	"\x04drop\x18\x9b\x01 \x01(\bR\x04drop\x12\x19\n" +
+	"\alenient\x18\xf4\r \x01(\bR\alenient\"K\n" +
 	"\tDeleteKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +

@@ -113,7 +113,8 @@ func TestGoValues(t *testing.T) {
 		"late declaration": testLateDeclaration, "grown receiver": testGrownReceiver,
 		"two forms": testTwoForms, "growth under code": testGrowthUnderCode, "program inputs": testProgramInputs, "memory": testReadMemory,
 		"inputs with methods": testInputsWithMethods,
-		"declared":            testDeclared, "growth": testGrowth, "scatter": testFailedScatter, "messages": testMessageValues, "large": testParameterServer} {
+		"declared":            testDeclared, "growth": testGrowth, "years": testYears, "unexported": testUnexported, "copies": testCopies, "further fields": testFurtherFields,
+		"scatter": testFailedScatter, "messages": testMessageValues, "large": testParameterServer} {
 		t.Run(name, func(t *testing.T) { test(goUser{c, t, t.Context()}) })
 	}
 }
@@ -212,7 +213,6 @@ func testLosses(u goUser) {
 		{"wide", 1<<53 + 1, "does not fit float64"},
 		{"two", []int{1, 2, 3}, "3 elements"},
 		{"s", account{}, "at .Limit: nil does not fit int"},
-		{"s", point{0, 1}, `has no field "y"`},
 		{"fresh", pair[any]{B: func() {}}, "value.B"},
 		{"fresh", struct {
 			time.Time
@@ -222,6 +222,7 @@ func testLosses(u goUser) {
 		u.refused(n.Set(u.ctx, c.key, c.v), c.want)
 	}
 	u.refused(tasks.DeclareVar[pair[any]]("fresh").Set(u.ctx, n, pair[any]{B: point{}}), "value.B")
+	u.cell("losses", "func twice() float32 { return 2 * f }", "")
 	u.refused(tasks.DeclareVar[float64]("f").Set(u.ctx, n, 1.0/3), "does not fit float32")
 }
 

@@ -3,6 +3,7 @@ package namespace
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"farm/internal/sys/headroom"
 	"farm/namespace/internal/item"
@@ -13,7 +14,8 @@ import (
 type assignment struct {
 	typ      string
 	data     []byte
-	declared Items // the imports and types that it adds or changes
+	declared Items    // the imports and types that it adds or changes
+	removed  []string // keys of the types that nothing uses any more
 }
 
 // first returns the value for a variable that does not exist.
@@ -29,7 +31,11 @@ func (x Given) first(items Items, name string) (a assignment, err error) {
 		a.data, a.typ, err = value.InferJSON(x.Value)
 		return a, err
 	case x.Mode == value.Exact:
-		return x.withOwnType(items, name)
+		a, err = x.withOwnType(items, name)
+		if errors.Is(err, errRedeclare) {
+			return x.afterRefusal(err, items, name, "")
+		}
+		return a, err
 	}
 	a.data, a.typ, err = x.Mode.Infer(x.Value)
 	if isMismatch(err) {
@@ -43,7 +49,7 @@ func (x Given) first(items Items, name string) (a assignment, err error) {
 	return a, err
 }
 
-// next returns the value for an existing variable. Its type changes only so that a struct can grow.
+// next returns the value for an existing variable. Its type changes only if it cannot hold the value.
 func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 	if x.isExact() {
 		return assignment{typ: v.Type, data: x.Value}, checkExact(v.Data, x.Value)
@@ -59,11 +65,63 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 		return a, ownErr
 	case ownErr == nil && own.typ == v.Type:
 		return own, nil
+	}
+	isNewVersion := x.Mode == value.Exact && (err != nil || errors.Is(ownErr, errMoved)) && value.IsVersionOf(v.Data, x.Value)
+	switch {
+	case isNewVersion && err != nil:
+		return x.afterRefusal(withCause(err, ownErr), items, name, v.Type)
+	case isNewVersion:
+		if moved, err := x.withNewType(items, name, v.Type); !errors.Is(err, errOldType) {
+			return moved, err
+		}
+		return a, nil
 	case err == nil:
 		return a, nil
 	case errors.Is(ownErr, errRedeclare):
-		return a, fmt.Errorf("%w; %w", err, ownErr)
+		err = withCause(err, ownErr)
+	default:
+		a, err = x.widen(items, v, err)
 	}
+	if isMismatch(err) {
+		return x.withoutFurtherFields(items, v, err)
+	}
+	return a, err
+}
+
+// withCause adds to a mismatch why the namespace's type cannot grow, if ownErr says so.
+func withCause(err, ownErr error) error {
+	if errors.Is(ownErr, errRedeclare) {
+		return fmt.Errorf("%w; %w", err, ownErr)
+	}
+	return err
+}
+
+// afterRefusal is withNewType for a value that the namespace's types have refused.
+func (x Given) afterRefusal(refusal error, items Items, name, oldType string) (assignment, error) {
+	a, err := x.withNewType(items, name, oldType)
+	if errors.Is(err, errOldType) {
+		return a, fmt.Errorf("%w; %w", refusal, err)
+	}
+	return a, err
+}
+
+// withoutFurtherFields returns an undeclared value without the fields that the variable's type lacks, or else the refusal.
+func (x Given) withoutFurtherFields(items Items, v item.Var, refusal error) (assignment, error) {
+	if x.Warn == nil || !x.Unit || x.Strict || x.Mode == value.Exact {
+		return assignment{}, refusal
+	}
+	data, ignored, err := x.Mode.ConvertKnownFields(v.Data, x.Value, value.ReadOptions{Methods: declaredMethods(items)})
+	switch {
+	case isMismatch(err):
+		return assignment{}, refusal
+	case err == nil:
+		x.Warn(fmt.Sprintf("a variable of the type %s has no place for %s, so farm ignores that part of the value", v.Type, strings.Join(ignored, ", ")))
+	}
+	return assignment{typ: v.Type, data: data}, err
+}
+
+// widen returns a struct for a variable with the type of an earlier value's JSON, or else the refusal err.
+func (x Given) widen(items Items, v item.Var, err error) (a assignment, _ error) {
 	data, wider, widenErr := x.Mode.Widen(v.Type, x.Value)
 	if headroom.IsRefusal(widenErr) {
 		return a, widenErr
@@ -99,9 +157,7 @@ func (x Given) convert(items Items, v item.Var) (a assignment, err error) {
 
 // withOwnType returns a Go value with the type that it has in its program.
 func (x Given) withOwnType(items Items, name string) (a assignment, err error) {
-	s, err := newTypeScope(items, func(other string) bool {
-		return other == name || (x.HasVariable != nil && x.HasVariable(other))
-	})
+	s, err := x.scope(items, name)
 	if err != nil {
 		return a, err
 	}
@@ -110,4 +166,11 @@ func (x Given) withOwnType(items Items, name string) (a assignment, err error) {
 	}
 	a.declared, err = s.changes()
 	return a, err
+}
+
+// scope returns the declarations of a namespace that is about to get a variable.
+func (x Given) scope(items Items, name string) (*typeScope, error) {
+	return newTypeScope(items, func(other string) bool {
+		return other == name || (x.HasVariable != nil && x.HasVariable(other))
+	})
 }

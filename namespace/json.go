@@ -132,6 +132,11 @@ type Given struct {
 	Example []byte     // if it is not empty: JSON from which a new variable gets its type
 	// HasVariable reports whether the namespace has a variable that is not among the items. It can be nil.
 	HasVariable func(name string) bool
+	// Variables returns all variables of the namespace, of which large ones need only their VariableHead. It is nil if the
+	// items have them all.
+	Variables func() Items
+	// Warn gets a notice about the fields of a unit that an existing variable lacks. If it is nil, such fields are an error.
+	Warn func(notice string)
 }
 
 // JSON returns the value as JSON, or an error if that would lose a part of it.
@@ -183,7 +188,7 @@ func (x Given) Set(items Items, name string) (Delta, error) {
 	if string(items[key]) == string(b) && len(a.declared) == 0 {
 		return Delta{}, nil
 	}
-	d := Delta{Put: map[string][]byte{key: b}}
+	d := Delta{Put: map[string][]byte{key: b}, Delete: a.removed}
 	maps.Copy(d.Put, a.declared)
 	if !item.HoldsFuncs(items[key]) {
 		return d, nil

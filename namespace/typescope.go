@@ -31,10 +31,11 @@ type typeScope struct {
 	hasEngine   bool
 	hasVariable func(name string) bool // knows the variables that items lacks
 	put         Items
+	given       map[string]ast.Expr // the types that Declare has received, unless the namespace had the same source
 }
 
 func newTypeScope(items Items, hasVariable func(string) bool) (s *typeScope, err error) {
-	s = &typeScope{items: items, hasVariable: hasVariable, put: Items{}}
+	s = &typeScope{items: items, hasVariable: hasVariable, put: Items{}, given: map[string]ast.Expr{}}
 	if s.engine, s.hasEngine, err = engineOf(items); err != nil {
 		return nil, err
 	}
@@ -119,6 +120,7 @@ func (s *typeScope) Declare(name, underlying string) error {
 	if err != nil {
 		return err
 	}
+	s.given[name] = given.Type
 	if d == nil {
 		return s.add(name, cell.KindType, source)
 	}
@@ -127,8 +129,14 @@ func (s *typeScope) Declare(name, underlying string) error {
 		return err
 	}
 	missing, err := missingFields(existing, given)
-	if err != nil || len(missing) == 0 {
+	if err != nil {
 		return err
+	}
+	if moved := s.movedField(existing.Type, given.Type); moved != "" {
+		return fmt.Errorf("the namespace's type %s has the field %s, and %w", name, moved, errMoved)
+	}
+	if len(missing) == 0 {
+		return nil
 	}
 	for _, f := range missing {
 		if obstacle := s.obstacleToField(existing, f); obstacle != "" {

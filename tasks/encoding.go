@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
+	"slices"
 	"strings"
+	"sync"
 
 	"farm/api"
 	"farm/internal/chunk"
@@ -27,6 +30,7 @@ type sentValue struct {
 // fill adds the value to a request.
 func (x *sentValue) fill(q *api.SetKey) {
 	q.Unit, q.Mode, q.Parts = x.unit, uint32(x.mode), x.manifest
+	q.Lenient = x.unit && x.mode != value.Exact
 	if x.manifest == nil {
 		q.Json = x.data
 	}
@@ -37,11 +41,11 @@ func (c *Client) encode(ctx context.Context, v reflect.Value, mode value.Mode) (
 	if mode == value.Loose && v.IsValid() && value.ReadsJSON(v.Interface()) {
 		mode = value.Plain // cells expect all of such a value in the form of its JSON
 	}
-	data, err := mode.Encode(v)
+	data, err := mode.EncodeAndWarn(v, warnOnce)
 	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
 		remedy := ""
 		if strings.Contains(e.Path, ".") && mode != value.Exact {
-			remedy = `; the tag json:"-" leaves a field out`
+			remedy = `; the tag farm:"-" leaves a field out`
 		}
 		return nil, fmt.Errorf("%w: value%s is %s%s", ErrInvalid, e.Path, e.Reason, remedy)
 	}
@@ -69,6 +73,31 @@ func decode(unit []byte, stored *api.Variable, to any, mode value.Mode) error {
 		return valueError(mode.Decode(value.Codec{}, unit, root, value.Root{Value: reflect.ValueOf(to).Elem()}))
 	}
 	return valueError(value.ToGo(unit, root, to, marshalOptions(stored)))
+}
+
+// maxWarnings limits the different warnings about values that a process logs.
+const maxWarnings = 1000
+
+// warnings has the warnings about values that the process has logged.
+var warnings struct {
+	sync.Mutex
+	logged []string
+}
+
+// warnOnce logs a warning about a value, unless it is empty or the process has logged it before.
+func warnOnce(message string) {
+	if message == "" {
+		return
+	}
+	warnings.Lock()
+	isNew := len(warnings.logged) < maxWarnings && !slices.Contains(warnings.logged, message)
+	if isNew {
+		warnings.logged = append(warnings.logged, message)
+	}
+	warnings.Unlock()
+	if isNew {
+		slog.Warn("farm: " + message)
+	}
 }
 
 // wireEngine returns the name that the API has for an engine.

@@ -354,6 +354,7 @@ func (n *Namespace) write(ctx context.Context, verb string, msg *api.Call) error
 	}
 	r, err := n.c.conn.Do(ctx, msg, true)
 	if err == nil {
+		warnOnce(r.GetTask().GetNotice())
 		_, err = n.c.awaitFinal(ctx, r.GetTask())
 	}
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 // Scatter distributes a slice over the namespaces of a view. Each namespace gets a contiguous part
 // of it as variable key, in the order of the view. Parts differ in length by at most one; the first
 // ones are longer. If there are fewer values than namespaces, the last parts are empty. A repeated
-// call has the same effect.
+// call has the same effect. The elements are copies, and share no memory.
 //
 // An existing variable keeps its type. A new one gets the same slice type in each namespace: the
 // type that fits the JSON of T or, if T is an interface, of all values. So cells see structs as maps in a []any.

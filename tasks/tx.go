@@ -130,6 +130,7 @@ func (x *transaction) noteUsed(a *api.Access) {
 func (c *Client) commit(ctx context.Context, id string, a *api.Access) error {
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Commit{Commit: &api.Commit{Id: id, Access: a}}}, true)
 	if err == nil {
+		warnOnce(r.GetTask().GetNotice())
 		_, err = c.awaitFinal(ctx, r.GetTask())
 	}
 	if err != nil {

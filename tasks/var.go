@@ -19,7 +19,8 @@ import (
 //
 // A value arrives as it was sent, or the error names the field that would change. JSON methods and tags play no part.
 // Cells see a new variable with the type T, because farm declares the named types in T in the namespace, without their
-// methods. An existing variable keeps its type, but its structs can gain fields.
+// methods. A later program can add fields, rename types and widen numbers. The tag `farm:"-"` leaves a field out, and
+// discards its stored value.
 //
 // Locks stay behind, and so do functions and channels with the tag `json:"-"`. An interface can hold only predeclared types,
 // common types of the standard library, and slices and maps of these. Setting a variable needs feature level 6.

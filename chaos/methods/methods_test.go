@@ -151,6 +151,22 @@ func TestEditedCode(t *testing.T) {
 	u.fails("field Marks is gone", u.task("Account.Book", 1))
 }
 
+// Two versions of a program take turns, as in a rolling deploy.
+func TestVersionsSideBySide(t *testing.T) {
+	u := newUser(t)
+	u.call(`[1,5,"a"]`, "Ledger.Add", 5)
+	u.program = shared.second
+	u.call(`[2,6,"ab"]`, "Ledger.Add", 1)
+	u.cell(`[0.5,true,"ab",{}]`, "[]any{Calls / 4, Last == Lines[0], Owner.Address.Street, Index}")
+	u.program = shared.first
+	u.call(`[3,6,"aba"]`, "Ledger.Add", 7)
+	u.program = shared.second
+	u.call(`[4,7.5,"abab"]`, "Ledger.Add", 0.5)
+	u.program = shared.first
+	u.fails("the number 7.5 does not fit int32", u.task("Ledger.Add", 1))
+	u.cell("4", "Calls")
+}
+
 func TestRefusals(t *testing.T) {
 	u := newUser(t)
 	u.cell("", "func Kept() {}")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -14,15 +15,25 @@ import (
 // by their Go names, or else as in JSON. The error is a *MismatchError, a *LimitError, a *MethodError or a *CorruptError.
 // The result can share the memory of unit.
 func (m Mode) Convert(sample, unit []byte, opt ReadOptions) ([]byte, error) {
-	return m.convertLike(sample, 0, unit, opt)
+	return (&converter{mode: m}).convertLike(sample, 0, unit, opt)
+}
+
+// maxIgnored limits the ignored fields that a conversion names.
+const maxIgnored = 8
+
+// ConvertKnownFields is Convert that ignores the fields for which the type has no place. It returns the first of their names.
+func (m Mode) ConvertKnownFields(sample, unit []byte, opt ReadOptions) (data []byte, ignored []string, err error) {
+	c := converter{mode: m, lenient: true}
+	data, err = c.convertLike(sample, 0, unit, opt)
+	return data, c.ignored, err
 }
 
 // FromUnit is Convert of the zero Mode, for any root of sample.
 func (opt ReadOptions) FromUnit(sample []byte, index int, unit []byte) (data []byte, err error) {
-	return unstated.convertLike(sample, index, unit, opt)
+	return (&converter{mode: unstated}).convertLike(sample, index, unit, opt)
 }
 
-func (m Mode) convertLike(sample []byte, index int, unit []byte, opt ReadOptions) (data []byte, err error) {
+func (c *converter) convertLike(sample []byte, index int, unit []byte, opt ReadOptions) (data []byte, err error) {
 	defer recoverError(&err)
 	to, err := opt.planOfSample(sample, index)
 	if err != nil {
@@ -32,7 +43,8 @@ func (m Mode) convertLike(sample []byte, index int, unit []byte, opt ReadOptions
 	if err := opt.checkWrittenForm(p, to); err != nil {
 		return nil, err
 	}
-	return m.convert(p, to, opt.Strict), nil
+	c.strict = opt.Strict
+	return c.root(p, to), nil
 }
 
 // Decode converts a root of a unit to the type of a variable, and sets that variable. Its static type can be nil.
@@ -65,24 +77,34 @@ func (m Mode) decode(c Codec, p part, to Root) error {
 
 // convert returns a unit with the value of a part and another type. It panics with the errors of Convert.
 func (m Mode) convert(p part, to *plan, strict bool) []byte {
+	return (&converter{mode: m, strict: strict}).root(p, to)
+}
+
+func (c *converter) root(p part, to *plan) []byte {
 	table := to.singleTable()
-	if m.keepsBodies(p, table) {
+	c.copying = c.mode.needsCopies(p)
+	if !c.copying && c.mode.keepsBodies(p, table) {
 		return withHeader(p.data, table.header)
 	}
 	defer func(before Mode) { p.mode = before }(p.mode)
-	p.mode = m
-	c := converter{mode: m, strict: strict, dynamic: newTable(table), made: map[identity]int{}}
+	p.mode = c.mode
 	if to.kind != kPointer && to.kind != kInterface { // Set(&x) means Set(x)
 		p = p.resolved()
 	}
 	c.objects = []convertedObject{{from: p, to: to, count: 1}}
+	return c.unit(table, table.header)
+}
+
+// unit returns the unit whose roots are the present objects.
+func (c *converter) unit(table *typeTable, header []byte) []byte {
+	c.roots, c.dynamic, c.made = len(c.objects), newTable(table), map[identity]int{}
 	for ; c.current < len(c.objects); c.current++ {
 		c.body(c.objects[c.current])
 	}
-	head := binary.AppendUvarint(slices.Clone(table.header), uint64(len(c.dynamic.plans)))
+	head := binary.AppendUvarint(slices.Clone(header), uint64(len(c.dynamic.plans)))
 	head = append(head, c.dynamic.data...)
-	head = binary.AppendUvarint(head, uint64(len(c.objects)-1))
-	for _, o := range c.objects[1:] {
+	head = binary.AppendUvarint(head, uint64(len(c.objects)-c.roots))
+	for _, o := range c.objects[c.roots:] {
 		head = appendObject(head, c.dynamic, o.to, o.form, o.count)
 	}
 	return appendBytes(head, c.out)
@@ -156,6 +178,15 @@ type converter struct {
 	made    map[identity]int // numbers of the objects
 	current int              // number of the object that is being written
 	path    []pathStep       // from that object to the value that is being written
+	roots   int              // number of the objects that are roots
+	types   map[string]*plan // by their ids, because one type can have several plans
+
+	lenient bool     // ignore the fields that have no place
+	ignored []string // their names
+	copying bool     // see needsCopies
+	private bool     // an unexported field leads to the value that is being written
+
+	evolution *evolution // nil unless the roots are the fields of a receiver
 }
 
 // convertedObject is an object of the result.
@@ -165,6 +196,8 @@ type convertedObject struct {
 	form  form
 	count int
 	given []givenMember // instead of from: the fields of an embedded struct
+
+	private bool // only unexported fields refer to it so far
 
 	parent int        // object with the first reference to this one
 	path   []pathStep // from the parent to that reference
@@ -181,7 +214,7 @@ func (c *converter) fail(format string, args ...any) {
 		for _, s := range slices.Backward(o.path) {
 			steps = append(steps, s.String())
 		}
-		if o.parent == 0 {
+		if o.parent < c.roots {
 			break
 		}
 		o = c.objects[o.parent]
@@ -194,8 +227,22 @@ func (c *converter) uint(n int) { c.out = binary.AppendUvarint(c.out, uint64(n))
 
 // refer writes the number of an object. It adds the object unless the same value has become one before.
 func (c *converter) refer(id identity, o convertedObject) {
+	if id.exists() {
+		id.to = cached(&c.types, id.to.id, func() *plan { return id.to })
+	}
 	number, known := c.made[id]
+	if known && !c.private {
+		wantsCopy := c.copying && c.mode.copiesForm(o.form) && !c.objects[number].private
+		c.objects[number].private = false
+		if wantsCopy {
+			id, known = identity{}, false
+		}
+	}
 	if !known {
+		if c.evolution != nil {
+			c.convertOnce(id)
+		}
+		o.private = c.private
 		number = len(c.objects)
 		if number > maxConvertedObjects {
 			panic(&LimitError{"MaxNodes", maxConvertedObjects, number})
@@ -210,6 +257,7 @@ func (c *converter) refer(id identity, o convertedObject) {
 }
 
 func (c *converter) body(o convertedObject) {
+	c.private = o.private
 	switch {
 	case o.given != nil:
 		c.members(o.given, o.to)
@@ -231,6 +279,24 @@ func (c *converter) step(s pathStep, p part, to *plan) {
 	c.path = append(c.path, s)
 	c.value(p, to)
 	c.path = c.path[:len(c.path)-1]
+}
+
+// fieldStep is step for a field, which can be unexported.
+func (c *converter) fieldStep(s pathStep, p part, to *plan, private bool) {
+	before := c.private
+	c.private = before || private
+	c.step(s, p, to)
+	c.private = before
+}
+
+// ignore notes a field that has no place in the result.
+func (c *converter) ignore(x namedPart) {
+	if len(c.ignored) == maxIgnored || x.value.content().isZero() {
+		return
+	}
+	if name := strconv.Quote(shorten(x.name)); !slices.Contains(c.ignored, name) {
+		c.ignored = append(c.ignored, name)
+	}
 }
 
 // put appends bytes of any length.
@@ -347,7 +413,7 @@ func (c *converter) pointer(p part, to *plan) {
 	id := p.identityAs(to)
 	switch {
 	case p.hasPointee():
-		if c.intoArray(p, to) {
+		if (c.evolution != nil && c.pointerToField(p, to)) || c.intoArray(p, to) {
 			return
 		}
 		p = p.pointee()
@@ -368,10 +434,16 @@ func (c *converter) pointer(p part, to *plan) {
 // intoArray writes a pointer or slice that refers to an element of an array, so that it still shares that array with others.
 // It reports false if the reference must get a copy.
 func (c *converter) intoArray(p part, to *plan) bool {
-	if c.mode != Exact || p.roots > 1 || to.elem.minSize == 0 {
+	if c.mode != Exact || p.roots > c.roots || to.elem.minSize == 0 {
 		return false
 	}
 	r := p.ref()
+	if r.tag == tagEmpty {
+		return false
+	}
+	if c.evolution == nil {
+		r.cap = r.len
+	}
 	o := p.objs[r.object]
 	if o.form != formArray || o.typ != p.desc().elem || len(r.steps) > 1 {
 		if r.tag == tagInterior {
@@ -382,7 +454,7 @@ func (c *converter) intoArray(p part, to *plan) bool {
 	c.out = append(c.out, r.tag)
 	if p.kind() == kSlice {
 		c.uint(r.len)
-		c.uint(r.len)
+		c.uint(r.cap)
 	}
 	first := p.part(o.typ, o.offset)
 	c.refer(identity{first, o.count, to.elem}, convertedObject{from: first, to: to.elem, form: formArray, count: o.count})
@@ -395,7 +467,7 @@ func (c *converter) intoArray(p part, to *plan) bool {
 
 func (c *converter) slice(p part, to *plan) {
 	first, n := p.span()
-	if n > 0 && p.kind() == kSlice && c.intoArray(p, to) {
+	if (n > 0 || c.evolution != nil) && p.kind() == kSlice && c.intoArray(p, to) {
 		return
 	}
 	b := jsonBuilder{out: c.out}
@@ -438,17 +510,23 @@ func (c *converter) mapBody(p part, to *plan) int {
 		key   []byte
 		step  pathStep
 		value part
+
+		private bool
 	}
 	var list []mapEntry
 	if p.kind() == kStruct {
 		c.checkExcluded(p, to)
 		for _, x := range p.named() {
-			list = append(list, mapEntry{c.keyFromText(x.name, to.key), pathStep{name: x.name}, x.value})
+			if c.lenient && x.hidden && to.elem.kind != kInterface { // the map has the type of the exported fields
+				c.ignore(x)
+				continue
+			}
+			list = append(list, mapEntry{c.keyFromText(x.name, to.key), pathStep{name: x.name}, x.value, x.hidden})
 		}
 	} else {
 		hasText := p.hasNames()
 		for key, value := range p.entries() {
-			list = append(grow(list, 1), mapEntry{c.key(key, to.key, hasText), pathStep{key: key}, value})
+			list = append(grow(list, 1), mapEntry{c.key(key, to.key, hasText), pathStep{key: key}, value, false})
 		}
 	}
 	slices.SortFunc(list, func(a, b mapEntry) int { return bytes.Compare(a.key, b.key) })
@@ -457,7 +535,7 @@ func (c *converter) mapBody(p part, to *plan) int {
 			c.fail("the keys %s and %s would become equal", list[i-1].step, e.step)
 		}
 		c.put(e.key)
-		c.step(e.step, e.value, to.elem)
+		c.fieldStep(e.step, e.value, to.elem, e.private)
 	}
 	return len(list)
 }
@@ -494,19 +572,18 @@ type givenMember struct {
 
 // structValue writes a struct or map as a struct.
 func (c *converter) structValue(p part, to *plan) {
+	if c.mode == Exact && p.kind() == kStruct && c.otherVersion(p, to) {
+		return
+	}
 	match := p.match(to)
 	given := make([]givenMember, 0, len(to.fields))
-	if match.direct && (match.sameTags || c.mode == Exact || c.mode == Argument) {
+	if match.direct && (match.sameTags || c.mode == Argument) {
 		for i, x := range p.structFields() {
 			if !x.desc().isMarshaled() || !x.isZero() {
 				given = append(given, givenMember{match.targets[i : i+1], x})
 			}
 		}
 		c.members(given, to)
-		return
-	}
-	if c.mode == Exact && p.kind() == kStruct && p.desc().name == to.name {
-		c.olderStruct(p, to, match)
 		return
 	}
 	c.checkExcluded(p, to)
@@ -517,6 +594,8 @@ func (c *converter) structValue(p part, to *plan) {
 		case m != nil:
 			given = append(given, givenMember{m.path, x.value.receivedBy(m)})
 		case onlyForSender, c.mode == unstated && !c.strict && !x.hidden:
+		case c.lenient:
+			c.ignore(x)
 		case (c.strict && !x.hidden) || !x.value.content().isZero():
 			c.fail("%s has no field %q", describeType(to), shorten(x.name))
 		}
@@ -539,17 +618,19 @@ func (c *converter) checkExcluded(p part, to *plan) {
 	}
 }
 
-// olderStruct writes a struct as a version of its type that lacks some fields. The lost fields must be zero.
-func (c *converter) olderStruct(p part, to *plan, match *fieldMatch) {
-	var given []givenMember
-	for i, x := range p.structFields() {
-		if match.targets[i] >= 0 {
-			given = append(given, givenMember{match.targets[i : i+1], x})
-		} else if !x.isZero() {
-			c.fail("%s has no field %q", describeType(to), p.desc().fields[i].name)
-		}
+// otherVersion writes a struct as another version of its type. It reports false if a filled field has no place under its Go
+// name, but the types have different names, so that the names of JSON may match.
+func (c *converter) otherVersion(p part, to *plan) bool {
+	given, lost := p.placed(p.placesIn(to), make([]givenMember, 0, len(to.fields)))
+	switch {
+	case lost == "":
+		c.members(given, to)
+	case c.evolution != nil:
+		c.fail("field %s is gone from %s", lost, describeType(to))
+	case p.desc().name == to.name:
+		c.fail("%s has no field %q", describeType(to), lost)
 	}
-	c.members(given, to)
+	return lost == ""
 }
 
 // members writes a struct. The fields that are not given are zero.
@@ -570,7 +651,7 @@ func (c *converter) members(given []givenMember, to *plan) {
 		}
 		switch {
 		case inner == nil:
-			c.step(pathStep{name: f.name}, own, f.plan)
+			c.fieldStep(pathStep{name: f.name}, own, f.plan, isPrivateField(f.name, f.embedded))
 		case f.plan.kind != kPointer:
 			c.members(inner, f.plan)
 		case f.plan.elem.minSize == 0:
@@ -586,6 +667,10 @@ func (c *converter) interfaceValue(p part, to *plan) {
 	x := p.content()
 	if x.kind() == kInterface {
 		c.out = append(c.out, tagNil)
+		return
+	}
+	if c.evolution != nil {
+		c.evolvedInterface(p)
 		return
 	}
 	held := x.plan()

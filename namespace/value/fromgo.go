@@ -45,18 +45,21 @@ var sentLimits = CodecLimits{MaxBytes: maxSentBytes, MaxDepth: DefaultMaxDepth, 
 func FromGo(v any) (data []byte, err error) { return Argument.Encode(reflect.ValueOf(v)) }
 
 // Encode is FromGo for a mode. All modes except Argument leave out the fields that are no data, see leavesOut.
-func (m Mode) Encode(v reflect.Value) ([]byte, error) {
+func (m Mode) Encode(v reflect.Value) ([]byte, error) { return m.encode(v, m.sentPlan) }
+
+// encode is Encode with a function in place of sentPlan.
+func (m Mode) encode(v reflect.Value, adapt func(*plan) *plan) ([]byte, error) {
 	if !v.IsValid() {
 		v = reflect.Zero(anyType)
 	}
 	root := reflect.New(v.Type())
 	root.Elem().Set(v)
-	pl := m.sentPlan(planOfReflect(v.Type()))
+	pl := adapt(planOfReflect(v.Type()))
 	if data, ok := encodeFlat(pl, root.UnsafePointer()); ok {
 		return data, nil
 	}
 	g := newGraph(Codec{Limits: sentLimits, ClipSlices: true}, nil, nil)
-	g.allowUnfindable, g.adapt = m != Exact, m.sentPlan
+	g.allowUnfindable, g.adapt = m != Exact, adapt
 	g.roots = []*region{{addr: root.UnsafePointer(), plan: pl, count: 1, id: -1}}
 	g.names, g.groups = []string{""}, []int{0}
 	if err := g.walk(); err != nil {
@@ -107,23 +110,29 @@ func (m Mode) sentPlan(pl *plan) *plan {
 		cache = &pl.sentExactly
 	}
 	if cache.Load() == nil {
-		s := sentPlanner{exact: m == Exact, made: map[sentKey]*plan{}}
-		sent := s.plan(pl, false)
-		finishAll(s.made)
-		for _, made := range s.made {
-			if made.minSize == 0 { // without the fields that stay behind, the receiver's type has no memory
-				made.size = 0
-			}
-		}
-		cache.Store(sent)
+		cache.Store((&sentPlanner{exact: m == Exact}).finished(pl))
 	}
 	return cache.Load()
 }
 
 // sentPlanner derives the plans of sentPlan.
 type sentPlanner struct {
-	exact bool
-	made  map[sentKey]*plan
+	exact     bool
+	onlyPlain bool // leave out the unexported fields that can have values which cannot be stored
+	made      map[sentKey]*plan
+}
+
+// finished returns the finished plan for a type.
+func (s *sentPlanner) finished(pl *plan) *plan {
+	s.made = map[sentKey]*plan{}
+	sent := s.plan(pl, false)
+	finishAll(s.made)
+	for _, made := range s.made {
+		if made.minSize == 0 { // without the fields that stay behind, the receiver's type has no memory
+			made.size = 0
+		}
+	}
+	return sent
 }
 
 type sentKey struct {
@@ -161,7 +170,7 @@ func (s *sentPlanner) plan(from *plan, addressable bool) *plan {
 		to.elem = s.plan(from.elem, from.kind == kPointer || from.kind == kSlice || (from.kind == kArray && addressable))
 	}
 	for _, f := range from.fields {
-		if !s.leavesOut(f) {
+		if isOwnTime(from) || !s.leavesOut(f) {
 			to.fields = append(to.fields, s.field(f, addressable))
 		}
 	}
@@ -258,8 +267,8 @@ func tagOmits(options []string, v reflect.Value) bool {
 	return (empty && slices.Contains(options, "omitempty")) || (v.IsZero() && slices.Contains(options, "omitzero"))
 }
 
-// leavesOut reports whether a field stays behind. The mode Exact leaves out locks, and resources with the tag `json:"-"`.
-// The other modes leave out locks, all fields with that tag, and unexported resources.
+// leavesOut reports whether a field stays behind, as locks and fields with the tag `farm:"-"` always do. The mode Exact also leaves
+// out resources with the tag `json:"-"`. The other modes leave out all fields with that tag, and unexported resources.
 func (s *sentPlanner) leavesOut(f field) bool {
 	in := f.plan
 	if in.kind == kPointer {
@@ -267,12 +276,14 @@ func (s *sentPlanner) leavesOut(f field) bool {
 	}
 	tagged := reflect.StructTag(f.tag).Get("json") == "-"
 	switch {
-	case f.name == "_", in.pkg == "sync" && in.kind == kOpaque:
+	case f.name == "_", isNeverStored(reflect.StructTag(f.tag)), in.pkg == "sync" && in.kind == kOpaque:
 		return true
 	case s.exact:
 		return tagged && isResource(f.plan)
 	case f.embedded && in.kind == kStruct: // the outer struct has its fields
 		return tagged
+	case s.onlyPlain && !token.IsExported(f.name):
+		return tagged || !isPlainData(f.plan, map[*plan]bool{})
 	}
 	return tagged || (!token.IsExported(f.name) && isResource(f.plan))
 }

@@ -22,6 +22,9 @@ type openUnit struct {
 	members map[int][]member // by type number
 	matches map[typePair]*fieldMatch
 	copies  map[typePair]bool // see copiesTo
+
+	places   map[typePair][]place // see placesIn
+	versions map[typePair]bool    // see isVersionOf
 }
 
 // typePair is a type of a unit, and the type that receives its values.
@@ -310,7 +313,7 @@ func (p part) named() (list []namedPart) {
 	needsHidden := len(members) > 0 && members[0].hidden
 	for _, m := range members {
 		x := p.member(m.path)
-		if !x.exists() || x.isOmittedBy(m) {
+		if !x.exists() || x.isOmittedBy(m) || (m.name == "loc" && x.isUTCZone()) {
 			continue
 		}
 		if m.quoted && !x.isNil() {

@@ -49,7 +49,9 @@ func newProgramTypes(importable, reserved []string) *programTypes {
 }
 
 // isLeftOut reports whether a field has no part in the stored state.
-func isLeftOut(f reflect.StructField) bool { return f.Name == "_" || f.Tag.Get("farm") == "-" }
+func isLeftOut(f reflect.StructField) bool {
+	return f.Name == "_" || (isNeverStored(f.Tag) && !isRemoved(f))
+}
 
 // planOf returns the finished plan of a type.
 func (t *programTypes) planOf(rt reflect.Type) *plan {

@@ -72,7 +72,7 @@ func (r *Receiver) ClearCaches() (complete bool) {
 	return !r.types.leavesOutBelow(r.plan)
 }
 
-// Decode sets the fields of a unit. Their types can have gained fields or changed their names. With adopt, a single field
+// Decode sets the fields of a unit. Their types can be other versions of the stored types. With adopt, a single field
 // also takes a value of another type that it can hold without a loss.
 func (r *Receiver) Decode(u Unit, adopt bool) (err error) {
 	defer recoverError(&err)
@@ -85,16 +85,28 @@ func (r *Receiver) Decode(u Unit, adopt bool) (err error) {
 		roots = append(roots, r.Roots[i])
 	}
 	err = r.Codec.Decode(u.Data, roots)
-	if err != nil && len(roots) == 1 {
-		stored, to := openRoot(u.Data, 0, MarshalOptions{}), planOf(roots[0].Type, nil)
-		if adopt || Exact.keepsBodies(stored, to.singleTable()) {
-			err = r.Codec.Decode(Exact.convert(stored, to, false), roots)
-		} else if stored.plan().id != to.id {
-			return fmt.Errorf("the variable has the type %s, and the field has the type %s", declaredName(stored.plan().id), declaredName(to.id))
+	if err != nil {
+		switch converted, refusal := r.convert(u.Data, roots, adopt); {
+		case refusal != nil:
+			return refusal
+		case converted != nil:
+			err = r.Codec.Decode(converted, roots)
 		}
 	}
 	if e, ok := errors.AsType[*CorruptError](err); ok {
 		return errors.New(declaredName(e.Reason))
 	}
 	return err
+}
+
+// convert returns a unit with the types of its fields. It returns neither a unit nor an error if the error of the decoder
+// explains the difference better. It panics with the errors of Convert.
+func (r *Receiver) convert(unit []byte, roots []Root, adopt bool) ([]byte, error) {
+	if len(roots) == 1 && !r.plan.discards(roots[0].Name) {
+		stored, to := openRoot(unit, 0, MarshalOptions{}), planOf(roots[0].Type, nil)
+		if adopt || Exact.keepsBodies(stored, to.singleTable()) {
+			return Exact.convert(stored, to, false), nil
+		}
+	}
+	return r.evolve(unit, roots)
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"go/token"
 	"math/big"
 	"reflect"
 	"slices"
@@ -18,6 +19,7 @@ import (
 // ToGo sets the Go variable that v points to from root index of a unit. It matches names, calls methods and keeps
 // the parts that the unit does not have as json.Unmarshal does. It also sets all that JSON lacks: unexported fields, NaN,
 // any bytes in strings, and maps with any keys. Pointers with the same target have the same target again, even in a cycle.
+// Exported slices are copies. ToGo never writes to memory that an unexported field of the variable refers to.
 func ToGo(data []byte, index int, v any, opt MarshalOptions) error {
 	to := reflect.ValueOf(v)
 	if to.Kind() != reflect.Pointer || to.IsNil() {
@@ -60,8 +62,12 @@ func (m Mode) Elements(unit []byte, index int, slice reflect.Type, opt MarshalOp
 type goSetter struct {
 	shared map[identity]reflect.Value // pointers, maps and slices that were made
 	types  map[reflect.Type]goType
-	filled map[visit]bool // see isFilled
+	filled map[visit]bool    // see isFilled
+	open   map[identity]bool // slices that are being filled, and so can contain themselves
 	depth  int
+
+	private bool // an unexported field leads to the value that is being set
+	copied  int  // bytes of the slices that are further copies of a part
 }
 
 // goType has the properties of a type that goSetter fills.
@@ -96,6 +102,7 @@ func (g *goSetter) root(data []byte, index int, to reflect.Value, opt MarshalOpt
 		return json.Unmarshal(p.out, to.Addr().Interface())
 	}
 	g.shared, g.filled = map[identity]reflect.Value{}, map[visit]bool{}
+	g.open = map[identity]bool{}
 	return g.set(p, to)
 }
 
@@ -113,6 +120,61 @@ func (g *goSetter) step(s pathStep, p part, to reflect.Value) error {
 	return nil
 }
 
+// fieldStep is step for a field, which can be unexported.
+func (g *goSetter) fieldStep(s pathStep, p part, f field, to reflect.Value) error {
+	if isNeverStored(reflect.StructTag(f.tag)) {
+		return nil
+	}
+	defer func(before bool) { g.private = before }(g.private)
+	g.private = g.private || (!token.IsExported(f.name) && (!f.embedded || f.plan.kind != kStruct))
+	return g.step(s, p, to)
+}
+
+// detach ends the sharing of memory between a private value and the rest of its process. A pointer to a struct gets a copy, which
+// keeps the fields that the unit lacks.
+func (g *goSetter) detach(t goType, to reflect.Value) {
+	switch {
+	case t.kind == kPointer && !to.IsNil() && t.elem.kind == kStruct && !isLibrary(t.elem.pkg):
+		own := reflect.New(t.elem.rt)
+		copyWithoutLocks(t.elem, own.Elem(), to.Elem())
+		to.Set(own)
+	case acceptsNull(t.kind), t.kind == kOpaque, t.unmarshals:
+		to.SetZero()
+	}
+}
+
+func copyWithoutLocks(t *plan, to, from reflect.Value) {
+	switch {
+	case t.pkg == "sync":
+	case t.kind == kStruct:
+		for _, f := range t.fields {
+			copyWithoutLocks(f.plan, f.in(to), f.in(from))
+		}
+	default:
+		to.Set(from)
+	}
+}
+
+// setDependency sets a private interface with methods. Only an error of the standard library can come back from a unit, so any
+// other content of the variable stays.
+func setDependency(p part, to reflect.Value) error {
+	if to.Type() != errorType {
+		return nil
+	}
+	back := reflect.New(errorType).Elem()
+	err := Exact.decodeCaught(p, back)
+	if _, isUnknown := errors.AsType[*MismatchError](err); isUnknown {
+		return nil
+	}
+	to.Set(back)
+	return err
+}
+
+func (m Mode) decodeCaught(p part, to reflect.Value) (err error) {
+	defer recoverError(&err)
+	return m.decode(Codec{}, p, Root{Value: to})
+}
+
 func (g *goSetter) set(p part, to reflect.Value) error {
 	g.depth++
 	defer func() { g.depth-- }()
@@ -120,6 +182,12 @@ func (g *goSetter) set(p part, to reflect.Value) error {
 		panic(&CycleError{})
 	}
 	t, x := g.typeOf(to.Type()), p.content()
+	if g.private && t.kind == kInterface && to.NumMethod() > 0 {
+		return setDependency(p, to)
+	}
+	if g.private {
+		g.detach(t, to)
+	}
 	special := x.typeInfo(x.typ).special
 	switch {
 	case x.kind() == kOpaque && x.copiesTo(t.plan), x.kind() <= kString && t.whole && !special && x.copiesTo(t.plan):
@@ -281,10 +349,17 @@ func (g *goSetter) setList(p part, t *plan, to reflect.Value) error {
 	first, n := p.span()
 	if t.kind == kSlice {
 		id := identity{first, n, t}
-		if g.reuse(id, to) {
+		if (g.private || g.open[id]) && g.reuse(id, to) {
 			return nil
 		}
-		g.shared[id] = reflect.MakeSlice(t.rt, n, n)
+		if g.shared[id].IsValid() {
+			g.copied += n * int(t.elem.size)
+		}
+		if g.copied > maxSentBytes {
+			panic(&LimitError{"bytes of the copies of shared slices", maxSentBytes, g.copied})
+		}
+		g.shared[id], g.open[id] = reflect.MakeSlice(t.rt, n, n), true
+		defer delete(g.open, id)
 		to.Set(g.shared[id])
 	}
 	for i := n; i < to.Len(); i++ {
@@ -312,6 +387,9 @@ func (p part) hasSpecial() bool {
 }
 
 func (g *goSetter) setStruct(p part, t *plan, to reflect.Value) error {
+	if isOwnTime(t) {
+		to.SetZero() // a map lacks the zone UTC
+	}
 	match := p.match(t)
 	if match.direct && match.sameTags {
 		return g.setFields(p, t, to)
@@ -321,17 +399,21 @@ func (g *goSetter) setStruct(p part, t *plan, to reflect.Value) error {
 		if m == nil {
 			continue
 		}
-		inner, field := t, to
+		f, place := field{plan: t}, to
 		for _, i := range m.path {
+			inner := f.plan
 			if inner.kind == kPointer {
-				if field.IsNil() {
-					field.Set(reflect.New(inner.elem.rt))
+				if g.private || !token.IsExported(f.name) {
+					g.detach(g.typeOf(inner.rt), place)
 				}
-				inner, field = inner.elem, field.Elem()
+				if place.IsNil() {
+					place.Set(reflect.New(inner.elem.rt))
+				}
+				inner, place = inner.elem, place.Elem()
 			}
-			inner, field = inner.fields[i].plan, inner.fields[i].in(field)
+			f, place = inner.fields[i], inner.fields[i].in(place)
 		}
-		if err := g.step(pathStep{name: x.name}, x.value.receivedBy(m), field); err != nil {
+		if err := g.fieldStep(pathStep{name: x.name}, x.value.receivedBy(m), f, place); err != nil {
 			return err
 		}
 	}
@@ -347,7 +429,7 @@ func (g *goSetter) setFields(p part, t *plan, to reflect.Value) error {
 		if !isData || (omitsSometimes(f.tag) && isOmitted(f.tag, x)) {
 			continue
 		}
-		if err := g.step(pathStep{name: f.name}, x, f.in(to)); err != nil {
+		if err := g.fieldStep(pathStep{name: f.name}, x, f, f.in(to)); err != nil {
 			return err
 		}
 	}

@@ -156,6 +156,7 @@ func (v *unitReader) interfaceType() (t int, ok bool) {
 type reference struct {
 	tag    byte   // a tag constant, such as tagWhole
 	len    int    // length of a slice
+	cap    int    // its capacity
 	object int    // number of the object
 	steps  []int  // steps to a value inside the object
 	name   string // name of a variable, for tagStd
@@ -168,8 +169,8 @@ func (v *unitReader) readRef(d *typeDesc) (r reference) {
 		return r
 	}
 	if d.kind == kSlice {
-		r.len = v.int()
-		if r.len > v.int() {
+		r.len, r.cap = v.int(), v.int()
+		if r.len > r.cap {
 			v.fail("a slice longer than its capacity")
 		}
 	}

@@ -31,3 +31,32 @@ type Retyped struct{ Data []byte }
 
 // Step returns the length of the field.
 func (r *Retyped) Step() int { return len(r.Data) }
+
+// Posting was called Line.
+type Posting struct {
+	Count float64
+	Fax   struct{} `farm:"-"`
+}
+
+// Ledger has a wider number, and no index.
+type Ledger struct {
+	Calls float64
+	Lines []*Posting
+	Last  *Posting
+	Index struct{} `farm:"-"`
+	Owner Owner
+}
+
+// Owner has moved its field into Address.
+type Owner struct{ Address }
+
+// Address is new in this version.
+type Address struct{ Street string }
+
+// Add increases the last line, and describes the state.
+func (l *Ledger) Add(count float64) []any {
+	l.Calls++
+	l.Owner.Street += "b"
+	l.Last.Count += count
+	return []any{l.Calls, l.Lines[len(l.Lines)-1].Count, l.Owner.Street}
+}

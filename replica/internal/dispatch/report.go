@@ -60,7 +60,12 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	if c.Access == nil || !x.HasHandlers() {
 		return c, nil
 	}
-	planned, err := x.d.values.PlanAccess(c.Access, owner, x.token)
+	warn := func(notice string) {
+		if c.Outcome != nil {
+			c.Outcome.Notice = notice
+		}
+	}
+	planned, err := x.d.values.PlanAccess(c.Access, warn, owner, x.token)
 	if refused, ok := errors.AsType[*transfer.RefusedError](err); ok {
 		kind := cmp.Or(map[api.Code]string{api.Code_DENIED: "denied", api.Code_LIMIT: "limit"}[refused.Err.Code], "invalid")
 		return leases.FailedReport(c, kind, errors.New(refused.Err.Message)), nil

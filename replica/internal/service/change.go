@@ -36,6 +36,7 @@ type change struct {
 	remove bool
 	try    int    // number of tries that came too late
 	again  func() // starts the next try
+	notice string // about the fields that the last try has ignored
 }
 
 func (n *Service) changeItem(c *route.Call, q *api.SetKey, remove bool) {
@@ -141,7 +142,7 @@ func (x *change) finish(t *scheduler.TaskRecord) {
 	switch {
 	case !t.Outdated():
 		v := apiconv.Task(t)
-		v.Id = x.q.Id
+		v.Id, v.Notice = x.q.Id, x.notice
 		x.n.answerTask(x.c, v)
 	case x.try+1 == maxChangeTries:
 		x.c.Fail(api.Code_CONFLICT, "namespace %s changed %d times before the change could be applied: try again", t.Namespace, maxChangeTries)

@@ -16,12 +16,12 @@ func (n *Service) commitSets(c *route.Call, q *api.Commit) {
 		n.reserve(c, q)
 		return
 	}
-	task, err := n.planCommit(c.By, q)
+	task, notice, err := n.planCommit(c.By, q)
 	if err != nil { // a refusal is final only if an earlier try of this call has not reached the log
 		if !n.router.AwaitCurrent(c) {
 			return
 		}
-		task, err = n.planCommit(c.By, q)
+		task, notice, err = n.planCommit(c.By, q)
 	}
 	repeated := false
 	n.store.FSM.View(func(s *scheduler.State) {
@@ -41,19 +41,22 @@ func (n *Service) commitSets(c *route.Call, q *api.Commit) {
 				c.Fail(api.Code_CONFLICT, "the reservation ended before the commit arrived")
 				return
 			}
-			n.answerTask(c, apiconv.Task(t))
+			v := apiconv.Task(t)
+			v.Notice = notice
+			n.answerTask(c, v)
 		})
 	}
 }
 
-func (n *Service) planCommit(by string, q *api.Commit) (*scheduler.Submit, error) {
-	planned, err := n.values.PlanAccess(q.GetAccess(), by)
+// planCommit returns the task for a commit, and a notice if it ignores fields.
+func (n *Service) planCommit(by string, q *api.Commit) (task *scheduler.Submit, notice string, err error) {
+	planned, err := n.values.PlanAccess(q.GetAccess(), func(text string) { notice = text }, by)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	a, err := apiconv.Access(planned)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	return a.CommitTask(q.GetId()), nil
+	return a.CommitTask(q.GetId()), notice, nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -13,6 +14,7 @@ import (
 	"farm/internal/sys/headroom"
 	"farm/internal/work/feature"
 	"farm/namespace"
+	"farm/namespace/value"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/values"
 	"farm/scheduler"
@@ -107,8 +109,9 @@ type content struct {
 // planWith plans to set a variable to the given text. It changes the content in the same way, so
 // that the next change can be planned before this one is applied.
 func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) {
-	given := values.GivenBy(x.q, text)
-	given.HasVariable = x.hasVariable
+	given := values.GivenBy(x.q, text, func(notice string) { x.notice = notice })
+	given.HasVariable, given.Variables = x.hasVariable, x.variables
+	x.notice = ""
 	d, err := given.Set(now.items, x.q.Key)
 	if errors.Is(err, namespace.ErrReadsItself) {
 		return x.planByWorker(given)
@@ -129,7 +132,7 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 	delta := values.DeltaOf(d)
 	if old != nil {
 		// The change also fits if the variable gets another value of the same type first.
-		delta.Require = []scheduler.Item{{Key: "v/" + x.q.Key, Value: namespace.UnsharedHead(old)}}
+		delta.Require = append(declarationsOf(now.items, d.Put["v/"+x.q.Key]), scheduler.Item{Key: "v/" + x.q.Key, Value: namespace.UnsharedHead(old)})
 	}
 	// Another task may take a name, need a function that this change removes, or rely on a type that it
 	// changes. So the change fits only this version.
@@ -141,6 +144,21 @@ func (x *change) planWith(now *content, text []byte) (*scheduler.Submit, error) 
 		d.Apply(now.items)
 	}
 	return x.n.patchTask(x.q.Namespace, &delta)
+}
+
+// declarationsOf returns the declarations of the types in a variable. Another set can change them while the variable's head
+// stays the same, and a value of the previous types would then not load.
+func declarationsOf(items namespace.Items, variable []byte) (list []scheduler.Item) {
+	if len(items) == 1 || variable == nil {
+		return nil
+	}
+	types, _ := value.DeclaredTypes(variable[len(namespace.VariableHead(variable)):]) // the node has just encoded these bytes
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(types))) {
+		if source := items["d/"+name]; source != nil {
+			list = append(list, scheduler.Item{Key: "d/" + name, Value: source[:min(len(source), chunk.MinBytes)]}) // the scheduler compares only one chunk
+		}
+	}
+	return list
 }
 
 // checkLevel refuses the item of a variable that is too large for the farm's feature level.
@@ -169,6 +187,23 @@ func changesTypes(d namespace.Delta, old []byte) bool {
 func (x *change) hasVariable(name string) (exists bool) {
 	x.n.store.FSM.View(func(s *scheduler.State) { _, _, exists = s.Stored(x.q.Namespace, "v/"+name) })
 	return exists
+}
+
+// variables returns the variables of the namespace. Large ones have only their heads, which are in the state.
+func (x *change) variables() namespace.Items {
+	items := namespace.Items{}
+	x.n.store.FSM.View(func(s *scheduler.State) {
+		s.StoredItems(x.q.Namespace, 0, func(it scheduler.Item, _ uint64) {
+			switch {
+			case !namespace.IsVariable(it.Key):
+			case it.Manifest != nil:
+				items[it.Key] = bytes.Clone(namespace.VariableHead(s.Part(it.Manifest.Chunks[0])))
+			default:
+				items[it.Key] = it.Value
+			}
+		})
+	})
+	return items
 }
 
 // planByWorker returns a task with which a worker sets the variable, because a method of its type

@@ -30,8 +30,8 @@ import (
 const MaxCommitSets = 4_096
 
 // PlanAccess turns the sets of a transaction into writes. All tokens must apply to its namespaces.
-// The error is ErrChanged if a read is outdated, and a *transfer.RefusedError if it is final.
-func (n *Values) PlanAccess(a *api.Access, tokens ...string) (*api.Access, error) {
+// The error is ErrChanged if a read is outdated, and a *transfer.RefusedError if it is final. warn gets the notices about ignored fields.
+func (n *Values) PlanAccess(a *api.Access, warn func(string), tokens ...string) (*api.Access, error) {
 	if len(a.GetSets()) > MaxCommitSets || len(a.GetReads()) > scheduler.MaxImports {
 		return nil, errs.Final(api.Code_LIMIT, "a transaction can read %d namespaces and set %d variables", scheduler.MaxImports, MaxCommitSets)
 	}
@@ -61,7 +61,7 @@ func (n *Values) PlanAccess(a *api.Access, tokens ...string) (*api.Access, error
 		w := &api.NamespaceDelta{Namespace: name, Drop: dropped[name]}
 		out.Writes = append(out.Writes, w)
 		if err == nil {
-			err = n.planWrite(w, slices.DeleteFunc(sets[name], (*api.SetKey).GetDrop), &size)
+			err = n.planWrite(w, slices.DeleteFunc(sets[name], (*api.SetKey).GetDrop), &size, warn)
 		}
 	}
 	if headroom.IsRefusal(err) {
@@ -139,7 +139,7 @@ func tokenAdvice(t *scheduler.Token, name string) string {
 }
 
 // planWrite fills w with the items that the sets change, and adds their bytes to size.
-func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int) error {
+func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int, warn func(string)) error {
 	var list ItemList
 	if !w.Drop {
 		n.store.FSM.View(func(s *scheduler.State) {
@@ -172,7 +172,7 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int)
 	}
 	after := before.Clone()
 	for _, q := range sets {
-		d, err := GivenBy(q, q.Json).Set(after, q.Key)
+		d, err := GivenBy(q, q.Json, warn).Set(after, q.Key)
 		if headroom.IsRefusal(err) {
 			return err
 		}
@@ -197,8 +197,13 @@ func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int)
 }
 
 // GivenBy returns the value of a request. content has the bytes that the request contains or refers to.
-func GivenBy(q *api.SetKey, content []byte) namespace.Given {
-	return namespace.Given{Value: content, Unit: q.Unit, Strict: q.Strict, Mode: value.Mode(q.Mode), Example: q.Example}
+// warn gets the notice about ignored fields.
+func GivenBy(q *api.SetKey, content []byte, warn func(string)) namespace.Given {
+	x := namespace.Given{Value: content, Unit: q.Unit, Strict: q.Strict, Mode: value.Mode(q.Mode), Example: q.Example}
+	if q.Lenient {
+		x.Warn = warn
+	}
+	return x
 }
 
 // NamespaceError converts an error of package namespace for a reply.

@@ -1,0 +1,158 @@
+package compat
+
+import (
+	"bytes"
+	"context"
+	"log"
+	"math/big"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"farm/tasks"
+)
+
+// logged returns what a function writes to the log of the process.
+func logged(f func()) string {
+	var text bytes.Buffer
+	log.SetOutput(&text)
+	defer log.SetOutput(os.Stderr)
+	f()
+	return text.String()
+}
+
+type (
+	timeSource interface{ Now() time.Time }
+	fixedClock struct{ At int }
+	funcClock  struct{ Read func() time.Time }
+)
+
+func (c fixedClock) Now() time.Time { return time.Unix(int64(c.At), 0) }
+func (c funcClock) Now() time.Time  { return c.Read() }
+
+func testUnexported(u goUser) {
+	n := u.Namespace("unexported")
+	type priceList struct {
+		mu    sync.Mutex
+		Seat  int
+		round func(int) int
+	}
+	type invoice struct {
+		Seats  int
+		prices *priceList
+		rates  map[string]int
+		sum    *big.Int
+		held   any
+		clock  timeSource
+		cache  int `farm:"-"`
+	}
+	prices, rates, sum, held := &priceList{Seat: 12, round: func(n int) int { return n }}, map[string]int{"a": 2}, big.NewInt(2), new(2.0)
+	for _, stored := range []timeSource{nil, fixedClock{1}} {
+		u.ok(n.Set(u.ctx, "invoice", invoice{3, &priceList{Seat: 10}, map[string]int{"a": 1}, big.NewInt(1), 1.0, stored, 1}))
+		got := invoice{0, prices, rates, sum, held, fixedClock{2}, 2}
+		u.ok(n.Get(u.ctx, "invoice", &got))
+		u.equal([]any{prices.Seat, rates["a"], sum.String(), *held}, []any{12, 2, "2", 2.0})
+		u.equal([]any{got.Seats, got.prices.Seat, got.rates["a"], got.sum.String(), got.held}, []any{3, 10, 1, "1", 1.0})
+		u.equal([]any{got.prices.round != nil, got.clock, got.cache}, []any{true, fixedClock{2}, 2})
+	}
+
+	type day time.Time
+	var back day
+	for _, zone := range []*time.Location{time.FixedZone("far", 13*3600), time.UTC} {
+		u.ok(u.Namespace("day"+zone.String()).Set(u.ctx, "day", day(time.Date(2020, 1, 2, 0, 0, 0, 0, zone))))
+		u.ok(u.Namespace("day"+zone.String()).Get(u.ctx, "day", &back))
+		u.equal(time.Time(back).Format(time.DateTime+" MST"), "2020-01-02 00:00:00 "+zone.String())
+	}
+
+	type service struct {
+		N     int
+		clock timeSource
+	}
+	u.ok(n.Set(u.ctx, "service", service{1, funcClock{time.Now}}))
+	u.cell("unexported", `service["N"]`, "1")
+}
+
+func testCopies(u goUser) {
+	type particle struct {
+		Pos   []float64
+		Mass  *float64
+		Marks map[string]int
+	}
+	const declare = "type particle struct{ Pos []float64; Mass *float64; Marks map[string]int }; var a, b, c []particle"
+	view, row := u.View("copies"), particle{[]float64{0}, new(0.0), map[string]int{}}
+	rows := []particle{row, row}
+	u.cell("copies", declare, "")
+	u.ok(tasks.Scatter(u.ctx, view, "a", rows))
+	u.ok(view.Push(u.ctx, "b", rows))
+	u.ok(u.Namespace("copies").Set(u.ctx, "c", rows))
+	u.cell("copies", `for _, ps := range [][]particle{a, b, c} { ps[0].Pos[0]++; *ps[0].Mass++; ps[0].Marks["x"]++ }; []particle{a[1], b[1], c[1]}`,
+		`[{"Pos":[0],"Mass":0,"Marks":{}},{"Pos":[0],"Mass":0,"Marks":{}},{"Pos":[0],"Mass":1,"Marks":{"x":1}}]`)
+
+	series := []int{1, 2, 3}
+	u.cell("copies", "var windows [][]int; twice := make([][]int, 2); twice[0] = []int{1}; twice[1] = twice[0]", "")
+	u.ok(tasks.Scatter(u.ctx, view, "windows", [][]int{series[:2], series[1:]}))
+	u.cell("copies", "windows[0][1] = 0; windows", "[[1,0],[2,3]]")
+	var twice [][]int
+	u.ok(u.Namespace("copies").Get(u.ctx, "twice", &twice))
+	u.equal(&twice[0][0] == &twice[1][0], false)
+
+	type node struct {
+		Kids   []*node
+		Next   *node
+		parent *node
+	}
+	ring, tree, leaf := &node{}, &node{}, &node{}
+	ring.Next, tree.Kids, leaf.parent = ring, []*node{leaf, leaf}, tree
+	u.cell("copies", "type node struct{ Kids []*node; Next, parent *node }; var ring, tree *node", "")
+	u.ok(view.Push(u.ctx, "ring", ring))
+	u.ok(view.Push(u.ctx, "tree", tree))
+	u.cell("copies", "[]bool{ring.Next == ring, tree.Kids[0] == tree.Kids[1], tree.Kids[1].parent == tree}", "[true,false,true]")
+}
+
+func testFurtherFields(u goUser) {
+	n := u.Namespace("further")
+	u.cell("further", `var settings struct{ Steps int }; counts := map[string]int{}`, "")
+	type pushed struct {
+		Steps  int
+		Output string
+	}
+	type committed struct {
+		Steps int
+		Label string
+	}
+	type noted struct {
+		N    int
+		note string
+	}
+	text := logged(func() {
+		u.ok(u.View("further").Push(u.ctx, "settings", pushed{1, "secret"}))
+		u.ok(n.Set(u.ctx, "settings", pushed{2, "secret"}))
+		u.ok(u.Update(u.ctx, func(tx *tasks.Tx) error { return tx.Namespace("further").Set("settings", committed{3, "secret"}) }))
+		u.ok(n.Set(u.ctx, "counts", noted{4, "secret"}))
+	})
+	u.cell("further", `settings.Steps + counts["N"]`, "7")
+	for word, want := range map[string]int{`"Output"`: 1, `"Label"`: 1, `"note"`: 1, "stores the unexported fields note": 1, "secret": 0} {
+		if got := strings.Count(text, word); got > want || (got < want && !repeated) {
+			u.t.Errorf("the log has %s %d times, want %d:\n%s", word, got, want, text)
+		}
+	}
+	repeated = true
+	u.refused(tasks.DeclareVar[struct{ Other string }]("settings").Set(u.ctx, n, struct{ Other string }{"x"}), `has no field "Other"`)
+
+	ctx, stop := context.WithCancel(u.ctx)
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	defer stop()
+	mux, set := tasks.NewMux(), tasks.Declare[int, int]("further", tasks.Task{})
+	set.Handle(mux, func(ctx context.Context, steps int) (int, error) {
+		return 0, tasks.FromContext(ctx).Tx(ctx).Namespace("further").Set("settings", pushed{steps, "x"})
+	})
+	serving.Go(func() { _ = u.Serve(ctx, mux, tasks.WorkerOptions{}) })
+	info, err := u.Run(u.ctx, set.Task(5))
+	u.ok(err)
+	u.equal(err == nil && strings.Contains(info.Notice, `"Output"`), true)
+}
+
+// repeated is true if the test has run before in this process, which has then logged its warnings.
+var repeated bool
