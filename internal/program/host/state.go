@@ -146,7 +146,8 @@ func (s *state) decode(stale map[string]bool) error {
 	}
 	for _, u := range units {
 		if err := s.Decode(u, slices.Contains(s.adopted, u.Names[0])); err != nil {
-			const remedy = `undo the change of the code, convert the variable in a cell, or discard it with "farm remove"`
+			const remedy = "keep the old field beside a new one, or discard its value with the type struct{} and the tag `farm:\"-\"`, " +
+				"or convert the variable in a cell"
 			return fmt.Errorf("the stored value of %s does not fit %s: %w; %s", strings.Join(u.Names, ", "), s.Pointer.Type().Elem().Name(), err, remedy)
 		}
 	}
