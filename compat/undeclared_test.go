@@ -49,8 +49,9 @@ func testUnexported(u goUser) {
 	}
 	prices, rates, sum, held := &priceList{Seat: 12, round: func(n int) int { return n }}, map[string]int{"a": 2}, big.NewInt(2), new(2.0)
 	for _, stored := range []timeSource{nil, fixedClock{1}} {
-		u.ok(n.Set(u.ctx, "invoice", invoice{3, &priceList{Seat: 10}, map[string]int{"a": 1}, big.NewInt(1), 1.0, stored, 1}))
-		got := invoice{0, prices, rates, sum, held, fixedClock{2}, 2}
+		sent := invoice{Seats: 3, prices: &priceList{Seat: 10}, rates: map[string]int{"a": 1}, sum: big.NewInt(1), held: 1.0, clock: stored, cache: 1}
+		u.ok(n.Set(u.ctx, "invoice", sent))
+		got := invoice{prices: prices, rates: rates, sum: sum, held: held, clock: fixedClock{2}, cache: 2}
 		u.ok(n.Get(u.ctx, "invoice", &got))
 		u.equal([]any{prices.Seat, rates["a"], sum.String(), *held}, []any{12, 2, "2", 2.0})
 		u.equal([]any{got.Seats, got.prices.Seat, got.rates["a"], got.sum.String(), got.held}, []any{3, 10, 1, "1", 1.0})

@@ -521,12 +521,12 @@ func (c *converter) mapBody(p part, to *plan) int {
 				c.ignore(x)
 				continue
 			}
-			list = append(list, mapEntry{c.keyFromText(x.name, to.key), pathStep{name: x.name}, x.value, x.hidden})
+			list = append(list, mapEntry{key: c.keyFromText(x.name, to.key), step: pathStep{name: x.name}, value: x.value, private: x.hidden})
 		}
 	} else {
 		hasText := p.hasNames()
 		for key, value := range p.entries() {
-			list = append(grow(list, 1), mapEntry{c.key(key, to.key, hasText), pathStep{key: key}, value, false})
+			list = append(grow(list, 1), mapEntry{key: c.key(key, to.key, hasText), step: pathStep{key: key}, value: value})
 		}
 	}
 	slices.SortFunc(list, func(a, b mapEntry) int { return bytes.Compare(a.key, b.key) })
