@@ -67,7 +67,7 @@ func (m Mode) Decode(c Codec, unit []byte, index int, to Root) (err error) {
 			return nil
 		}
 	}
-	return m.decode(c, p, to)
+	return m.decodeSelfStored(c, p, to)
 }
 
 func (m Mode) decode(c Codec, p part, to Root) error {

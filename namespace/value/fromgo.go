@@ -151,6 +151,9 @@ func (s *sentPlanner) plan(from *plan, addressable bool) *plan {
 	case isLibrary(from.pkg):
 		return from
 	}
+	if own := s.selfStoredPlan(from); own != nil {
+		return own
+	}
 	hasMethods := s.exact && from.name != "" && (implementsMarshaler(from.rt) || implementsUnmarshaler(from.rt))
 	if from.elem == nil && from.kind != kStruct && !hasMethods {
 		return from
