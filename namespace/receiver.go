@@ -43,6 +43,14 @@ func Bind(items Items, r schema.Receiver) (schema.Binding, error) {
 	if err := b.compile(); err != nil {
 		return b.Binding, err
 	}
+	for _, t := range r.Types {
+		if !slices.Contains(r.OwnJSON, t.Name) {
+			continue
+		}
+		if err := b.scope.MarkGoForm(t.Name); err != nil {
+			return b.Binding, err
+		}
+	}
 	b.Put, err = b.scope.changes()
 	return b.Binding, err
 }

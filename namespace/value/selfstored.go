@@ -174,7 +174,7 @@ func (s *sentPlanner) selfStoredPlan(from *plan) *plan {
 	if o == nil {
 		return nil
 	}
-	pl := &plan{kind: kString, id: from.id, pkg: from.pkg, name: from.name, rt: from.rt, opaque: o}
+	pl := &plan{kind: kString, id: from.id, pkg: bypassedPrefix + from.pkg, name: from.name, rt: from.rt, opaque: o}
 	pl.finish()
 	return pl
 }
