@@ -82,6 +82,10 @@ var faults = map[string]fault{
 	"crash-snapshot":      {"kill a node before it deletes old log entries", crashAt("snapshot.write")},
 	"leave-oldest-format": {"add nodes to a node with data of the oldest format, then remove that node", leaveOldest},
 
+	"kill-during-snapshot":   {"kill a follower while another one receives a long snapshot", duringSnapshot(loss{})},
+	"kill-snapshot-sender":   {"kill the leader while a follower receives a long snapshot", duringSnapshot(loss{leader: true})},
+	"freeze-snapshot-sender": {"stop the leader's process while a follower receives a long snapshot", duringSnapshot(loss{leader: true, frozen: true})},
+
 	"program-job":              {"kill machines, nodes and the client during a job of a program with files", duringFileJob(&programWork)},
 	"command-job":              {"kill machines, nodes and the client during a job of commands", duringFileJob(&commandWork)},
 	"crash-stored":             {"kill the leader after it has stored chunks, before it commits them", withLargeFiles(crashStored)},

@@ -71,6 +71,8 @@ func Scenarios() []Scenario {
 		{Name: "snapshots", About: "a node needs entries that the log no longer contains", Faults: []string{"install-snapshot"}, Traffic: Traffic{Clients: 8, Mix: everyday, Pause: 20 * time.Millisecond},
 			args: []string{"--snapshot-entries", "400", "--snapshot-every", "500ms"}},
 		{Name: "catch-up", About: "a node falls behind and returns while large writes continue", Faults: []string{"outrun-node"}, Traffic: Traffic{Clients: 4, Mix: map[string]int{opAdd: 10, opRead: 10}, Pause: 50 * time.Millisecond}},
+		{Name: "bare-majority", About: "a node is lost while another one catches up with a long snapshot", Faults: []string{"kill-during-snapshot", "kill-snapshot-sender", "freeze-snapshot-sender"},
+			Traffic: Traffic{Clients: 4, Mix: map[string]int{opAdd: 10, opRead: 10}, Pause: 50 * time.Millisecond}},
 		{Name: "big", About: "nodes die while large values arrive", Faults: []string{"kill-leader", "lossy-links", "kill-all", "crash-parts", "crash-parts"}, Traffic: Traffic{Clients: 12, Mix: map[string]int{opBig: 10, opBigGet: 10, opAdd: 5, opRead: 5}, Pause: 20 * time.Millisecond}},
 		{Name: "queues", About: "nodes and workers die while tasks use queues, schedules and handlers", Faults: []string{"kill-handler-worker", "kill-leader", "kill-all", "pause-leader", "kill-handler-worker"},
 			Traffic: Traffic{Clients: 24, Mix: map[string]int{opHandler: 10, opQueued: 40, opUnique: 20, opAfter: 10, opAdd: 5, opRead: 10, opAgain: 10}, Pause: 20 * time.Millisecond}, workers: 2},

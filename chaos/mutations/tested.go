@@ -63,6 +63,34 @@ var testedMutations = []mutation{
 		edits: []edit{{"replica/consensus/inbound.go", "if snapshot.LastLogIndex > last {", "if last > 0 {"}},
 	},
 	{
+		name: "busy-follower", what: "a follower answers no heartbeats during a snapshot", test: "TestBareMajorityOutlastsALongSnapshot", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/busy.go", "if stuck(begun) ||", "if true || stuck(begun) ||"}},
+	},
+	{
+		name: "busy-term", what: "a busy follower accepts the heartbeats of a deposed leader", test: "TestBusyFollowerConfirmsOnlyItsTerm", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/busy.go", "req.Term != in.term()", "req.Term > in.term()"}},
+	},
+	{
+		name: "hung-follower", what: "a follower that hangs answers heartbeats for ever", test: "TestBusyFollowerConfirmsOnlyItsTerm", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/busy.go", "if stuck(begun) ||", "if false && stuck(begun) ||"}},
+	},
+	{
+		name: "given-up-snapshot", what: "a leader gives up its snapshots when it steps down", test: "TestLeaderFinishesItsSnapshotAfterSteppingDown", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/cut.go", "leader != \"\" && leader != r.config.ID", "leader != r.config.ID"}},
+	},
+	{
+		name: "frozen-sender", what: "a follower waits for the snapshot of a frozen leader", test: "TestFollowerLeavesTheSnapshotOfAFrozenLeader", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/receiver.go", "if rpc.Reader != nil {", "if false {"}},
+	},
+	{
+		name: "frozen-receiver", what: "a leader waits for hours for the receiver of a snapshot", test: "TestSnapshotEndsIfItsReceiverStandsStill", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/deadline.go", "if write.After(c.stuck) {", "if false {"}},
+	},
+	{
+		name: "unknown-candidate", what: "a node does not vote for members that joined while it was away", test: "TestReturningNodeVotesForAMemberThatJoinedMeanwhile", pkg: "./replica/consensus",
+		edits: []edit{{"replica/consensus/inbound.go", "candidate.ID = []byte(servers[i].ID)", "_ = servers[i]"}},
+	},
+	{
 		name: "pipeline", what: "a pipeline blocks after a refusal", test: "TestPipelineEndsAfterARefusal", pkg: "./replica/consensus",
 		edits: []edit{{"replica/consensus/pipeline.go", "x.req != nil {", "false {"}},
 	},
