@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -221,6 +222,28 @@ func TestLeaderFinishesItsSnapshotAfterSteppingDown(t *testing.T) {
 		eventually(t, "the leader to step down", func() bool { return !leads(c.first) })
 		awaitWrite(t, c.first, follower)
 		c.expectSnapshots(1)
+	})
+}
+
+// A leader that stops does not wait for a snapshot, although its commands do.
+func TestLeaderStopsDuringASnapshot(t *testing.T) {
+	faketime.Test(t, func(t *testing.T) {
+		c := newLaggingCluster(t, 3, 1)
+		c.lagging[0].snapshots().beforeWrite = sleepFor
+		c.leaveBareMajority()
+		proposed := make(chan error, 1)
+		go func() {
+			_, err := c.first.Propose(t.Context(), upload(1, 1).AppendTo(nil))
+			proposed <- err
+		}()
+		eventually(t, "an entry that waits", func() bool { return c.first.raft.LastIndex() > c.first.raft.CommitIndex() })
+		if err := c.first.Shutdown(); err != nil {
+			t.Errorf("stopping the leader: %v", err)
+		}
+		if err := <-proposed; !errors.Is(err, ErrUnknown) {
+			t.Errorf("the command ends with %v, want an unknown outcome", err)
+		}
+		time.Sleep(longStep) // lets the follower store what it has received
 	})
 }
 

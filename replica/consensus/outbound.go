@@ -132,6 +132,16 @@ func (o *outbound) release(oldest uint64) (behind []string) {
 	return behind
 }
 
+// canCommit reports whether a majority of the voters remains without those whose last message has failed, and
+// without those that receive a snapshot.
+func (o *outbound) canCommit(servers []raft.Server) bool {
+	o.needsMu.Lock()
+	defer o.needsMu.Unlock()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return isMajority(servers, func(id raft.ServerID) bool { return !o.failed[id] && o.needs[id].snapshot == nil })
+}
+
 func (o *outbound) isSilent(id raft.ServerID) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -28,7 +28,7 @@ func (r *Raft) Campaign() {
 }
 
 // Leave announces that Shutdown will follow. From then on, this node gives up its leadership as soon as its
-// messages fail to reach a majority. Commands in flight and Transfer then end without a wait for the lease.
+// entries fail to reach a majority. Commands in flight and Transfer then end without a wait for the lease, or for a snapshot.
 func (r *Raft) Leave() {
 	r.leave.Do(func() { r.loops.Go(r.stepDownWhenAlone) })
 }
@@ -44,7 +44,7 @@ func (r *Raft) stepDownWhenAlone() {
 		}
 		switch term, leads := r.leads(); {
 		case !leads:
-		case r.acks.reachesMajority(r.servers()):
+		case r.outbound.canCommit(r.servers()):
 			r.raft.VerifyLeader() // sends heartbeats
 		default:
 			// This message names no leader and has no entries. It makes raft a follower in the same term.

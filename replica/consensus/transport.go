@@ -98,13 +98,6 @@ func (a *acks) recordFailure(id raft.ServerID) {
 	a.failed[id] = true
 }
 
-// reachesMajority reports whether a majority of the voters remains without those whose last message has failed.
-func (a *acks) reachesMajority(servers []raft.Server) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return isMajority(servers, func(id raft.ServerID) bool { return !a.failed[id] })
-}
-
 func (a *acks) recordAccepted(id raft.ServerID, got ack) {
 	a.mu.Lock()
 	had := a.peers[id]
