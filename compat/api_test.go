@@ -19,7 +19,8 @@ import (
 // harmless lists the changes of the API that apidiff calls incompatible, each with the reason why no
 // caller can break. A new release empties the list.
 var harmless = map[string]string{
-	"farm/scheduler: NewestLevel: value changed from 6 to 7": "it is defined as the highest level of the build",
+	"farm/scheduler: NewestLevel: value changed from 6 to 7":              "it is defined as the highest level of the build",
+	"farm/scheduler: MaxNamespaces: value changed from 100000 to 1000000": "the farm accepts all that it did",
 }
 
 // Programs that compile with the last release also compile with this version.

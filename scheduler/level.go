@@ -249,7 +249,8 @@ const (
 	RemovingCommits = 7
 	// storedHistory is the level from which earlier outcomes and long causes have records of their own, see task_history.go.
 	storedHistory = 7
-	// CountedMemory is the level from which the account of memory can have a limit, see memory.go.
+	// CountedMemory is the level from which the account of memory can have a limit, and from which a farm can have
+	// MaxNamespaces. See memory.go.
 	CountedMemory = 7
 )
 

@@ -51,10 +51,10 @@ func TestFullNamespaceAndQueue(t *testing.T) {
 	}
 	submitted(t, s, Submit{ID: "more", Namespace: "n"}, Limit, fmt.Sprintf("%d tasks wait in namespace n", MaxNamespaceQueue))
 	submitted(t, s, Submit{ID: "more", Namespace: "m"}, OK, "")
-	for i := s.namespaces.count(); i < MaxNamespaces; i++ {
+	for i := s.namespaces.count(); i < firstMaxNamespaces; i++ {
 		s.namespaces.byName[fmt.Sprint("x", i)] = &NamespaceRecord{}
 	}
-	submitted(t, s, Submit{ID: "another", Namespace: "new"}, Limit, fmt.Sprintf("%d namespaces", MaxNamespaces))
+	submitted(t, s, Submit{ID: "another", Namespace: "new"}, Limit, fmt.Sprintf("%d namespaces", firstMaxNamespaces))
 	submitted(t, s, Submit{ID: "another", Namespace: "m"}, OK, "")
 	for i := len(s.tasks); i < MaxLive; i++ {
 		s.tasks[fmt.Sprint("x", i)] = nil

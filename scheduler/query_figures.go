@@ -125,7 +125,7 @@ func (s *State) LimitUsages() []LimitUsage {
 		Usage("needs", p.NeedsSets(), MaxNeedsSets),
 		Usage("requirements", p.Requests(false), MaxRequirements),
 		Usage("keyed_requirements", p.Requests(true), MaxKeyedRequirements),
-		Usage("namespaces", s.namespaces.count(), MaxNamespaces),
+		Usage("namespaces", s.namespaces.count(), maxNamespaces(s.Level)),
 		Usage("upload_bytes", s.blobs.chunks.leasedBytes, uploadLimitsAt(s.Level).bytes),
 		Usage("file_bytes", s.blobs.files.bytes, MaxFileBytes),
 		Usage("checkpoints", s.checkpoints.count, MaxCheckpoints),

@@ -40,7 +40,7 @@ const (
 	MaxLive           = 1_000_000 // tasks of one queue that are not final
 	MaxLiveTotal      = 1_250_000 // tasks and changes of namespaces that are not final; see maxLive
 	MaxNamespaceQueue = 100_000   // tasks of one namespace that are not final
-	MaxNamespaces     = 100_000   // namespaces
+	MaxNamespaces     = 1_000_000 // namespaces; see maxNamespaces
 	MaxItems          = 100_000   // items of one namespace
 	MaxItemKey        = 512       // bytes of an item's key
 	MaxChangeBytes    = 1 << 20   // bytes of the keys and values that one task puts, without values in chunks

@@ -256,8 +256,8 @@ func (b *batch) add(c *Submit) Result {
 		if b.queued[c.Namespace] == 1 {
 			b.namespaces++
 		}
-		if b.namespaces > MaxNamespaces {
-			return refuse(Limit, "there are %d namespaces, which is the limit", MaxNamespaces)
+		if b.namespaces > maxNamespaces(b.s.Level) {
+			return refuse(Limit, "there are %d namespaces, which is the limit", maxNamespaces(b.s.Level))
 		}
 	} else if len(n.tasks)+b.queued[c.Namespace] > MaxNamespaceQueue {
 		return refuse(Limit, "%s", fullLine(n.Name, MaxNamespaceQueue, b.s.Level))

@@ -97,10 +97,10 @@ func TestReportLimits(t *testing.T) {
 			s.namespaces.byName["n"] = &NamespaceRecord{Name: "n", tasks: make([]*TaskRecord, MaxNamespaceQueue-8)}
 		}, want: fmt.Sprintf("submission 9: %d tasks wait in namespace n", MaxNamespaceQueue)},
 		"namespaces": {submits: append(many(9, 0, "n"), &Submit{ID: "m", Kind: Run, Namespace: "m"}), full: func(s *State) {
-			for i := range MaxNamespaces - 1 {
+			for i := range firstMaxNamespaces - 1 {
 				s.namespaces.byName[fmt.Sprint("x", i)] = &NamespaceRecord{}
 			}
-		}, want: fmt.Sprintf("submission 10: there are %d namespaces", MaxNamespaces)},
+		}, want: fmt.Sprintf("submission 10: there are %d namespaces", firstMaxNamespaces)},
 	} {
 		if testing.Short() && name == "unfinished" { // it needs a million tasks
 			continue

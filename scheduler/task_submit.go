@@ -105,6 +105,16 @@ func maxLive(level uint64) int {
 	return MaxLiveTotal
 }
 
+// firstMaxNamespaces is the limit of namespaces in a farm that does not count their memory.
+const firstMaxNamespaces = 100_000
+
+func maxNamespaces(level uint64) int {
+	if level < CountedMemory {
+		return firstMaxNamespaces
+	}
+	return MaxNamespaces
+}
+
 // roomFor checks that one more task fits into the state and into a namespace. An empty name
 // means no namespace.
 func (s *State) roomFor(space string) Result {
@@ -115,7 +125,7 @@ func (s *State) roomFor(space string) Result {
 		return Result{Code: OK}
 	}
 	n := s.namespaces.get(space)
-	if n == nil && s.namespaces.count() >= MaxNamespaces {
+	if n == nil && s.namespaces.count() >= maxNamespaces(s.Level) {
 		return refuse(Limit, "there are %d namespaces, which is the limit", s.namespaces.count())
 	}
 	if n != nil && len(n.tasks) >= MaxNamespaceQueue {

@@ -151,7 +151,7 @@ func (d *namespaceStore) conflict(t *TaskRecord, a *Access) string {
 }
 
 // writesFit checks that the state has room for the writes, and has their chunks.
-func (d *namespaceStore) writesFit(a *Access) Result {
+func (d *namespaceStore) writesFit(a *Access, level uint64) Result {
 	count := len(d.byName)
 	for i := range a.Writes {
 		w := &a.Writes[i]
@@ -162,8 +162,8 @@ func (d *namespaceStore) writesFit(a *Access) Result {
 			count++
 		}
 		n := d.getOrEmpty(w.Namespace)
-		if !n.Exists() && count > MaxNamespaces {
-			return refuse(Limit, "there are %d namespaces, which is the limit", MaxNamespaces)
+		if !n.Exists() && count > maxNamespaces(level) {
+			return refuse(Limit, "there are %d namespaces, which is the limit", maxNamespaces(level))
 		}
 		if w.Drop {
 			n = &NamespaceRecord{} // none of the present items counts
@@ -231,7 +231,7 @@ func (s *State) commit(t *TaskRecord) Result {
 	if name := s.namespaces.conflict(t, a); name != "" {
 		return refuse(Conflict, "namespace %s was changed meanwhile", name)
 	}
-	if r := s.namespaces.writesFit(a); r.Code != OK {
+	if r := s.namespaces.writesFit(a, s.Level); r.Code != OK {
 		return r
 	}
 	s.applyWrites(t, a)

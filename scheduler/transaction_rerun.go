@@ -40,7 +40,7 @@ func (s *State) checkSharing(t *TaskRecord, c *Complete) (rerun bool, by string,
 	default:
 		by = s.namespaces.conflict(t, a)
 		if by == "" {
-			return false, "", s.namespaces.writesFit(a)
+			return false, "", s.namespaces.writesFit(a, s.Level)
 		}
 	}
 	return by != "", by, Result{Code: OK}

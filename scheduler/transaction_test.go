@@ -87,7 +87,7 @@ func TestWriteLimits(t *testing.T) {
 		{write: writeOf("b/c", 1), code: Invalid, text: "not a valid name"},
 		{write: writeOf("b", 1), b: &NamespaceRecord{Name: "b", Items: MaxItems}, code: Limit, text: "items"},
 		{write: writeOf("b", 1), b: &NamespaceRecord{Name: "b", Bytes: MaxNamespaceBytes}, code: Limit, text: "would hold"},
-		{write: writeOf("b", 1), namespaces: MaxNamespaces - 1, code: Limit, text: "namespaces, which is the limit"},
+		{write: writeOf("b", 1), namespaces: firstMaxNamespaces - 1, code: Limit, text: "namespaces, which is the limit"},
 	} {
 		s := sharingState()
 		for _, name := range numberedNames(c.namespaces) {

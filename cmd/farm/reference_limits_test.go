@@ -32,7 +32,7 @@ var limitTables = []struct {
 		{"a variable, or several that share memory, encoded", "namespace.DefaultMaxValue", "bytes"},
 		{"pointers, slices, maps and interfaces, with the structs around them, in the variables that a cell uses", "namespace/value.DefaultMaxNodes", "number"},
 		{"changes of one task, encoded", "scheduler.MaxDeltaBytes", "bytes"},
-		{"namespaces", "scheduler.MaxNamespaces", "number"},
+		{"namespaces, as far as they fit into the [memory of the nodes](../install.md#memory)", "scheduler.MaxNamespaces", "number"},
 		{"versions to which a namespace can be restored", "scheduler.HistoryVersions", "number"},
 		{"memory of a cell, without `--memory`", "worker.DefaultMemoryBytes", "bytes"},
 		{"time of one attempt, without `--timeout`; a command has no limit", "worker.DefaultTimeout", "time"},
