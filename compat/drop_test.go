@@ -52,6 +52,30 @@ func TestDropWaitsForTheUpgrade(t *testing.T) {
 	m.replay()
 }
 
+// Nodes of both versions agree on the namespaces of a lost worker, and no namespace shows such a worker as its holder.
+func TestLostHoldersAcrossTheUpgrade(t *testing.T) {
+	m := startMixed(t, released.Level6)
+	loseHolder := func(name string) {
+		m.on(newNode, func() { m.expect(name, "n := 1; n", "1") })
+		holder := func() string {
+			i, err := m.Namespace(name).Show(m.ctx)
+			m.must(err)
+			return i.Worker
+		}
+		if holder() == "" {
+			t.Errorf("namespace %s has no holder after a cell", name)
+		}
+		m.upgrade(newNode) // restarts it
+		m.until("the namespace shows a lost holder", func() bool { return holder() == "" })
+		m.compare()
+		m.expect(name, "n + 1", "2")
+	}
+	loseHolder("before")
+	m.upgradeAll()
+	loseHolder("after")
+	m.replay()
+}
+
 // checkDropTokens checks that a handler removes only the namespaces of both its task's and its worker's token.
 func (m *mixed) checkDropTokens() {
 	dial := func(role tasks.Role, namespaces ...string) *tasks.Client {

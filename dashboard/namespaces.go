@@ -18,18 +18,34 @@ func namespacesPage(ctx context.Context, v *visit) (*screen, error) {
 	if !strings.ContainsAny(pattern, "*?") {
 		pattern = "*" + pattern + "*"
 	}
-	here := address("namespaces", "find", find)
-	all, err := cached(ctx, v.account, here, briefly, func(ctx context.Context) ([]*tasks.NamespaceInfo, error) {
-		return v.client.Namespaces(ctx, pattern)
+	first, after := address("namespaces", "find", find), v.arg("after")
+	here := address(first, "after", after)
+	found, err := cached(ctx, v.account, here, briefly, func(ctx context.Context) (x namespaceBatch, err error) {
+		x.list, x.next, err = v.client.NamespacePage(ctx, pattern, after)
+		return x, err
 	})
 	if err != nil {
 		return nil, err
 	}
-	list, err := pageOf(v, here, all)
-	return &screen{Title: "Namespaces", Command: command("ns list", pattern), Every: paceFor(len(all)), Data: struct {
-		Find string
-		List paged[*tasks.NamespaceInfo]
-	}{find, list}}, err
+	d := namespacesData{Find: find, After: after}
+	if found.next != "" {
+		d.Further = address(first, "after", found.next)
+	}
+	d.List, err = pageOf(v, here, found.list)
+	return &screen{Title: "Namespaces", Command: command("ns list", pattern), Every: paceFor(len(found.list)), Data: d}, err
+}
+
+// namespaceBatch is a part of the list of namespaces. The whole list could fill the memory of the node.
+type namespaceBatch struct {
+	list []*tasks.NamespaceInfo
+	next string // cursor of the next part, or empty
+}
+
+type namespacesData struct {
+	Find    string
+	After   string // name after which the list begins, or empty
+	List    paged[*tasks.NamespaceInfo]
+	Further string // address of the next part, or empty
 }
 
 type namespaceData struct {

@@ -252,6 +252,9 @@ const (
 	// CountedMemory is the level from which the account of memory can have a limit, and from which a farm can have
 	// MaxNamespaces. See memory.go.
 	CountedMemory = 7
+	// lastingHolders is the level from which the loss of a worker leaves its idle namespaces as they are. See
+	// namespace_holder.go.
+	lastingHolders = 7
 )
 
 // RaiseLevel raises the feature level.

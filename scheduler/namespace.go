@@ -2,9 +2,9 @@ package scheduler
 
 import (
 	"slices"
-	"strings"
 
 	"farm/internal/wire"
+	"farm/scheduler/internal/sorted"
 )
 
 // namespaceStore holds the namespaces with their items and their history:
@@ -20,17 +20,24 @@ import (
 //
 // A NamespaceRecord also has the line of its tasks and its holder. Those belong to the life of a task (see
 // TaskState), which decides when a change has its turn.
+//
+// There can be a million namespaces, and the log waits for each command and query. So only Load may visit all of them,
+// and the loss of a worker below the level lastingHolders.
 type namespaceStore struct {
 	rec     Records
 	chunks  *chunkStore
 	byName  map[string]*NamespaceRecord
 	dirty   []*NamespaceRecord
-	dropped int64            // see droppedKey
-	largeOn map[string]int64 // number of large namespaces by their holder, see namespace_holder.go
+	dropped int64               // see droppedKey
+	largeOn map[holderKey]int64 // number of large namespaces by their holder, see namespace_holder.go
+
+	// Only queries read these indexes.
+	existing sorted.Map[string, struct{}] // names of the namespaces that exist
+	usage    namespaceUsage
 }
 
 func newNamespaceStore(rec Records, chunks *chunkStore) namespaceStore {
-	return namespaceStore{rec: rec, chunks: chunks, byName: map[string]*NamespaceRecord{}, largeOn: map[string]int64{}}
+	return namespaceStore{rec: rec, chunks: chunks, byName: map[string]*NamespaceRecord{}, largeOn: map[holderKey]int64{}, usage: newNamespaceUsage()}
 }
 
 // NamespaceRecord is a durable dictionary of items. Its tasks change it one at a time.
@@ -38,7 +45,7 @@ type NamespaceRecord struct {
 	Name         string
 	Version      uint64 // number of committed changes
 	Epoch        uint64 // of the current placement; no other placement has the same
-	Worker       string // holder, or empty
+	Worker       string // last holder, or empty; that incarnation may have been lost since
 	Incarnation  uint64
 	Items        uint64
 	Bytes        uint64 // of keys and values
@@ -50,10 +57,11 @@ type NamespaceRecord struct {
 	tasks   []*TaskRecord // the line, see task_line.go
 	running int           // tasks that run on the holder, which excludes transactions
 	delayed int           // tasks that wait for their time or for other tasks; they are not in tasks
-	dirty   bool
-	gone    bool
 
-	countedOn string // its key in namespaceStore.largeOn, or empty
+	countedOn    *holderKey // its key in namespaceStore.largeOn, or nil
+	countedTasks int32      // length of the line in namespaceStore.usage
+	dirty        bool
+	gone         bool
 }
 
 // Exists reports whether a task has changed the namespace. Before that, the namespace only
@@ -103,18 +111,6 @@ func (d *namespaceStore) head(ns string) *TaskRecord {
 	return nil
 }
 
-// heldBy returns the namespaces that are placed on a worker, by name.
-func (d *namespaceStore) heldBy(w *Worker) []*NamespaceRecord {
-	var out []*NamespaceRecord
-	for _, n := range d.byName { // sorted below
-		if n.Worker == w.ID && n.Incarnation == w.Incarnation {
-			out = append(out, n)
-		}
-	}
-	slices.SortFunc(out, func(a, b *NamespaceRecord) int { return strings.Compare(a.Name, b.Name) })
-	return out
-}
-
 func (d *namespaceStore) touch(n *NamespaceRecord) {
 	d.countLarge(n)
 	if !n.dirty {
@@ -146,6 +142,10 @@ func (d *namespaceStore) load(b []byte) error {
 		n.ChunkedBytes = r.Uint()
 	}
 	d.byName[n.Name] = n
+	if n.Exists() {
+		d.existing.Put(n.Name, struct{}{})
+	}
+	d.usage.countSize(n, namespaceSize{})
 	d.countLarge(n)
 	return r.Done()
 }
@@ -224,6 +224,10 @@ func (d *namespaceStore) newItems(n *NamespaceRecord, c *Delta) (count uint64) {
 
 // apply makes the next version of a namespace from the delta of a task. The delta must have been checked.
 func (d *namespaceStore) apply(n *NamespaceRecord, task string, c *Delta, now int64) {
+	if !n.Exists() {
+		d.existing.Put(n.Name, struct{}{})
+	}
+	before := n.size()
 	n.Version++
 	n.Changed = d.changeTime(now)
 	u := &undo{made: now, task: task, complete: true}
@@ -251,6 +255,7 @@ func (d *namespaceStore) apply(n *NamespaceRecord, task string, c *Delta, now in
 		d.rec.Put(itemKey(n.Name, it.Key), it.record(n.Version))
 	}
 	d.addUndo(n, u)
+	d.usage.countSize(n, before)
 	d.touch(n)
 }
 
@@ -310,6 +315,7 @@ func (d *namespaceStore) conditionsHold(n *NamespaceRecord, c *Delta) bool {
 func (d *namespaceStore) clear(n *NamespaceRecord, now int64, level uint64) {
 	if n.Exists() {
 		d.noteDrop(n, now, level)
+		d.existing.Delete(n.Name)
 	}
 	keys := d.variableUseKeys(n.Name, level)
 	var held []Item
@@ -334,7 +340,9 @@ func (d *namespaceStore) clear(n *NamespaceRecord, now int64, level uint64) {
 	for i := range held {
 		d.chunks.unpin(held[i].Manifest)
 	}
+	before := n.size()
 	n.Version, n.Items, n.Bytes, n.ChunkedBytes, n.Cleared = 0, 0, 0, 0, 0
+	d.usage.countSize(n, before)
 	n.Worker, n.Incarnation = "", 0
 	d.touch(n)
 }

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"slices"
+	"strings"
 
 	"farm/internal/work/kinds"
 	"farm/internal/work/moving"
@@ -20,6 +21,37 @@ const (
 	maxStays      = 2   // attempts of a task that wait on a busy holder, without failed attempts
 	repayingSteps = 100 // steps whose saved waits must repay a move
 )
+
+// holderKey names an incarnation of a worker. The zero value is no worker.
+type holderKey struct {
+	worker      string
+	incarnation uint64
+}
+
+func (w *Worker) holderKey() holderKey { return holderKey{w.ID, w.Incarnation} }
+
+// lostWith returns the namespaces whose placement ends with the loss of a worker. tasks are those of the worker.
+//
+// From the level lastingHolders, these are only the namespaces in which it runs tasks. The others, which can be all
+// namespaces, keep naming their holder. No other incarnation matches that name, so their next task begins a new epoch.
+// If the same incarnation returns first, it continues as after a broken connection.
+func (d *namespaceStore) lostWith(w *Worker, tasks []*TaskRecord, level uint64) (lost []*NamespaceRecord) {
+	if level >= lastingHolders {
+		for _, t := range tasks {
+			if d.head(t.Home()) == t {
+				lost = append(lost, d.get(t.Home()))
+			}
+		}
+	} else {
+		for _, n := range d.byName { // sorted below
+			if n.Worker == w.ID && n.Incarnation == w.Incarnation {
+				lost = append(lost, n)
+			}
+		}
+	}
+	slices.SortFunc(lost, func(a, b *NamespaceRecord) int { return strings.Compare(a.Name, b.Name) })
+	return lost
+}
 
 // preferHolder returns the worker for the first task of a namespace. chosen is the choice of the placement.
 // n and chosen can be nil.
@@ -41,29 +73,34 @@ func (s *State) preferHolder(n *NamespaceRecord, t *TaskRecord, chosen *placemen
 // spreadingPays reports whether a large namespace should leave its busy holder for a worker with fewer large namespaces.
 func (d *namespaceStore) spreadingPays(n *NamespaceRecord, from, to *Worker) bool {
 	fromSlots, toSlots := int64(from.Slots), int64(to.Slots)
-	crowded := d.largeOn[from.ID] > fromSlots
-	spreads := (d.largeOn[to.ID]+1)*fromSlots < d.largeOn[from.ID]*toSlots
+	fromLarge, toLarge := d.largeOn[from.holderKey()], d.largeOn[to.holderKey()]
+	crowded := fromLarge > fromSlots
+	spreads := (toLarge+1)*fromSlots < fromLarge*toSlots
 	wait := from.Average * int64(from.place.Load()) / fromSlots
 	return crowded && spreads && wait >= moving.Cost(int64(n.Bytes))/repayingSteps
 }
 
 // countLarge updates largeOn after a change of the size or the holder of a namespace.
 func (d *namespaceStore) countLarge(n *NamespaceRecord) {
-	worker := ""
-	if n.Bytes >= moving.LargeBytes {
-		worker = n.Worker
+	var was, is holderKey
+	if n.countedOn != nil {
+		was = *n.countedOn
 	}
-	if worker == n.countedOn {
+	if n.Bytes >= moving.LargeBytes {
+		is = holderKey{n.Worker, n.Incarnation}
+	}
+	if is == was {
 		return
 	}
-	d.largeOn[n.countedOn]--
-	if d.largeOn[n.countedOn] <= 0 {
-		delete(d.largeOn, n.countedOn)
+	d.largeOn[was]--
+	if d.largeOn[was] <= 0 {
+		delete(d.largeOn, was)
 	}
-	if worker != "" {
-		d.largeOn[worker]++
+	n.countedOn = nil
+	if is.worker != "" {
+		d.largeOn[is]++
+		n.countedOn = new(is)
 	}
-	n.countedOn = worker
 }
 
 // earlyWorkers is an entry of Sharing.barred that no token has as its ID. It keeps the task from the workers

@@ -79,7 +79,7 @@ func TestLargeNamespacesSpreadAndRest(t *testing.T) {
 			}
 		}
 		held := b.namespaces.largeOn
-		if moves := b.Epoch - before; moves > 8 || max(held["w"], held["x"], held["y"]) != 3 {
+		if moves := b.Epoch - before; moves > 8 || max(held[holderKey{"w", 1}], held[holderKey{"x", 1}], held[holderKey{"y", 1}]) != 3 {
 			t.Errorf("steps of %d ns: after %d moves the workers hold %v", took, moves, held)
 		}
 	}

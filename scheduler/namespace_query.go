@@ -1,10 +1,5 @@
 package scheduler
 
-import (
-	"slices"
-	"strings"
-)
-
 // Namespace returns a namespace, or nil. It also returns one that does not exist yet but has
 // waiting tasks.
 func (s *State) Namespace(name string) *NamespaceRecord { return s.namespaces.get(name) }
@@ -13,13 +8,10 @@ func (s *State) Namespace(name string) *NamespaceRecord { return s.namespaces.ge
 // is from, or the next one after it.
 func (s *State) Namespaces(from string, limit int) []*NamespaceRecord {
 	var out []*NamespaceRecord
-	for name, n := range s.namespaces.byName { // sorted below
-		if n.Exists() && name >= from {
-			out = append(out, n)
-		}
+	for _, name := range s.namespaces.existing.Keys(from, limit) {
+		out = append(out, s.namespaces.get(name))
 	}
-	slices.SortFunc(out, func(a, b *NamespaceRecord) int { return strings.Compare(a.Name, b.Name) })
-	return out[:min(limit, len(out))]
+	return out
 }
 
 // Head returns the first waiting or running task of a namespace, or nil.

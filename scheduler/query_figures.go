@@ -61,7 +61,7 @@ type LimitUsage struct {
 	Name      string
 	Used, Max uint64
 	Expires   bool   // at the limit, the farm removes old objects instead of refusing new ones
-	Object    string // the fullest queue or namespace, or empty
+	Object    string // the fullest queue, or the fullest namespace if it uses more than half of the limit; or empty
 }
 
 // Usage returns the usage of a limit at which the farm refuses requests.
@@ -76,32 +76,13 @@ func (l *LimitUsage) add(object string, used uint64) {
 	}
 }
 
-// LimitUsagesSeenBy returns the usages of the namespaces to which a token applies. If the token is nil, it
-// returns LimitUsages.
+// LimitUsagesSeenBy returns the usages of the namespaces to which a token applies. It counts only those that use more
+// than half of a limit. If the token is nil, it returns LimitUsages.
 func (s *State) LimitUsagesSeenBy(t *Token) []LimitUsage {
 	if t == nil {
 		return s.LimitUsages()
 	}
-	return s.namespaceUsages(func(name string) bool { return matchesAny(t.Namespaces, name) })
-}
-
-func (s *State) namespaceUsages(counts func(name string) bool) []LimitUsage {
-	tasks, blocked := Usage("namespace_tasks", 0, MaxNamespaceQueue), Usage("namespace_blocked_tasks", 0, MaxBlocked)
-	items, size, whole := Usage("namespace_items", 0, MaxItems), Usage("namespace_bytes", 0, MaxNamespaceBytes), Usage("namespace_unchunked_bytes", 0, MaxWholeBytes)
-	for name, n := range s.namespaces.byName { // only maxima
-		if counts(name) {
-			tasks.add(name, uint64(len(n.tasks)))
-			items.add(name, n.Items)
-			size.add(name, n.Bytes)
-			whole.add(name, n.Bytes-n.ChunkedBytes)
-		}
-	}
-	for name, list := range s.blocked.byNamespace { // only maxima
-		if counts(name) {
-			blocked.add(name, uint64(len(list)))
-		}
-	}
-	return []LimitUsage{tasks, blocked, items, size, whole}
+	return s.namespaceUsages(t)
 }
 
 // LimitUsages returns the usage of the limits of the state.
@@ -113,7 +94,7 @@ func (s *State) LimitUsages() []LimitUsage {
 		queueTasks.add(x.Name, uint64(x.Tasks))
 		queueKeys.add(x.Name, uint64(x.Keys))
 	}
-	list := append(s.namespaceUsages(func(string) bool { return true }), s.retention.usages(s.moment())...)
+	list := append(s.namespaceUsages(nil), s.retention.usages(s.moment())...)
 	if memory := s.Memory(); memory.Max > 0 {
 		list = append(list, memory)
 	}

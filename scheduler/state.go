@@ -219,6 +219,7 @@ func Load(rec Records) (*State, error) {
 		}
 	}
 	s.loadCandidates(live)
+	s.namespaces.countLines()
 	s.placement.Loaded()
 	if s.Level >= exactPlacement {
 		s.placement.SetExact()
@@ -246,7 +247,7 @@ func emptyState(rec Records) *State {
 		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		dependencies: newDependencies(),
-		blocked:      blockedTasks{byNamespace: map[string][]*TaskRecord{}},
+		blocked:      newBlockedTasks(),
 		unfinished:   unfinishedTasks{rec},
 		workers:      workerList{rec: rec, placement: p, orders: map[string]standingOrder{}},
 		health:       workerHealth{rec: rec, placement: p, byWorker: map[*Worker][]*doubt{}, streaks: map[*Worker][]*streak{}},

@@ -5,6 +5,7 @@ import "farm/scheduler/internal/placement"
 // enqueueNamespace makes the first task of a namespace a candidate if none of its tasks runs. If
 // some run, their worker may get more.
 func (s *State) enqueueNamespace(n *NamespaceRecord) {
+	s.namespaces.countLine(n) // each change of a line ends here, unless a transaction joins it
 	if n.gone || n.running == len(n.tasks) {
 		return
 	}

@@ -25,6 +25,21 @@ type blockedTasks struct {
 	byNamespace map[string][]*TaskRecord // each list by TaskRecord.Order
 	changed     []string                 // changed namespaces whose tasks are still blocked
 	handOvers   []handOver               // likewise, see transaction_condition.go
+	longest     fullest                  // lengths of the lists in byNamespace
+}
+
+func newBlockedTasks() blockedTasks {
+	return blockedTasks{byNamespace: map[string][]*TaskRecord{}, longest: fullest{limit: MaxBlocked}}
+}
+
+// setList replaces the tasks that wait for a namespace.
+func (b *blockedTasks) setList(name string, list []*TaskRecord) {
+	b.longest.move(name, uint64(len(b.byNamespace[name])), uint64(len(list)))
+	if len(list) == 0 {
+		delete(b.byNamespace, name)
+		return
+	}
+	b.byNamespace[name] = list
 }
 
 // allows checks that a task can be blocked. newNames has the namespaces that it is about to import.
@@ -51,7 +66,7 @@ func (b *blockedTasks) add(t *TaskRecord) {
 	}
 	for _, name := range t.Namespaces() {
 		i, _ := slices.BinarySearchFunc(b.byNamespace[name], t, compareInLine)
-		b.byNamespace[name] = slices.Insert(b.byNamespace[name], i, t)
+		b.setList(name, slices.Insert(b.byNamespace[name], i, t))
 	}
 }
 
@@ -62,10 +77,8 @@ func (b *blockedTasks) remove(t *TaskRecord) {
 	}
 	for _, name := range t.Namespaces() {
 		list := b.byNamespace[name]
-		if i, found := slices.BinarySearchFunc(list, t, compareInLine); found && len(list) == 1 {
-			delete(b.byNamespace, name)
-		} else if found {
-			b.byNamespace[name] = slices.Delete(list, i, i+1)
+		if i, found := slices.BinarySearchFunc(list, t, compareInLine); found {
+			b.setList(name, slices.Delete(list, i, i+1))
 		}
 	}
 }
@@ -97,16 +110,14 @@ func (b *blockedTasks) noteChange(name string) {
 
 // take removes and returns the tasks of a namespace that it selects.
 func (b *blockedTasks) take(name string, selects func(*TaskRecord) bool) (taken []*TaskRecord) {
-	b.byNamespace[name] = slices.DeleteFunc(b.byNamespace[name], func(t *TaskRecord) bool {
+	left := slices.DeleteFunc(b.byNamespace[name], func(t *TaskRecord) bool {
 		selected := selects(t)
 		if selected {
 			taken = append(taken, t)
 		}
 		return selected
 	})
-	if len(b.byNamespace[name]) == 0 {
-		delete(b.byNamespace, name)
-	}
+	b.setList(name, left)
 	for _, t := range taken {
 		b.remove(t)
 	}

@@ -177,7 +177,7 @@ func (s *State) loseWorker(w *Worker, began []AttemptRef, guess bool, cause stri
 	s.loseRivals(w, nil, cause)
 	tasks := w.assigned()
 	s.blame(w, w.begun(tasks, began, guess), func(*TaskRecord) bool { return false }, cause)
-	for _, n := range s.namespaces.heldBy(w) {
+	for _, n := range s.namespaces.lostWith(w, tasks, s.Level) {
 		s.revokeNamespace(n)
 	}
 	s.requeueLost(tasks)

@@ -312,24 +312,36 @@ func (n *Namespace) ItemsWith(ctx context.Context, variables ...string) (map[str
 // Namespaces returns the namespaces whose names match a pattern with '*' and '?', sorted by name.
 // An empty pattern matches all.
 func (c *Client) Namespaces(ctx context.Context, pattern string) ([]*NamespaceInfo, error) {
-	var out []*NamespaceInfo
-	from := ""
-	for {
-		r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: &api.ListNamespaces{From: from, Pattern: pattern}}}, false)
+	var all []*NamespaceInfo
+	for cursor := ""; ; {
+		page, next, err := c.NamespacePage(ctx, pattern, cursor)
 		if err != nil {
-			return nil, fmt.Errorf("list namespaces: %w", err)
+			return nil, err
 		}
-		before := len(out)
-		for _, ns := range r.GetNamespaces().GetNamespaces() {
-			if ns.Name > from || from == "" {
-				out = append(out, newNamespaceInfo(ns))
-			}
+		all = append(all, page...)
+		if next == "" {
+			return all, nil
 		}
-		if !r.GetNamespaces().GetMore() || len(out) == before {
-			return out, nil
-		}
-		from = out[len(out)-1].Name
+		cursor = next
 	}
+}
+
+// NamespacePage is like Namespaces, but returns at most 1,000 of them. It continues at a cursor unless that is empty. next is
+// the cursor of the further namespaces, or empty if there are none.
+func (c *Client) NamespacePage(ctx context.Context, pattern, cursor string) (page []*NamespaceInfo, next string, err error) {
+	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: &api.ListNamespaces{From: cursor, Pattern: pattern}}}, false)
+	if err != nil {
+		return nil, "", fmt.Errorf("list namespaces: %w", err)
+	}
+	for _, ns := range r.GetNamespaces().GetNamespaces() {
+		if ns.Name > cursor { // the cursor is the last name of the page before
+			page = append(page, newNamespaceInfo(ns))
+		}
+	}
+	if r.GetNamespaces().GetMore() && len(page) > 0 {
+		next = page[len(page)-1].Name
+	}
+	return page, next, nil
 }
 
 func (n *Namespace) read(ctx context.Context, msg *api.Call) (*api.Reply, error) {

@@ -2,7 +2,6 @@ package service
 
 import (
 	"errors"
-	"path"
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
@@ -11,38 +10,6 @@ import (
 	"farm/replica/internal/values"
 	"farm/scheduler"
 )
-
-func (n *Service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
-	limit := int(q.Limit)
-	if limit == 0 {
-		limit = 1000
-	}
-	if limit > MaxNamespacesList {
-		c.Fail(api.Code_LIMIT, "the request asks for %d namespaces, but a list can have at most %d", q.Limit, MaxNamespacesList)
-		return
-	}
-	if _, err := path.Match(q.Pattern, ""); err != nil {
-		c.Fail(api.Code_INVALID, "%q is not a valid pattern", q.Pattern)
-		return
-	}
-	list := &api.NamespaceList{}
-	n.store.FSM.View(func(s *scheduler.State) {
-		for _, found := range s.Namespaces(q.From, scheduler.MaxNamespaces) {
-			if ok, _ := path.Match(q.Pattern, found.Name); q.Pattern != "" && !ok {
-				continue
-			}
-			if c.Limited != nil && c.Limited.CoversNamespace(found.Name).Code != scheduler.OK {
-				continue
-			}
-			if len(list.Namespaces) == limit {
-				list.More = true
-				return
-			}
-			list.Namespaces = append(list.Namespaces, namespaceView(found))
-		}
-	})
-	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespaces{Namespaces: list}})
-}
 
 func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
 	var v *api.Namespace
@@ -54,7 +21,7 @@ func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
 		if found == nil || !found.Exists() {
 			return
 		}
-		v = namespaceView(found)
+		v = namespaceView(s, found)
 		inlineBytes = found.Bytes - found.ChunkedBytes
 		if q.Items && inlineBytes > MaxStoredBytes {
 			return
@@ -124,8 +91,12 @@ func (n *Service) getHistory(c *route.Call, q *api.GetHistory) {
 	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_History{History: historyView(versions)}})
 }
 
-func namespaceView(n *scheduler.NamespaceRecord) *api.Namespace {
-	return &api.Namespace{Name: n.Name, Version: n.Version, Epoch: n.Epoch, Worker: n.Worker, Items: n.Items, Bytes: n.Bytes,
+func namespaceView(s *scheduler.State, n *scheduler.NamespaceRecord) *api.Namespace {
+	holder := ""
+	if w := s.Worker(n.Worker); w != nil && w.Incarnation == n.Incarnation { // the record can name a lost worker
+		holder = w.ID
+	}
+	return &api.Namespace{Name: n.Name, Version: n.Version, Epoch: n.Epoch, Worker: holder, Items: n.Items, Bytes: n.Bytes,
 		Queue: uint64(n.Queue()), Created: n.Created, Changed: n.Changed}
 }
 

@@ -1,0 +1,113 @@
+// Package sorted is a map that keeps its keys in order. Its entries are in blocks of limited size, so a change moves only
+// the entries of one block, and rarely the list of the blocks.
+package sorted
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+)
+
+// maxBlock is the greatest number of entries in a block.
+const maxBlock = 512
+
+// Map is an ordered map. The zero value is empty. Several goroutines can read it at the same time.
+type Map[K cmp.Ordered, V any] struct {
+	// Only a single block can be empty. Two neighbours have more than maxBlock/2 entries together, so the memory follows
+	// the number of entries.
+	blocks [][]entry[K, V]
+}
+
+type entry[K cmp.Ordered, V any] struct {
+	value V // first, because an empty last field would need padding
+	key   K
+}
+
+// find returns the block of a key and its position there, or the place for a new entry with that key.
+func (m *Map[K, V]) find(key K) (block, at int, found bool) {
+	if len(m.blocks) == 0 {
+		return 0, 0, false
+	}
+	block = sort.Search(len(m.blocks)-1, func(i int) bool { return key < m.blocks[i+1][0].key })
+	entries := m.blocks[block]
+	at = sort.Search(len(entries), func(i int) bool { return key <= entries[i].key })
+	return block, at, at < len(entries) && entries[at].key == key
+}
+
+// Get returns the value of a key, or the zero value.
+func (m *Map[K, V]) Get(key K) (value V) {
+	if block, at, found := m.find(key); found {
+		return m.blocks[block][at].value
+	}
+	return value
+}
+
+// Put sets the value of a key.
+func (m *Map[K, V]) Put(key K, value V) {
+	block, at, found := m.find(key)
+	if found {
+		m.blocks[block][at].value = value
+		return
+	}
+	if len(m.blocks) == 0 {
+		m.blocks = append(m.blocks, nil)
+	}
+	entries := slices.Insert(m.blocks[block], at, entry[K, V]{value, key})
+	if len(entries) <= maxBlock {
+		m.blocks[block] = entries
+		return
+	}
+	// Both halves are copies, because keys that arrive in order would leave each first half with twice the room.
+	half := len(entries) / 2
+	m.blocks = slices.Replace(m.blocks, block, block+1, slices.Clone(entries[:half]), slices.Clone(entries[half:]))
+}
+
+// Delete removes a key, if the map has it.
+func (m *Map[K, V]) Delete(key K) {
+	block, at, found := m.find(key)
+	if !found {
+		return
+	}
+	m.blocks[block] = slices.Delete(m.blocks[block], at, at+1)
+	m.joinIfSmall(block)
+	m.joinIfSmall(block - 1)
+}
+
+// joinIfSmall joins a block with the next one if one of them is empty, or if they have few entries together.
+func (m *Map[K, V]) joinIfSmall(block int) {
+	if block < 0 || block+1 >= len(m.blocks) {
+		return
+	}
+	first, second := m.blocks[block], m.blocks[block+1]
+	hasEmpty := len(first) == 0 || len(second) == 0
+	if hasEmpty || len(first)+len(second) <= maxBlock/2 {
+		m.blocks = slices.Replace(m.blocks, block, block+2, slices.Concat(first, second))
+	}
+}
+
+// Max returns the greatest key, or the zero value if the map is empty.
+func (m *Map[K, V]) Max() (key K) {
+	if len(m.blocks) == 0 {
+		return key
+	}
+	last := m.blocks[len(m.blocks)-1]
+	if len(last) == 0 {
+		return key
+	}
+	return last[len(last)-1].key
+}
+
+// Keys returns up to limit keys in ascending order. The first one is from, or the next one after it.
+func (m *Map[K, V]) Keys(from K, limit int) (keys []K) {
+	block, at, _ := m.find(from)
+	for _, entries := range m.blocks[block:] {
+		for _, e := range entries[at:] {
+			if len(keys) >= limit {
+				return keys
+			}
+			keys = append(keys, e.key)
+		}
+		at = 0
+	}
+	return keys
+}
