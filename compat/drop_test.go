@@ -3,6 +3,7 @@ package compat
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -127,7 +128,7 @@ func (m *mixed) dropAsClient(name string) error {
 }
 
 func (m *mixed) dropAsHandler(c *tasks.Client, name string) error {
-	_, err := c.Run(m.ctx, tasks.Task{Handler: "drop", Input: name})
+	_, err := c.Run(m.ctx, tasks.Task{Handler: "drop", Input: fmt.Appendf(nil, "%q", name)})
 	return err
 }
 
