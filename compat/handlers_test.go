@@ -92,8 +92,9 @@ func (m *mixed) checkHandlerRules(apply bool) {
 	key := tasks.NewID()
 	_, err = m.Run(m.ctx, tasks.Task{Handler: "snooze", Unique: tasks.Unique{Key: key, For: time.Hour}})
 	m.must(err)
-	_, err = m.Run(m.ctx, tasks.Task{Source: `import "farm"; farm.Submit(farm.Task{Source: "2", Unique: farm.Unique{Key: "` + key + `"}})`})
-	check("unique keys", errors.Is(err, tasks.ErrConflict), err)
+	i, err = m.Run(m.ctx, tasks.Task{Source: `import "farm"; farm.Submit(farm.Task{Source: "2", Unique: farm.Unique{Key: "` + key + `"}})`})
+	m.must(err)
+	check("unique keys", strings.Contains(fmt.Sprint(i.Causes), "dropped"), i.Causes)
 
 	h, err := m.Submit(m.ctx, tasks.Task{Source: "3", Delay: time.Hour})
 	m.must(err)

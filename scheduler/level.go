@@ -244,6 +244,7 @@ const (
 	// transaction_stranded.go.
 	heldTransactions = 7
 	// confinedSubtasks is the level from which the namespaces of a worker's token also limit the subtasks of its handlers.
+	// See access_confinement.go.
 	confinedSubtasks = 7
 	// RemovingCommits is the level from which a transaction can remove namespaces.
 	RemovingCommits = 7

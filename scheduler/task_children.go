@@ -76,7 +76,8 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 	case len(submits) > MaxSubmits:
 		return nil, refuse(Limit, "the task submits %d tasks, the limit is %d", len(submits), MaxSubmits)
 	}
-	if r := s.depthAllowed(t, submits); r.Code != OK {
+	confined := s.confinementBelow(t)
+	if r := firstRefusal(s.depthAllowed(t, submits), confined.allowed()); r.Code != OK {
 		return nil, r
 	}
 	b := s.newBatch()
@@ -88,7 +89,7 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 		}
 		c = s.withProgram(b.resolveAfter(c), t)
 		c = s.withAllocationLabel(c, t)
-		c = s.withoutOldTrace(c, t)
+		c = s.withoutOldTrace(c, t).withConfinement(confined)
 		r := s.childAllowed(t, c, b)
 		if r.Code == OK {
 			r = b.add(c)
@@ -124,6 +125,9 @@ func nameSubmission(i int, c *Submit) string {
 // that task.
 func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
 	if r := firstRefusal(s.permitsWork(t.By, c), s.mayPassKind(t, c)); r.Code != OK {
+		return r
+	}
+	if r := s.staysConfined(t, c); r.Code != OK {
 		return r
 	}
 	switch there := s.Task(c.ID) != nil; {

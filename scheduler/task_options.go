@@ -53,6 +53,7 @@ type TaskOptions struct {
 	resumable  *resumable      // see worker_return.go
 	race       *race           // see task_second.go
 	duplicates []string        // pairs of IDs, see DuplicateSubtasks
+	confined   *confinement    // see access_confinement.go
 }
 
 // Tags of options. A tag is never used again for another option.
@@ -74,6 +75,7 @@ const (
 	optLossLimit   = 130
 	optSingledOut  = 131
 	optFingerprint = 180
+	optConfined    = 195
 	optDuplicates  = 210
 	optReuseTerms  = 225
 	optRace        = 240
@@ -162,6 +164,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.outsiders != 0 {
 		w.put(optOutsiders, append(w.room[:0], byte(o.outsiders)))
 	}
+	if o.confined != nil {
+		w.put(optConfined, o.confined.append(w.room[:0]))
+	}
 	if len(o.duplicates) > 0 {
 		w.put(optDuplicates, appendStrings(nil, o.duplicates))
 	}
@@ -207,6 +212,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Fingerprint.Terms = readReuseTerms(r)
 	case optOutsiders:
 		o.outsiders = outsiders(r.Byte())
+	case optConfined:
+		o.confined = readConfinement(r)
 	case optDuplicates:
 		o.duplicates = readStrings(r)
 	case optRace:
@@ -238,7 +245,7 @@ func (o *TaskOptions) None() bool {
 		return false
 	case o.FailAfterLosses != 0: // only such a task can be singled out
 		return false
-	case len(o.duplicates) > 0 || o.race != nil:
+	case len(o.duplicates) > 0 || o.race != nil || o.confined != nil:
 		return false
 	}
 	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none() &&
@@ -334,7 +341,7 @@ func propertiesAllowed(what string, things []string, most int) Result {
 func (o *TaskOptions) clone() *TaskOptions {
 	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace, Work: o.Work,
 		Requires: o.Requires, Attached: o.Attached, FailAfterLosses: o.FailAfterLosses, Fingerprint: o.Fingerprint}
-	c.outsiders = o.outsiders
+	c.outsiders, c.confined = o.outsiders, o.confined
 	if o.Unique != nil {
 		u := *o.Unique
 		c.Unique = &u

@@ -22,6 +22,9 @@ func (s *State) checkSharing(t *TaskRecord, c *Complete) (rerun bool, by string,
 	if r := firstRefusal(s.accessAllowed(t, a), s.machineAccessAllowed(t, c)); r.Code != OK {
 		return false, "", r
 	}
+	if r := s.PermitsSubtask(t, s.access.actor, a.newNames(t)...); r.Code != OK {
+		return false, "", r
+	}
 	switch {
 	case c.Status == Blocked && s.Level >= WaitingHandlers:
 		return true, s.Outdated(a.Reads), s.blocked.allows(t, a.newNames(t)...)

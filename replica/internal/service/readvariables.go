@@ -7,6 +7,7 @@ import (
 
 	"farm/api"
 	"farm/replica/apiconv"
+	"farm/replica/internal/errs"
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
@@ -49,8 +50,8 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 			return
 		}
 		addVariables(out, s, q.GetKeys(), func(name string) *api.Error { return values.CheckNamespace(now, name, c.By) })
-		if submitter := submitterOf(now, q.GetTask(), c.By); submitter != "" {
-			withholdValues(out, now, submitter)
+		if t := servedTask(now, q.GetTask(), c.By); t != nil {
+			withholdValues(out, now, t, c.By)
 		}
 	})
 	switch {
@@ -63,31 +64,33 @@ func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
 	}
 }
 
-// submitterOf returns the token of a live task that the caller may serve. It returns "" for other tasks.
-func submitterOf(s *scheduler.State, task, caller string) string {
+// servedTask returns a live task that the caller may serve. It returns nil for other tasks.
+func servedTask(s *scheduler.State, task, caller string) *scheduler.TaskRecord {
 	if !s.IsLive(task) {
-		return ""
+		return nil
 	}
 	t, worker := s.Task(task), s.Token(caller)
 	if worker == nil { // nothing limits the caller
-		return t.By
+		return t
 	}
 	if worker.May(scheduler.MayWork).Code != scheduler.OK || worker.CoversTask(t).Code != scheduler.OK {
-		return ""
+		return nil
 	}
-	return t.By
+	return t
 }
 
-// withholdValues replaces the values to which the token of a task does not apply with errors. The farm would refuse the
-// result of the task, and its handler must learn that before it calls other systems.
-func withholdValues(out *api.VariableList, s *scheduler.State, token string) {
+// withholdValues replaces the values that a task must not use with errors. The farm would refuse the result of the
+// task, and its handler must learn that before it calls other systems.
+func withholdValues(out *api.VariableList, s *scheduler.State, t *scheduler.TaskRecord, caller string) {
 	for i := range out.Values {
 		name := out.Stamps[i].Namespace
 		if name == "" { // the caller cannot read it either
 			continue
 		}
-		if e := values.CheckNamespace(s, name, token); e != nil {
+		if e := values.CheckNamespace(s, name, t.By); e != nil {
 			out.Values[i] = &api.VariableOrError{Error: e}
+		} else if r := s.PermitsSubtask(t, caller, name); r.Code != scheduler.OK {
+			out.Values[i] = &api.VariableOrError{Error: errs.API(api.Code_DENIED, "%s", r.Detail)}
 		}
 	}
 }
