@@ -14,7 +14,7 @@ import (
 	"farm/tasks"
 )
 
-// The rules of level 7 for chains, unique keys, waits and subtasks begin when all nodes know them.
+// The rules of level 7 for chains, unique keys, waits, subtasks and paused queues begin when all nodes know them.
 func TestSeriesRulesWaitForTheUpgrade(t *testing.T) {
 	m := startMixed(t, released.Level6)
 	m.secure()
@@ -29,8 +29,12 @@ func TestSeriesRulesWaitForTheUpgrade(t *testing.T) {
 	if last := m.awaitEnd(lastOldStep); last.State != tasks.Failed {
 		t.Fatalf("at level 6 the last step is %s", last.State)
 	}
+	behind := m.waitBehindPausedHandler()
 
 	m.upgradeAll()
+	m.must(m.awaitEnd(behind).Err())
+	m.must(m.ResumeQueue(m.ctx, "carrier"))
+	m.must(m.awaitEnd("ship").Err())
 	m.checkSeriesRules(true)
 	_, err = m.Retry(m.ctx, lastOldStep)
 	m.must(err)
@@ -104,6 +108,38 @@ func officeHandlers() *tasks.Mux {
 		return err
 	})
 	return mux
+}
+
+// waitBehindPausedHandler lets the task "ship" meet a conflict after its queue was paused. It returns the ID of a cell that waits
+// behind that task.
+func (m *mixed) waitBehindPausedHandler() string {
+	m.t.Helper()
+	m.must(m.Namespace("depot").Set(m.ctx, "parcels", 1))
+	mux := tasks.NewMux()
+	tasks.HandleFunc(mux, "ship", func(ctx context.Context, _ any) error {
+		var parcels int
+		depot := tasks.FromContext(ctx).Tx(ctx).Namespace("depot")
+		err := depot.Get("parcels", &parcels)
+		if parcels == 1 {
+			err = errors.Join(m.PauseQueue(ctx, "carrier"), m.Namespace("depot").Set(ctx, "parcels", 2))
+		}
+		return errors.Join(err, depot.Set("parcels", 0))
+	})
+	m.serveSeries("depot", mux)
+	_, err := m.Submit(m.ctx, tasks.Task{ID: "ship", Handler: "ship", Queue: "carrier"})
+	m.must(err)
+	m.until("the handler meets no conflict", func() bool {
+		i, err := m.Get(m.ctx, "ship")
+		return err == nil && i.RerunBy == "depot"
+	})
+	cell, err := m.Submit(m.ctx, tasks.Task{Namespace: "depot", Source: "parcels++"})
+	m.must(err)
+	i, err := cell.Get(m.ctx)
+	m.must(err)
+	if !strings.Contains(i.Waiting, "transaction ship is first") {
+		m.t.Errorf("at level 6 the cell is %s, and waits for %q", i.State, i.Waiting)
+	}
+	return cell.ID
 }
 
 // subtask is the input of the handler "submit".

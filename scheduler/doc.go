@@ -68,7 +68,7 @@
 //
 // A transaction takes its places in task_line.go. Step checks its stamps and applies its writes
 // (transaction_access.go), or runs it again (transaction_rerun.go). It leaves its lines while no worker can run it
-// (transaction_stranded.go).
+// (transaction_stranded.go), and those that it has reserved while a limit holds it back (transaction_held.go).
 //
 // # Jobs
 //

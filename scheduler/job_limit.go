@@ -52,11 +52,13 @@ func (s *State) applyJobLimit(j *Job) {
 		return
 	}
 	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Job == j.ID && t.placing.Joined() }) {
+		s.placement.Unclaim(&t.placing) // it counts for the old limit
 		s.placement.SetJobLimit(&t.placing, j.limitOf(t), t.State == Running)
 		if a := t.SecondAttempt(); a != nil {
 			s.placement.SetJobLimit(&a.placing, j.limitOf(t), true)
 		}
 	}
+	s.reviewClaims(func(t *TaskRecord) bool { return t.Job == j.ID })
 }
 
 // limitOf returns the limit that applies to a task of the job. j can be nil.

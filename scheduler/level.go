@@ -241,7 +241,7 @@ const (
 	// retriedWaits is the level from which a Retry lets a blocked task run now. See task_retry.go.
 	retriedWaits = 7
 	// heldTransactions is the level from which a task keeps no reserved place while its queue holds it back. See
-	// transaction_stranded.go.
+	// transaction_held.go.
 	heldTransactions = 7
 	// confinedSubtasks is the level from which the namespaces of a worker's token also limit the subtasks of its handlers.
 	// See access_confinement.go.

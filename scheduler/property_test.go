@@ -147,7 +147,7 @@ func (h *history) follow(t *TaskRecord, c Command) error {
 
 // check compares all redundant data of the state.
 func (h *history) check(s *State) error {
-	for _, fn := range []func(*State) error{checkTasks, checkLines, checkBlocked, checkWorkers, checkReady, checkNeeds, h.flow.check, checkDue, checkSchedules, h.checkDependents, h.checkNamespaces, checkParts, checkJobs, checkOrdered, checkRetained, checkParked, checkBodies, checkHistories, checkAccount} {
+	for _, fn := range []func(*State) error{checkTasks, checkLines, checkClaims, checkBlocked, checkWorkers, checkReady, checkNeeds, h.flow.check, checkDue, checkSchedules, h.checkDependents, h.checkNamespaces, checkParts, checkJobs, checkOrdered, checkRetained, checkParked, checkBodies, checkHistories, checkAccount} {
 		if err := fn(s); err != nil {
 			return err
 		}
@@ -325,30 +325,36 @@ func TestInvariants(t *testing.T) {
 				g.shareInSeries()
 			}
 		}
-		h := newHistory()
-		twins := []*twin{s.twin()} // the first twin does not write its records before the end
-		steps := rapid.IntRange(1, seeds.Count(150, 400)).Draw(t, "steps")
-		for i := range steps {
-			step(t, s, g, h, twins)
-			if g.one(40) {
-				twins = append(twins, s.twin())
-			}
-			if g.one(20) {
-				if err := twins[len(twins)-1].same(s); len(twins) > 1 && err != nil {
-					t.Fatalf("step %d: %v", i, err)
-				}
-			}
-		}
-		for i, w := range twins {
-			if err := w.same(s); err != nil {
-				t.Fatalf("twin %d: %v", i, err)
-			}
-		}
+		playHistory(t, g, g.command)
 	})
 }
 
+// playHistory applies the commands that next returns to the state of a traffic, and checks each step.
+func playHistory(t *rapid.T, g *traffic, next func() Command) {
+	s, h := g.s, newHistory()
+	twins := []*twin{s.twin()} // the first twin does not write its records before the end
+	steps := rapid.IntRange(1, seeds.Count(150, 400)).Draw(t, "steps")
+	for i := range steps {
+		step(t, g, next, h, twins)
+		if g.one(40) {
+			twins = append(twins, s.twin())
+		}
+		if g.one(20) {
+			if err := twins[len(twins)-1].same(s); len(twins) > 1 && err != nil {
+				t.Fatalf("step %d: %v", i, err)
+			}
+		}
+	}
+	for i, w := range twins {
+		if err := w.same(s); err != nil {
+			t.Fatalf("twin %d: %v", i, err)
+		}
+	}
+}
+
 // step applies a command to a state and its twins, and compares them.
-func step(t *rapid.T, s *State, g *traffic, h *history, twins []*twin) {
+func step(t *rapid.T, g *traffic, next func() Command, h *history, twins []*twin) {
+	s := g.s
 	now, blocked := g.advance(), s.blockedStamps()
 	s.Advance(now)
 	if err := h.note(s, &Tick{}, s.effects); err != nil {
@@ -358,7 +364,7 @@ func step(t *rapid.T, s *State, g *traffic, h *history, twins []*twin) {
 		t.Fatalf("advance: %v", err)
 	}
 	began, blocked := len(s.effects), s.blockedStamps()
-	c := g.command()
+	c := next()
 	encoded := c.AppendTo(nil)
 	was := s.expectedChildren(c)
 	r := s.Step(c)

@@ -128,17 +128,29 @@ func (s *State) countRunningTasks(name, key string) (n int) {
 // held reports whether limits stop further attempts of a queue or key. next is the memory of its
 // rate. until is the time at which the rate allows the next attempt, if nothing else holds it back.
 func (s *State) held(b placement.Limits, next int64, name, key string) (held bool, until int64) {
+	claims := len(s.live.where(func(t *TaskRecord) bool {
+		q, k := namesOf(t)
+		return t.placing.HasClaim() && q == name && (key == "" || k == key)
+	}))
 	switch {
-	case key == "" && s.queueState(name).Paused, b.Concurrency > 0 && s.countRunningTasks(name, key) >= int(b.Concurrency):
+	case key == "" && s.queueState(name).Paused, b.Concurrency > 0 && s.countRunningTasks(name, key)+claims >= int(b.Concurrency):
 		return true, 0
-	case b.Rate.Count > 0 && next-b.Rate.Slack() > s.Clock:
-		return true, next - b.Rate.Slack()
+	case b.Rate.Count == 0:
+		return false, 0
+	case int64(claims)*b.Rate.Interval() > b.Rate.Slack():
+		return true, 0
+	}
+	if until = next + int64(claims)*b.Rate.Interval() - b.Rate.Slack(); until > s.Clock {
+		return true, until
 	}
 	return false, 0
 }
 
 // canStart reports whether a task can start as soon as a worker has room.
 func (s *State) canStart(t *TaskRecord) bool {
+	if t.placing.HasClaim() {
+		return true
+	}
 	name, key := namesOf(t)
 	q := s.queueState(name)
 	held, _ := s.held(q.Limits, q.Next, name, "")
@@ -148,7 +160,9 @@ func (s *State) canStart(t *TaskRecord) bool {
 		}
 	}
 	if j := s.jobs[t.Job]; j != nil && j.Concurrency > 0 && t.FoldOf == "" {
-		running := s.live.where(func(o *TaskRecord) bool { return o.Job == t.Job && o.FoldOf == "" && o.State == Running })
+		running := s.live.where(func(o *TaskRecord) bool {
+			return o.Job == t.Job && o.FoldOf == "" && (o.State == Running || o.placing.HasClaim())
+		})
 		held = held || len(running) >= int(j.Concurrency)
 	}
 	return !held
@@ -265,6 +279,9 @@ func (f *flow) check(s *State) error {
 		}
 	}
 	for _, c := range candidates(s) {
+		if c.placing.HasClaim() { // it waits for no limit
+			continue
+		}
 		name, key := namesOf(c)
 		of(name).units++
 		if key != "" {

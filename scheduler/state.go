@@ -97,6 +97,7 @@ type State struct {
 	// Work that assignReady does before the command ends.
 	workerless []*NamespaceRecord // namespaces whose first task needs no worker
 	commits    []*TaskRecord      // tasks of the kind Commit that are first in their lines
+	heldBack   []*TaskRecord      // transactions that are first in their lines, but that a limit holds back
 	extensible []*NamespaceRecord // namespaces whose series may get more transactions
 	cancelled  []*TaskRecord      // tasks that were revoked while they were being cancelled
 	stopping   []*Job             // jobs that may have to cancel tasks, see sweep
@@ -344,6 +345,9 @@ func (s *State) loadPlaces(t *TaskRecord) error {
 		}
 		n.insert(t)
 		t.places = append(t.places, n)
+	}
+	if t.State == Queued && t.standing().claims() {
+		s.placement.Claim(&t.placing)
 	}
 	if len(t.places) == 0 {
 		s.enqueueIfFirst(t)

@@ -90,6 +90,8 @@ func (s *State) assignCandidates() (barred bool) {
 		case s.cannotLoad(w.Owner.(*Worker), t):
 			s.bar(t, earlyWorkers)
 			barred = true
+		case t.standing() == aside:
+			s.returnToLines(t)
 		case n != nil:
 			s.placeNamespace(n, w.Owner.(*Worker))
 		default:
@@ -123,6 +125,8 @@ func (s *State) followUp() bool {
 		if t := takeFirst(&s.commits); t.State == Queued && t.behindIn() == nil {
 			s.carryOut(nil, t)
 		}
+	case len(s.heldBack) > 0:
+		s.stepAsideIfHeld(takeFirst(&s.heldBack))
 	case len(s.extensible) > 0:
 		s.extendSeries(takeFirst(&s.extensible))
 	default:

@@ -46,7 +46,8 @@ import "fmt"
 // turn, carryOut executes it. During a backoff, a task keeps its place in its line unless it is a
 // transaction. Two further waits take a task out of its lines: a blocked task waits for a change of a
 // namespace (transaction_blocked.go), and a stranded transaction for a worker that could run it
-// (transaction_stranded.go).
+// (transaction_stranded.go). A transaction that a limit holds back is a candidate without the places that it has
+// reserved (transaction_held.go).
 //
 // # Transitions
 //
@@ -278,7 +279,7 @@ func (s *State) requeue(t *TaskRecord) {
 	t.State = Queued
 	s.touch(t)
 	if n := s.namespaces.get(t.Home()); n != nil {
-		n.sortRequeued()
+		s.sortRequeued(n)
 	}
 }
 

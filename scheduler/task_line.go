@@ -10,7 +10,9 @@ import "slices"
 // queued task becomes the first in all of its lines, and a deadlock is impossible.
 
 // holdsPlaces reports whether no task can pass t in its lines.
-func (t *TaskRecord) holdsPlaces() bool { return t.State == Running || t.Granted() }
+func (t *TaskRecord) holdsPlaces() bool {
+	return t.State == Running || t.Granted() || t.standing() == unpassable
+}
 
 // compareInLine orders the tasks of a line.
 func compareInLine(a, b *TaskRecord) int {
@@ -23,31 +25,38 @@ func compareInLine(a, b *TaskRecord) int {
 	return 1
 }
 
-// insert adds a task to the line.
-func (n *NamespaceRecord) insert(t *TaskRecord) {
+// position returns the index that a task has or would get in the line.
+func (n *NamespaceRecord) position(t *TaskRecord) int {
 	at := len(n.tasks)
-	if at > 0 && compareInLine(t, n.tasks[at-1]) < 0 {
+	if at > 0 && compareInLine(t, n.tasks[at-1]) <= 0 {
 		at, _ = slices.BinarySearchFunc(n.tasks, t, compareInLine)
 	}
+	return at
+}
+
+// insert adds a task to the line, and returns its index.
+func (n *NamespaceRecord) insert(t *TaskRecord) int {
+	at := n.position(t)
 	n.tasks = slices.Insert(n.tasks, at, t)
+	return at
 }
 
 // remove removes a task from the line, if it is there.
 func (n *NamespaceRecord) remove(t *TaskRecord) {
-	switch i := slices.Index(n.tasks, t); {
-	case i == 0:
+	if i := slices.Index(n.tasks, t); i >= 0 {
+		copy(n.tasks[1:], n.tasks[:i]) // most tasks leave near the front
 		n.tasks[0] = nil
 		n.tasks = n.tasks[1:]
-	case i > 0:
-		n.tasks = slices.Delete(n.tasks, i, i+1)
 	}
 }
 
 // sortRequeued moves the first queued task, which has just been running, behind older ones.
-func (n *NamespaceRecord) sortRequeued() {
-	for i := n.running; i+1 < len(n.tasks) && n.tasks[i+1].Order < n.tasks[i].Order; i++ {
+func (s *State) sortRequeued(n *NamespaceRecord) {
+	i := n.running
+	for ; i+1 < len(n.tasks) && n.tasks[i+1].Order < n.tasks[i].Order; i++ {
 		n.tasks[i], n.tasks[i+1] = n.tasks[i+1], n.tasks[i]
 	}
+	s.endClaimsBehind(n, i)
 }
 
 // joinLine adds a queued task to a line. A task that it overtakes is no longer a candidate.
@@ -56,7 +65,7 @@ func (s *State) joinLine(n *NamespaceRecord, t *TaskRecord) {
 		s.delayed.remove(n.tasks[0]) // see delayNamespace
 		s.placement.Dequeue(&n.tasks[0].placing)
 	}
-	n.insert(t)
+	s.endClaimsBehind(n, n.insert(t))
 }
 
 // placeNames returns the namespaces in whose lines a transaction stands.
@@ -64,29 +73,50 @@ func (t *TaskRecord) placeNames() (names []string) {
 	if t.Namespace != "" {
 		names = append(names, t.Namespace)
 	}
-	x := t.Options.Sharing
-	for _, im := range x.Imports {
-		if (im.Written || x.Conflicts >= MaxConflicts) && !im.absent {
+	for _, im := range t.Options.imports() {
+		if t.wantsPlace(im) && (t.standing() != aside || t.isOrderedIn(im)) {
 			names = append(names, im.Name)
 		}
 	}
 	return names
 }
 
-// takePlaces adds a queued transaction to its lines, unless it is stranded.
-func (s *State) takePlaces(t *TaskRecord) {
+// wantsPlace reports whether a transaction stands in the line of an import while it is neither stranded nor aside.
+func (t *TaskRecord) wantsPlace(im Import) bool {
+	return (im.Written || t.Options.Sharing.Conflicts >= MaxConflicts) && !im.absent
+}
+
+// noteAbsent records which imports of a transaction have no line.
+func (s *State) noteAbsent(t *TaskRecord) {
 	for i, im := range t.Options.imports() {
 		t.Options.Sharing.Imports[i].absent = s.namespaces.get(im.Name) == nil
 	}
 	s.touch(t)
+}
+
+// takePlaces adds a queued transaction to its lines, unless it is stranded.
+func (s *State) takePlaces(t *TaskRecord) {
+	s.noteAbsent(t)
 	t.stranded = t.strands(s.Level)
 	if t.stranded {
 		s.blocked.dropCondition(t)
 		return
 	}
+	if s.needsClaim(t) && !t.placing.BelowLimits(s.Clock) {
+		t.Options.standing = aside
+	}
+	s.joinLines(t)
+}
+
+// joinLines adds a queued transaction to those of its lines in which it does not stand yet.
+func (s *State) joinLines(t *TaskRecord) {
+	had := t.places
+	t.places = nil
 	for _, name := range t.placeNames() {
 		n := s.namespaces.open(name, s.Clock)
-		s.joinLine(n, t)
+		if !slices.Contains(had, n) {
+			s.joinLine(n, t)
+		}
 		t.places = append(t.places, n)
 	}
 	s.enqueueIfFirst(t)
@@ -102,6 +132,14 @@ func (s *State) leavePlaces(t *TaskRecord) {
 	if t.Granted() {
 		t.Options.Sharing.granted = false
 	}
+	if t.standing() != inLines {
+		s.setStanding(t, inLines)
+	}
+	s.leaveLines(t, places)
+}
+
+// leaveLines removes a transaction from some lines, and lets these continue.
+func (s *State) leaveLines(t *TaskRecord, places []*NamespaceRecord) {
 	for _, n := range places {
 		n.remove(t)
 	}
@@ -129,7 +167,10 @@ func (s *State) enqueueIfFirst(t *TaskRecord) {
 		s.grant(t)
 	case t.Kind == Commit:
 		s.commits = append(s.commits, t)
+	case s.needsClaim(t) && !t.placing.BelowLimits(s.Clock):
+		s.heldBack = append(s.heldBack, t) // the caller may still be changing lines
 	default:
+		s.secureTurn(t)
 		s.addCandidate(t)
 	}
 }

@@ -48,6 +48,7 @@ type TaskOptions struct {
 	singledOut bool            // the task runs alone until it loses a worker again, see settleLoss
 	released   bool            // the task no longer holds Attached
 	outsiders  outsiders       // see access_outsiders.go
+	standing   standing        // see transaction_held.go
 	files      *chunk.Manifest // see OutputFiles
 	setbacks   *setbacks       // nil unless attempts of the live task have failed
 	resumable  *resumable      // see worker_return.go
@@ -64,6 +65,7 @@ const (
 	optUnique      = 4
 	optSpan        = 40
 	optSharing     = 50
+	optStanding    = 55
 	optTrace       = 60
 	optWork        = 70
 	optRequires    = 80
@@ -128,6 +130,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.Sharing != nil {
 		w.put(optSharing, o.Sharing.append(w.room[:0]))
 	}
+	if o.standing != inLines {
+		w.put(optStanding, append(w.room[:0], byte(o.standing)))
+	}
 	if o.Trace != "" {
 		w.put(optTrace, wire.AppendString(w.room[:0], o.Trace))
 	}
@@ -191,6 +196,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Unique = readUnique(r)
 	case optSharing:
 		o.Sharing = readSharing(r)
+	case optStanding:
+		o.standing = standing(r.Byte())
 	case optSpan:
 		o.Span = Span{r.Uint(), r.Uint()}
 	case optTrace:

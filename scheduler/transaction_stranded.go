@@ -10,9 +10,12 @@ func (t *TaskRecord) strands(level uint64) bool {
 
 // reviewPlacesAfter calls reviewPlaces if a command has made that necessary.
 func (s *State) reviewPlacesAfter(c Command) {
-	switch c.(type) {
+	switch c := c.(type) {
 	case *RaiseLevel:
 		s.reviewPlaces()
+		s.reviewClaims(func(*TaskRecord) bool { return true })
+	case *SetQueue:
+		s.reviewClaims(func(t *TaskRecord) bool { return t.Options.queue() == c.Name })
 	case *WorkerUp, *WorkerLost, *WorkerSilent, *WorkerHeard, *WorkerOffers, *DrainWorker, *OrderWorker, *WorkerSlots, *Return:
 		if s.placement.UpdateServed() {
 			s.reviewPlaces()

@@ -118,6 +118,9 @@ func (s *State) resumeHeld(c *WorkerUp) bool {
 		lost := t.Options.resumable
 		t.dropResumable()
 		s.touch(t)
+		if lost.inAdvance && t.standing() == aside { // an attempt of a series needs all its places
+			continue
+		}
 		if lost.seq >= newest && lost.stamps == s.namespaces.stampsOf(t) && s.keepsTurn(t) && w.place.CanResume(&t.placing) && s.mayReceiveInputs(w, t) {
 			s.resume(t, w, lost)
 		}

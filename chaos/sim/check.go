@@ -211,6 +211,7 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	c.checkBusySlots()
 	c.checkOverdue()
 	c.checkSharers()
+	c.checkHeld()
 	c.checkPatience()
 	c.checkCheckpoints()
 	c.checkSetAside()
@@ -552,7 +553,7 @@ func (c *checker) addSubmitted(x *scheduler.Submit) {
 
 // addChildren adds the tasks that a successful task submitted.
 func (c *checker) addChildren(k *expectedTask) {
-	if k.work.op != opSpawn && k.work.op != opSend || k.fold != "" {
+	if !slices.Contains([]string{opSpawn, opSend, opTick}, k.work.op) || k.fold != "" {
 		return
 	}
 	list := children(k.work.op, k.id, k.job)
@@ -562,6 +563,9 @@ func (c *checker) addChildren(k *expectedTask) {
 		}
 	}
 	for _, x := range list {
+		if c.losesKey(k, &x) {
+			continue
+		}
 		if t := c.state.Task(x.id); t == nil {
 			c.w.fail("once", "task %s succeeded, but its submitted task %s does not exist", k.id, x.id)
 		}
@@ -580,6 +584,7 @@ func (c *checker) addChildren(k *expectedTask) {
 			c.lastPosition++
 			n.position = c.lastPosition
 		}
+		c.giveKey(n, parseUnique(x.unique))
 		c.addTask(n)
 	}
 }
@@ -666,6 +671,7 @@ func (c *checker) checkAssignment(e *scheduler.Effect) {
 	c.returns.assigned[e.Worker]++
 	c.checkStart(k)
 	c.joinSeries(k, e)
+	k.resumedAside = false
 	c.checkTurn(k)
 	k.current = &attemptID{e.Worker, e.Incarnation, k.id, e.Attempt}
 	k.highest, k.epoch, k.started = e.Attempt, e.Task.Epoch, true

@@ -43,6 +43,7 @@
 //	          has read the state of one entry during its attempt
 //	line      a transaction starts when no older task is in its lines, no task overtakes
 //	          it, and nothing else changes these namespaces while it runs, except for its series
+//	held      a paused queue stops no namespace through a place that its task has reserved after a conflict
 //	series    a worker gets a transaction in advance only if it knows series, behind one with
 //	          the same namespaces, and while no task waits for a change of these
 //	starve    a transaction that has a place in all of its namespaces has no conflict
@@ -69,7 +70,7 @@
 //	          task is being cancelled, and such a task does not return to the queue
 //	limit     attempts obey the limits of their queue and key, and none starts in a paused
 //	          queue
-//	unique    one task at a time holds a unique key, and a duplicate names that task
+//	unique    one task at a time holds a unique key, a duplicate names that task, and a timer passes its key on
 //	job       each result is folded once, and a job ends when all its tasks have ended
 //	slots     no worker has more attempts than its slots allow, and farm counts the busy
 //	          slots correctly

@@ -202,6 +202,7 @@ func (c *checker) taskRetried(id string) {
 			c.w.fail("retry", "the backoff of task %s was ended, although it runs or has had no attempt", id)
 		}
 		k.due = min(k.due, c.clock)
+		k.blocked = k.blocked && c.state.Level < timerLevel
 		return
 	}
 	if k == nil || k.final == 0 || k.final == scheduler.Succeeded {

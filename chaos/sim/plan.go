@@ -142,6 +142,8 @@ func Draw(seed uint64) *Plan {
 	d.addStoppedMap()
 	d.addSpoiledJob()
 	d.addStragglers()
+	d.addTimers()
+	d.addContention()
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
 	return d.plan
 }

@@ -61,21 +61,25 @@ func (d *planner) addQueues() {
 func (e *Event) submitOptions() *scheduler.TaskOptions {
 	o := &scheduler.TaskOptions{Queue: e.Queue, Key: e.Key, Timing: e.timingOf(), Sharing: e.sharing()}
 	o.Needs, o.Requires = splitList(e.Needs), e.requirements()
-	if o.None() && e.Unique == "" {
+	o.Unique = parseUnique(e.Unique)
+	if o.None() {
 		return nil
 	}
-	if key, long, ok := strings.Cut(e.Unique, "/"); ok {
-		o.Unique = &scheduler.UniqueKey{Key: key}
-		switch d, err := time.ParseDuration(long); {
-		case err == nil:
-			o.Unique.While, o.Unique.Period = scheduler.WhilePeriod, int64(d)
-		case long == "queued":
-			o.Unique.While = scheduler.WhileQueued
-		default:
-			o.Unique.While = scheduler.WhileRunning
-		}
-	}
 	return o
+}
+
+// parseUnique returns the unique key in Event.Unique, or nil.
+func parseUnique(text string) *scheduler.UniqueKey {
+	key, long, ok := strings.Cut(text, "/")
+	switch d, err := time.ParseDuration(long); {
+	case !ok:
+		return nil
+	case err == nil:
+		return &scheduler.UniqueKey{Key: key, While: scheduler.WhilePeriod, Period: int64(d)}
+	case long == "queued":
+		return &scheduler.UniqueKey{Key: key, While: scheduler.WhileQueued}
+	}
+	return &scheduler.UniqueKey{Key: key, While: scheduler.WhileRunning}
 }
 
 // queueCommand returns the command of a queue event.
@@ -107,6 +111,7 @@ type expectedQueues struct {
 
 type queueLimits struct {
 	paused            bool
+	wasSet            bool // it has had a pause or a limit, or may have
 	most, mostKey     uint32
 	every, everyOfKey scheduler.Rate
 }
@@ -131,6 +136,7 @@ func (f *expectedQueues) of(name string) *queueLimits {
 // set updates the limits after an accepted SetQueue.
 func (f *expectedQueues) set(c *scheduler.SetQueue) {
 	q := f.of(c.Name)
+	q.wasSet = true
 	if c.Paused != nil {
 		q.paused = *c.Paused
 	}
@@ -195,7 +201,7 @@ func (h *keyHolder) holds(clock int64) bool {
 	switch {
 	case h == nil:
 		return false
-	case h.while == scheduler.WhilePeriod:
+	case h.while == scheduler.WhilePeriod || h.until > clock: // a parent can pass on its period
 		return h.until > clock
 	case h.while == scheduler.WhileQueued:
 		return !h.task.started && h.task.final == 0

@@ -152,6 +152,7 @@ func (c *checker) checkResumed(e *scheduler.Effect) {
 	}
 	delete(c.returns.lost, id.task)
 	couldSee := k.couldSee
+	k.resumedAside = c.mayStandAside(k)
 	c.checkTurn(k)
 	k.current, k.couldSee, k.expectedRace = &id, couldSee, expectedRace{}
 	q := c.queues.of(k.queue)

@@ -41,6 +41,8 @@ type expectedSharing struct {
 	series    string   // names the namespaces if that attempt is in a series
 	saw       string   // fingerprint of the reads of its last report
 	couldSee  []string // fingerprints of its namespaces after the entries of its attempt
+
+	resumedAside bool // its attempt has continued after a loss, perhaps without its reserved places
 }
 
 // home returns the namespace with which a task is placed on a worker.
@@ -92,6 +94,9 @@ func (c *checker) needsPlace(k *expectedTask, name string) bool {
 	if !imported {
 		return name == k.namespace
 	}
+	if k.resumedAside && k.reserves(name) {
+		return false
+	}
 	d := c.namespace(name)
 	return (written || k.conflicts >= scheduler.MaxConflicts) && d.version() > 0 && d.createdAfter < k.number
 }
@@ -116,7 +121,7 @@ func (c *checker) checkTurn(k *expectedTask) {
 			continue
 		}
 		for _, name := range k.uses() {
-			if c.needsPlace(k, name) && c.needsPlace(o, name) {
+			if c.needsPlace(k, name) && c.needsPlace(o, name) && !c.mayPass(k, o, name) {
 				c.w.fail("line", "task %s starts, although task %s is ahead of it in namespace %s", k.id, o.id, name)
 			}
 		}

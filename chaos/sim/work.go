@@ -65,6 +65,7 @@ type child struct {
 	work               work
 	delay              time.Duration
 	queue, key         string
+	unique             string // as in Event
 	after              string // ID of another child of the same task
 	when               scheduler.When
 }
@@ -80,6 +81,9 @@ const (
 func children(op, name, job string) (list []child) {
 	if op == opSend {
 		return messages(name)
+	}
+	if op == opTick {
+		return nextTick(name)
 	}
 	if op == opOverdraw {
 		return []child{{id: "not/derived"}}
@@ -125,6 +129,9 @@ func childOf(id string) child {
 // submit returns the child as a worker reports it.
 func (c *child) submit() *api.Submit {
 	s := &api.Submit{Id: c.id, Namespace: c.namespace, Job: c.job, Delay: int64(c.delay), Retries: 1, Queue: c.queue, Key: c.key, Work: &api.Work{Source: string(c.work.body())}}
+	if u := parseUnique(c.unique); u != nil {
+		s.Unique = &api.Unique{Key: u.Key, While: []string{"", "queued", "running", ""}[u.While], Period: u.Period}
+	}
 	if c.after != "" {
 		s.After, s.AfterWhen = []string{c.after}, []string{"", "all", "any", "finished"}[c.when]
 	}

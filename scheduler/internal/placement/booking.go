@@ -10,7 +10,7 @@ type Booking struct {
 }
 
 // Book counts an attempt for its worker and for the limits of its queue, key and job. Take or CanFollow
-// must have allowed it.
+// must have allowed it. The attempt takes the place of a claim.
 func (p *Placement) Book(b Booking) { p.book(b, p.startAttempt) }
 
 // LoadBooking is Book for an attempt that has started earlier, so it does not count for rates.
@@ -18,6 +18,7 @@ func (p *Placement) Book(b Booking) { p.book(b, p.startAttempt) }
 func (p *Placement) LoadBooking(b Booking) { p.book(b, func(l *limiter) { l.running++ }) }
 
 func (p *Placement) book(b Booking, count func(*limiter)) {
+	p.Unclaim(b.Task)
 	count(&b.Task.bucket.subqueue.queue.limiter)
 	if j := b.Task.bucket.subqueue.job; j != nil {
 		count(&j.limiter)

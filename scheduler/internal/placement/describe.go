@@ -112,6 +112,8 @@ func (l *limiter) reason(now int64) string {
 		return ", it is paused"
 	case b.Concurrency > 0 && l.running >= int(b.Concurrency):
 		return fmt.Sprintf(", %d of at most %d run", l.running, b.Concurrency)
+	case l.claimed > 0 && l.until == 0:
+		return ", a transaction is next, which waits for its namespaces or a worker"
 	}
 	return fmt.Sprintf(", its rate allows the next task in %d ms", (l.until-now+999_999)/1_000_000)
 }

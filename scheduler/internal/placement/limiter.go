@@ -43,6 +43,7 @@ type limiter struct {
 	job     *job   // nil for a queue or key
 	running int    // booked attempts
 	kept    int    // candidates with a reservation, which count as if they had started
+	claimed int    // tasks with a claim, which count in the same way
 	waiting int    // candidates in its buckets; 0 for a job, which has no rate
 	// next is the time at which the next attempt would be due if all had started evenly (the
 	// theoretical arrival time of the GCRA algorithm). 0 means that none has started.
@@ -83,20 +84,25 @@ func (l *limiter) paused() bool { return l.key == nil && l.job == nil && l.queue
 // check reports whether a limit is reached. until is the time at which a rate allows the next
 // attempt, or 0.
 func (l *limiter) check(now int64) (blocked bool, until int64) {
-	b := l.limits()
+	b, coming := l.limits(), l.kept+l.claimed
 	switch {
 	case l.job.isHeld():
 		return true, 0
 	case l.paused():
 		return true, 0
-	case b.Concurrency > 0 && l.running+l.kept >= int(b.Concurrency):
+	case b.Concurrency > 0 && l.running+coming >= int(b.Concurrency):
 		return true, 0
-	case b.Rate.Count > 0 && l.kept > 0:
-		return max(l.next, now)+int64(l.kept)*b.Rate.Interval()-b.Rate.Slack() > now, 0
-	case b.Rate.Count > 0 && l.next-b.Rate.Slack() > now:
-		return true, l.next - b.Rate.Slack()
+	case b.Rate.Count == 0:
+		return false, 0
 	}
-	return false, 0
+	early := b.Rate.Slack() - int64(coming)*b.Rate.Interval()
+	switch {
+	case max(l.next, now)-early <= now:
+		return false, 0
+	case early < 0 || l.kept > 0: // the coming attempts take the whole burst, or the round ends first
+		return true, 0
+	}
+	return true, l.next - early
 }
 
 // startAttempt counts an attempt that was booked.

@@ -31,6 +31,9 @@ type Placement struct {
 	idle   heap.Heap[*key]
 	timers heap.Heap[*limiter] // limiters with waiting tasks that time will unblock
 
+	claimants *Queue            // has no name and no limits, and is not in queues; see claim.go
+	claims    map[*Task]*bucket // leads to the limiters of each task with a claim
+
 	subqueues      map[subqueueKey]*subqueue
 	buckets        map[bucketKey]*bucket
 	defaultBucket  *bucket              // bucket of tasks without needs, queue and key
@@ -50,6 +53,8 @@ func New(store Store) *Placement {
 	p := &Placement{store: store, buckets: map[bucketKey]*bucket{}, subqueues: map[subqueueKey]*subqueue{}, needsSets: map[string]*needsSet{},
 		requests: map[RequestKey]*request{}, jobs: map[JobLimit]*job{}, shares: map[Share]*share{}, owners: map[string]*owner{}}
 	p.defaultBucket = p.openBucket(subqueueKey{queue: p.openQueue(DefaultQueue), needs: p.openNeedsSet(nil, nil)}, nil)
+	p.claimants, p.claims = &Queue{}, map[*Task]*bucket{}
+	p.claimants.limiter.queue = p.claimants
 	return p
 }
 

@@ -13,7 +13,7 @@ func (w *Worker) CanResume(t *Task) bool {
 // hasPlace reports whether one more attempt can run at the same time.
 func (l *limiter) hasPlace() bool {
 	most := int(l.limits().Concurrency)
-	return most == 0 || l.running < most
+	return most == 0 || l.running+l.claimed < most
 }
 
 // Resume is Book for an attempt that CanResume has allowed. It does not count for rates.

@@ -85,9 +85,8 @@ func (w *Worker) freeSlots() int { return int(w.capacity.Slots) - w.load }
 // The task does not wait for its turn as a candidate, so no limit may apply to it, and it must not keep the
 // slot from a candidate with a request. Neither it nor the others in the slot can have a request.
 func (w *Worker) CanFollow(t *Task) bool {
-	q := t.bucket.subqueue.queue
-	unlimited := !q.settings.Paused && q.settings.Limits.none() && (t.bucket.key == nil || q.settings.KeyLimits.none())
-	return unlimited && t.bucket.subqueue.job == nil && w.accepts() && t.group().has(w) && t.request() == nothing && !w.in.wanted(w)
+	unlimited := !t.Limited() && !t.HasClaim()
+	return unlimited && w.accepts() && t.group().has(w) && t.request() == nothing && !w.in.wanted(w)
 }
 
 // CanQueue reports whether a task that Take has dequeued can wait on the worker for a slot and for its request,

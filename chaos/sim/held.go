@@ -1,0 +1,74 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"farm/scheduler"
+)
+
+// This file covers handlers that meet conflicts while their queue has a pause or limits.
+
+// addContention adds such handlers to the plans that have handlers, and that raise the feature level. It has its own random
+// generator, so that the rest of the plan stays the same.
+func (d *planner) addContention() {
+	rnd := rand.New(rand.NewPCG(d.plan.Seed, 72))
+	i := slices.IndexFunc(d.plan.Events, func(e Event) bool { return e.Do == doRaise && e.N == scheduler.NewestLevel })
+	if i < 0 || len(d.plan.Has) == 0 {
+		return
+	}
+	const queue = "carrier"
+	at := max(time.Duration(rnd.Int64N(int64(span))), d.plan.Events[i].At)
+	for n := range 8 + rnd.IntN(16) {
+		at += time.Duration(rnd.IntN(3)) * d.plan.Task / 2
+		e := Event{At: at, Do: doSubmit, ID: fmt.Sprint("ship", n), Op: opTransfer, Queue: queue}
+		switch rnd.IntN(8) {
+		case 0, 1:
+			e.Do, e.ID, e.Queue, e.Op = doQueue, queue, "", []string{opPause, opResume, opLimit, opKeys}[rnd.IntN(4)]
+			e.N, e.For, e.Try = int64(rnd.IntN(3)), time.Duration(rnd.IntN(2))*2*d.plan.Task, rnd.IntN(3)
+		case 2:
+			e.NS, e.Queue = "d", []string{"", queue}[rnd.IntN(2)]
+		default:
+			e.Needs, e.Omits, e.Key, e.Writes = "handler:h", omitImports, "x", []string{"d", "e", "de"}[rnd.IntN(3)]
+		}
+		d.add(e)
+	}
+}
+
+// reserves reports whether a place of the task in a namespace would be one that a conflict or a wait has given it.
+func (k *expectedTask) reserves(name string) bool {
+	written, imported := k.imports[name]
+	return imported && (!written || slices.ContainsFunc(k.needs, isHandler))
+}
+
+// mayStandAside reports whether the queue of a task can have taken its reserved places.
+func (c *checker) mayStandAside(k *expectedTask) bool {
+	return c.state.Level >= timerLevel && c.queues.of(k.queue).wasSet
+}
+
+// mayPass reports whether k can start before an older task in a namespace, because one of them has stood aside.
+func (c *checker) mayPass(k, older *expectedTask, name string) bool {
+	if older.current != nil {
+		return false
+	}
+	returned := c.mayStandAside(k) && slices.ContainsFunc(k.needs, isHandler)
+	return returned || c.mayStandAside(older) && older.reserves(name)
+}
+
+// checkHeld checks after an entry that no task of a paused queue stops a namespace with a reserved place.
+func (c *checker) checkHeld() {
+	if c.state.Level < timerLevel {
+		return
+	}
+	for _, name := range letters(accounts) {
+		t := c.state.Head(name)
+		if t == nil || t.State != scheduler.Queued {
+			continue
+		}
+		if k := c.tasks[t.ID]; k != nil && k.reserves(name) && c.queues.of(k.queue).paused {
+			c.w.fail("held", "task %s stops namespace %s, although its queue %s is paused", k.id, name, k.queue)
+		}
+	}
+}

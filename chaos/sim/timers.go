@@ -1,0 +1,72 @@
+package sim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"farm/scheduler"
+)
+
+// This file covers tasks that pass their unique key to their next step.
+
+// timerLevel is the feature level from which keys pass on, transactions stand aside, and a retry ends each wait.
+const timerLevel = 7
+
+// opTick is the operation of a task that submits its next step with a delay, up to maxDepth. All steps have the same unique key.
+const opTick = "tick"
+
+// addTimers adds timers to every second plan. It has its own random generator, so that the rest of the plan stays the same.
+func (d *planner) addTimers() {
+	rnd := rand.New(rand.NewPCG(d.plan.Seed, 71))
+	if rnd.IntN(2) == 0 {
+		return
+	}
+	for i := range 2 + rnd.IntN(6) {
+		id := fmt.Sprint("timer", i)
+		d.add(Event{At: time.Duration(rnd.Int64N(int64(span))), Do: doSubmit, ID: id, Op: opTick, Unique: keyOfTick(id)})
+	}
+}
+
+// keyOfTick returns the unique key of a step. Each step holds it in its own way.
+func keyOfTick(id string) string {
+	return "timer/" + []string{"queued", "running", "running", "300ms", "2s"}[hashOf(id)%5]
+}
+
+// nextTick returns the tasks that a step submits.
+func nextTick(parent string) []child {
+	if strings.Count(parent, "/") == maxDepth {
+		return nil
+	}
+	id := parent + "/1"
+	return []child{{id: id, work: work{op: opTick}, delay: time.Duration(1+hashOf(id)%500) * time.Millisecond, unique: keyOfTick(id)}}
+}
+
+// losesKey reports whether another task keeps the unique key of a subtask, and checks that the subtask then does not exist.
+func (c *checker) losesKey(parent *expectedTask, x *child) bool {
+	u := parseUnique(x.unique)
+	if u == nil {
+		return false
+	}
+	h := c.queues.holders[u.Key]
+	if !h.holds(c.clock) || h.task == parent && c.state.Level >= timerLevel {
+		return false
+	}
+	if c.state.Task(x.id) != nil {
+		c.w.fail("unique", "farm accepted subtask %s, although task %s holds its unique key %s", x.id, h.task.id, u.Key)
+	}
+	return true
+}
+
+// giveKey makes a new subtask the holder of its unique key, which can be nil.
+func (c *checker) giveKey(k *expectedTask, u *scheduler.UniqueKey) {
+	if u == nil {
+		return
+	}
+	until := c.clock + u.Period
+	if h := c.queues.holders[u.Key]; h != nil {
+		until = max(until, h.until)
+	}
+	k.unique, c.queues.holders[u.Key] = u, &keyHolder{k, u.While, until}
+}
