@@ -17,7 +17,8 @@ import (
 // again; a Deadline in the past no longer applies.
 //
 // If an unfinished task waits for its next attempt after a failure or a snooze, Retry ends that wait and
-// changes nothing else. That needs feature level 5. Retry has no effect on other unfinished tasks.
+// changes nothing else. That needs feature level 5. From level 7 it also ends each wait for a change of a namespace.
+// Retry has no effect on other unfinished tasks.
 //
 // Errors include ErrNotFound, and ErrConflict if the task succeeded, if a task in After failed, or
 // if farm no longer keeps something that the task needs.

@@ -32,7 +32,8 @@ type bulkVerb struct {
 func (a *actions) taskRetryCommand() *cli.Command {
 	return a.bulkCommand(bulkVerb{name: "retry", usage: "run failed or cancelled tasks again", participle: "retried", states: parkedStates, defaultStates: "failed",
 		description: "A retried task keeps its ID and is the last one in its queue. If it depends on a failed task, retry that one first. " +
-			"If you give the ID of a task that waits for its next attempt, the command ends that backoff, so that the task runs now.",
+			"If you give the ID of a task that waits for its next attempt, the command ends that backoff, so that the task runs now. " +
+			"It also ends the wait for a change of a namespace.",
 		changeSelected: (*connect.Connection).RetryAll, changeOne: a.retryTask, inOrder: true})
 }
 
