@@ -76,6 +76,7 @@ func TestIndexesOfNamespaces(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := mustLoad(plainRecords{})
 		g := newTraffic(rapid.Uint64().Draw(t, "seed"), s)
+		g.share()
 		s.Step(&RaiseLevel{rapid.Uint64Range(Transactions, NewestLevel).Draw(t, "level")})
 		for i := range 200 {
 			s.Advance(g.advance())

@@ -66,6 +66,7 @@ func (s *State) joinLine(n *NamespaceRecord, t *TaskRecord) {
 		s.placement.Dequeue(&n.tasks[0].placing)
 	}
 	s.endClaimsBehind(n, n.insert(t))
+	s.namespaces.countLine(n)
 }
 
 // placeNames returns the namespaces in whose lines a transaction stands.
