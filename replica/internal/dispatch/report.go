@@ -35,7 +35,7 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	if !apiconv.ReportCommunicates(c) {
 		return c, nil
 	}
-	var refusal error
+	var refusal, denial error
 	var owner string
 	x.d.store.FSM.View(func(s *scheduler.State) {
 		switch t := s.Task(c.Task); {
@@ -51,11 +51,14 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 				refusal = errors.New("a task that reads an earlier version cannot wait or run again")
 			}
 		case t != nil:
-			owner = t.By
+			owner, denial = t.By, x.checkConfinement(s, t, c.Access)
 		}
 	})
 	if refusal != nil {
 		c = leases.FailedReport(c, "invalid", refusal)
+	}
+	if denial != nil {
+		c = leases.FailedReport(c, "denied", denial)
 	}
 	if c.Access == nil || !x.HasHandlers() {
 		return c, nil
@@ -71,6 +74,17 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 		return c, nil
 	}
 	return c, err
+}
+
+// checkConfinement returns an error if a subtask has tried to read a namespace that the worker of an ancestor rules out. Step
+// would refuse the report too, but the task would keep the kind of its own error. The access can be nil.
+func (x *session) checkConfinement(s *scheduler.State, t *scheduler.TaskRecord, a *api.Access) error {
+	for _, read := range a.GetReads() {
+		if r := s.PermitsSubtask(t, x.token, read.Namespace); r.Code != scheduler.OK {
+			return errors.New(r.Detail)
+		}
+	}
+	return nil
 }
 
 // proposeBundle proposes the chunk that a report contains, and does not wait, so that both can share a log entry.
