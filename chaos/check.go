@@ -361,11 +361,12 @@ func (x *run) checkReplicas(ctx context.Context) error {
 
 // checkFolders runs farm verify on the folder of every stopped node.
 func (x *run) checkFolders() {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
-	defer cancel()
 	intact := true
 	for _, n := range x.cluster.members() {
-		if found := x.verify(ctx, n); found != "" {
+		ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+		found := x.verify(ctx, n)
+		cancel()
+		if found != "" {
 			intact = false
 			x.violate(promiseOne, "farm verify found a problem in the folder of %s: %s", n.id, found)
 		}
