@@ -144,7 +144,10 @@ func (s *State) needsMemory(c Command) bool {
 func (s *State) changeNeedsMemory(c *Submit) bool {
 	stays := func(name string) bool {
 		n := s.namespaces.get(name)
-		return n == nil || len(n.tasks) > 0 && s.reserveIsUsed()
+		if n == nil {
+			return true
+		}
+		return len(n.tasks) > 0 && s.reserveIsUsed()
 	}
 	if c.Namespace != "" && stays(c.Namespace) {
 		return true

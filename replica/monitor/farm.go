@@ -26,7 +26,8 @@ func (s Scrape) Farm(view ViewFunc, now int64) {
 	view(func(state *scheduler.State) {
 		queues, limits, full, newest = state.QueueCounts(), state.LimitUsages(), state.Full() != "", state.Order
 		memory := state.Memory()
-		full = full || memory.Max > 0 && memory.Used >= memory.Max
+		memoryIsFull := memory.Max > 0 && memory.Used >= memory.Max
+		full = full || memoryIsFull
 		retention = state.RealRetention(now)
 		if taken := state.LastBackup(); taken != 0 {
 			backupAge = seconds(now + state.Shift - taken)
