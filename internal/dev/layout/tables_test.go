@@ -135,7 +135,7 @@ var outside = map[string][]string{
 	"gonum.org/v1/gonum":                  {"engine/vm/gonum", "examples/kmeans/model", "namespace/live"},
 	"github.com/bufbuild/protocompile":    {"api/generate"},
 	"google.golang.org/protobuf":          {"api/...", "replica", "replica/internal/...", "replica/apiconv", "replica/leases", "replica/taskindex", "worker/...", "tasks/...", "internal/...", "chaos/sim", "cmd/..."},
-	"google.golang.org/grpc":              {"api", "replica", "replica/internal/...", "replica/memnode", "tasks/...", "worker/...", "internal/...", "localfarm", "chaos/...", "cmd/..."},
+	"google.golang.org/grpc":              {"api", "replica", "replica/internal/...", "replica/memnode", "tasks/...", "worker/...", "internal/...", "localfarm", "chaos/...", "compat", "cmd/..."},
 	"github.com/urfave/cli":               {"cmd/..."},
 	"golang.org/x/net":                    {"replica", "replica/internal/route"},
 	"golang.org/x/term":                   {"internal/frontend/console", "cmd/..."},
