@@ -43,7 +43,11 @@ func (s *State) clearNamespace(n *NamespaceRecord) {
 	if n.Exists() {
 		s.blocked.noteChange(n.Name)
 	}
-	s.emit(Effect{Kind: NamespaceRemoved, Namespace: n.Name, Worker: n.Worker, Incarnation: n.Incarnation})
+	removed := Effect{Kind: NamespaceRemoved, Namespace: n.Name}
+	if s.Level >= RemovingCommits { // nodes compare a hash of their effects, and earlier releases name no holder
+		removed.Worker, removed.Incarnation = n.Worker, n.Incarnation
+	}
+	s.emit(removed)
 	s.namespaces.clear(n, s.Clock, s.Level)
 }
 
