@@ -140,7 +140,8 @@ func (s *State) held(b placement.Limits, next int64, name, key string) (held boo
 	case int64(claims)*b.Rate.Interval() > b.Rate.Slack():
 		return true, 0
 	}
-	if until = next + int64(claims)*b.Rate.Interval() - b.Rate.Slack(); until > s.Clock {
+	until = next + int64(claims)*b.Rate.Interval() - b.Rate.Slack()
+	if until > s.Clock {
 		return true, until
 	}
 	return false, 0

@@ -41,8 +41,8 @@ func maxDepth(level uint64, submits []*Submit) uint32 {
 // isTimerStep reports whether a subtask has a delay, or a start time after the submission of its parent. That time may
 // have passed already, because a step can take longer than the period of its timer.
 func (s *State) isTimerStep(c *Submit, parent *TaskRecord) bool {
-	hasTime := c.Options != nil && c.Options.At > 0
-	return c.Delay > 0 || hasTime && s.logTime(c.Options.At) > parent.Submitted
+	startsLater := c.Options != nil && c.Options.At > 0 && s.logTime(c.Options.At) > parent.Submitted
+	return c.Delay > 0 || startsLater
 }
 
 // restartsChain reports whether a subtask begins the count of its chain again.

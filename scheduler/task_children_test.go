@@ -36,7 +36,7 @@ func (s *State) expectedChildren(c Command) (w submissions) {
 		if u := c.Options.unique(); u != nil {
 			holder := s.UniqueHolder(u.Key)
 			passed := holder == w.parent && holder != "" && s.passesKey(s.Task(holder), c)
-			if taken[u.Key] || holder != "" && !passed {
+			if taken[u.Key] || (holder != "" && !passed) {
 				continue
 			}
 			taken[u.Key] = true

@@ -165,7 +165,7 @@ func (s *State) uniqueKeyAvailable(t *TaskRecord) Result {
 	switch {
 	case r.Code != Duplicate:
 		return r
-	case r.Detail == t.ID && s.Level >= passedKeys: // for the rest of an ancestor's period
+	case s.UniqueHolder(u.Key) == t.ID && s.Level >= passedKeys: // for the rest of an ancestor's period
 		return Result{Code: OK}
 	}
 	return refuse(Conflict, "task %s has the unique key of task %s", r.Detail, t.ID)

@@ -54,7 +54,8 @@ func (c *checker) mayPass(k, older *expectedTask, name string) bool {
 		return false
 	}
 	returned := c.mayStandAside(k) && slices.ContainsFunc(k.needs, isHandler)
-	return returned || c.mayStandAside(older) && older.reserves(name)
+	givenUp := c.mayStandAside(older) && older.reserves(name)
+	return returned || givenUp
 }
 
 // checkHeld checks after an entry that no task of a paused queue stops a namespace with a reserved place.

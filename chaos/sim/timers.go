@@ -50,7 +50,10 @@ func (c *checker) losesKey(parent *expectedTask, x *child) bool {
 		return false
 	}
 	h := c.queues.holders[u.Key]
-	if !h.holds(c.clock) || h.task == parent && c.state.Level >= timerLevel {
+	if !h.holds(c.clock) {
+		return false
+	}
+	if passes := h.task == parent && c.state.Level >= timerLevel; passes {
 		return false
 	}
 	if c.state.Task(x.id) != nil {
