@@ -14051,6 +14051,7 @@ type Assign struct {
 	MayWait            bool                   `protobuf:"varint,1671,opt,name=may_wait,json=mayWait,proto3" json:"may_wait,omitempty"`                                    // for handlers: the farm has feature level 6, so the attempt can end as BLOCKED
 	SubtaskBase        string                 `protobuf:"bytes,1672,opt,name=subtask_base,json=subtaskBase,proto3" json:"subtask_base,omitempty"`                         // replaces the task's ID in the derived IDs of its subtasks; usually empty
 	RunAt              int64                  `protobuf:"varint,1673,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`                                          // calendar time at which a user has run the task's schedule; 0 for other tasks
+	Holds              []string               `protobuf:"bytes,1674,rep,name=holds,proto3" json:"holds,omitempty"`                                                        // for handlers: namespaces that no other task can change before the attempt has ended
 	Kind               string                 `protobuf:"bytes,340,opt,name=kind,proto3" json:"kind,omitempty"`                                                           // as in Submit
 	MayCheckpoint      bool                   `protobuf:"varint,440,opt,name=may_checkpoint,json=mayCheckpoint,proto3" json:"may_checkpoint,omitempty"`                   // the farm has feature level 3, so every leader answers a CheckpointRequest
 	HasCheckpoint      bool                   `protobuf:"varint,441,opt,name=has_checkpoint,json=hasCheckpoint,proto3" json:"has_checkpoint,omitempty"`                   // the task has a checkpoint
@@ -14265,6 +14266,13 @@ func (x *Assign) GetRunAt() int64 {
 		return x.RunAt
 	}
 	return 0
+}
+
+func (x *Assign) GetHolds() []string {
+	if x != nil {
+		return x.Holds
+	}
+	return nil
 }
 
 func (x *Assign) GetKind() string {
@@ -17737,7 +17745,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xb4\t\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xcb\t\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -17764,7 +17772,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x03now\x18\x86\r \x01(\x03R\x03now\x12\x1a\n" +
 	"\bmay_wait\x18\x87\r \x01(\bR\amayWait\x12\"\n" +
 	"\fsubtask_base\x18\x88\r \x01(\tR\vsubtaskBase\x12\x16\n" +
-	"\x06run_at\x18\x89\r \x01(\x03R\x05runAt\x12\x13\n" +
+	"\x06run_at\x18\x89\r \x01(\x03R\x05runAt\x12\x15\n" +
+	"\x05holds\x18\x8a\r \x03(\tR\x05holds\x12\x13\n" +
 	"\x04kind\x18\xd4\x02 \x01(\tR\x04kind\x12&\n" +
 	"\x0emay_checkpoint\x18\xb8\x03 \x01(\bR\rmayCheckpoint\x12&\n" +
 	"\x0ehas_checkpoint\x18\xb9\x03 \x01(\bR\rhasCheckpoint\x121\n" +

@@ -82,6 +82,14 @@ func (t *TaskRecord) placeNames() (names []string) {
 	return names
 }
 
+// Places returns the namespaces in whose lines a transaction stands now. It is empty for other tasks.
+func (t *TaskRecord) Places() (names []string) {
+	for _, n := range t.places {
+		names = append(names, n.Name)
+	}
+	return names
+}
+
 // wantsPlace reports whether a transaction stands in the line of an import while it is neither stranded nor aside.
 func (t *TaskRecord) wantsPlace(im Import) bool {
 	return (im.Written || t.Options.Sharing.Conflicts >= MaxConflicts) && !im.absent

@@ -103,8 +103,9 @@ func newAttempt(a *assignment, c *Client, g *agent.Agent) *Attempt {
 // submit in the same order get the same IDs. If a task with the ID exists, Submit refers to that
 // task; if it has other code or input, this task fails. t can run After tasks that this attempt has
 // submitted before. If another task holds the unique key of t, farm creates no task with the returned ID, and lists
-// that ID in Info.DuplicateSubtasks of this task. But if the holder has another handler, Submit returns ErrConflict or
-// this task fails. t.Job is empty or this task's job. t cannot be a program or a command.
+// that ID in Info.DuplicateSubtasks of this task. If the holder has another handler, Info.Causes says so too; at feature
+// level 6 this task fails instead. If this task is the holder, the key passes to t. t.Job is empty or this task's job.
+// t cannot be a program or a command.
 //
 // Only the farm can check some conditions: for example, whether the tasks in After exist and
 // whether the queue has room. If it must refuse t, this task fails with the reason. One attempt can
@@ -147,9 +148,6 @@ func (a *Attempt) Submit(t Task) (id string, err error) {
 		return "", fmt.Errorf("submit %s: %w: one attempt can submit at most %d tasks", t.ID, ErrLimit, taskopts.MaxSubmissions)
 	case l.submitBytes+size > taskopts.MaxSubmissionBytes:
 		return "", fmt.Errorf("submit %s: %w: the tasks that one attempt submits can have at most %d bytes together", t.ID, ErrLimit, taskopts.MaxSubmissionBytes)
-	}
-	if err := checkEarlierHolders(l.submits, m); err != nil {
-		return "", fmt.Errorf("submit %s: %w", t.ID, err)
 	}
 	l.submits = append(l.submits, m)
 	l.submitBytes += size

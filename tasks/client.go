@@ -231,6 +231,9 @@ func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.refuseIfHeld(ctx, t.Namespace); err != nil {
+		return nil, fmt.Errorf("run %s: %w", t.ID, err)
+	}
 	r, err := c.doTask(ctx, &t, msg, conn.SubmitCall(ctx, msg))
 	if err == nil {
 		err = checkKeyHolder(msg, r.GetTask())

@@ -32,23 +32,6 @@ func checkKeyHolder(msg *api.Submit, answer *api.Task) error {
 	return nil
 }
 
-// checkEarlierHolders returns ErrConflict if an earlier subtask of the same attempt has the unique key of msg and another
-// handler.
-func checkEarlierHolders(earlier []*api.Submit, msg *api.Submit) error {
-	if msg.Unique == nil {
-		return nil
-	}
-	for _, x := range earlier {
-		if x.Unique.GetKey() != msg.Unique.Key {
-			continue
-		}
-		if text := kinds.OtherHolder(msg.Unique.Key, msg.Work.GetHandler(), x.Id, x.Work.GetHandler()); text != "" {
-			return fmt.Errorf("%w: %s", ErrConflict, text)
-		}
-	}
-	return nil
-}
-
 // checkInputOfHolder returns ErrConflict if the task that holds the unique key of t has another input than t.
 func (c *Client) checkInputOfHolder(ctx context.Context, t *Task, holder string) error {
 	in, err := c.TaskInput(ctx, holder)

@@ -364,6 +364,9 @@ func (n *Namespace) write(ctx context.Context, verb string, msg *api.Call) error
 	if err := n.check(); err != nil {
 		return err
 	}
+	if err := n.c.refuseIfHeld(ctx, n.name); err != nil {
+		return fmt.Errorf("%s %s: %w", verb, n.name, err)
+	}
 	r, err := n.c.conn.Do(ctx, msg, true)
 	if err == nil {
 		_, err = n.c.awaitFinal(ctx, r.GetTask())

@@ -128,6 +128,11 @@ func (x *transaction) noteUsed(a *api.Access) {
 }
 
 func (c *Client) commit(ctx context.Context, id string, a *api.Access) error {
+	for _, q := range a.Sets {
+		if err := c.refuseIfHeld(ctx, q.Namespace); err != nil {
+			return fmt.Errorf("commit: %w", err)
+		}
+	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_Commit{Commit: &api.Commit{Id: id, Access: a}}}, true)
 	if err == nil {
 		_, err = c.awaitFinal(ctx, r.GetTask())
@@ -285,7 +290,8 @@ func setBytes(q *api.SetKey) int { return len(q.GetNamespace()) + len(q.GetKey()
 // The tokens of the worker and of the task must both apply to its namespaces, or a read returns ErrDenied.
 //
 // If another task gets in between, the handler runs again without using a retry. It then holds the
-// namespaces, so it must not wait for other tasks or calls of Namespace.Set in them. Outside a
+// namespaces, so it must not wait for other tasks in them. Calls such as Namespace.Set, Namespace.Exec and
+// Client.Update would wait for ever there, so they return ErrInvalid if they get the handler's context. Outside a
 // worker, the methods of the transaction return ErrClosed.
 func (a *Attempt) Tx(ctx context.Context) *Tx {
 	l := a.live

@@ -520,6 +520,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 	}
 	if x.hasHandlers {
 		a.Now, a.MayWait = s.Today(), s.Level >= scheduler.WaitingHandlers
+		a.Holds = t.Places()
 	}
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
 	a.MayBlameWorker = s.Level >= scheduler.SickWorkers

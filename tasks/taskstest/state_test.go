@@ -210,20 +210,18 @@ func TestSubtaskWhoseKeyIsHeld(t *testing.T) {
 			return "", nil
 		}
 		id, err := a.Submit(side.With(key(i)).Task(0))
-		if _, err := a.Submit(step.With(key(i)).Task(0)); !errors.Is(err, tasks.ErrConflict) {
-			t.Errorf("two handlers with one key in an attempt: %v", err)
-		}
-		return id, err
+		_, second := a.Submit(step.With(key(i)).Task(0))
+		return id, errors.Join(err, second)
 	})
 	waiting := tasks.Task{Unique: tasks.Unique{Key: "3"}, Delay: time.Hour}
 	_, err := s.c.SubmitMany(t.Context(), []tasks.Task{side.With(key(1)).Task(0), step.With(key(2)).Task(0), step.With(waiting).Task(0)})
 	s.must(err)
 	s.Advance(time.Minute) // the first two holders expire
-	for i, want := range []int{0, 1, 1} {
+	for i := range 4 { // the last key goes to the first subtask
 		parent := s.after(0, step.Task(i+1))
 		s.must(parent.Err())
-		if got := strings.Count(fmt.Sprint(parent.Causes), "of another handler holds its unique key"); got != want {
-			t.Errorf("key %d: the causes %q name %d dropped subtasks, want %d", i+1, parent.Causes, got, want)
+		if got := strings.Count(fmt.Sprint(parent.Causes), "of another handler holds its unique key"); got != 1 {
+			t.Errorf("key %d: the causes %q name %d dropped subtasks, want 1", i+1, parent.Causes, got)
 		}
 	}
 }

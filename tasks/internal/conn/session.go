@@ -248,15 +248,21 @@ func (c *Conn) runSession(s *session) error {
 	return err
 }
 
+// Cluster returns the ID of the cluster, or "" if no node has answered yet.
+func (c *Conn) Cluster() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.cluster
+}
+
 // WithCluster adds the cluster's ID to the context of a call, if the client knows it. Another farm
 // may have taken over a node's port meanwhile, and must refuse the call.
 func (c *Conn) WithCluster(ctx context.Context) context.Context {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.cluster == "" {
+	cluster := c.Cluster()
+	if cluster == "" {
 		return ctx
 	}
-	return metadata.AppendToOutgoingContext(ctx, api.ClusterKey, c.cluster)
+	return metadata.AppendToOutgoingContext(ctx, api.ClusterKey, cluster)
 }
 
 // setSession makes s the current session. The caller must hold mu.
