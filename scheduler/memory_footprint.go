@@ -55,6 +55,11 @@ func (o *TaskOptions) footprint() int {
 	if o.Fingerprint != nil {
 		n += partMemory
 	}
+	if o.confined != nil {
+		for _, token := range o.confined.tokens { // after Load, each task has its own copy
+			n += 2*elementMemory + textMemory(token.name) + listMemory(token.namespaces)
+		}
+	}
 	if o.setbacks != nil {
 		n += partMemory + len(o.setbacks.list)*elementMemory
 	}

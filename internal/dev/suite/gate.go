@@ -53,7 +53,9 @@ var gateChoices = map[string]choice{
 	"farm/compat": {only: []string{
 		"TestMixedVersions", "TestReleasedAPI", "TestReleasedBackups", "TestReleasedData", "TestSecuredData", "TestStoredChunks",
 		"TestStoredChunksInABackup", "TestStoredJobs", "TestStoredJobsInABackup", "TestStoredRetention", "TestStoredWork",
-		"TestStoredWorkInABackup",
+		"TestStoredWorkInABackup", "TestStoredState", "TestStoredStateInABackup", "TestStoredWaitEnds",
+		"TestDropWaitsForTheUpgrade", "TestHistoryAcrossAnUpgrade", "TestLostHoldersAcrossTheUpgrade",
+		"TestMixedMajorityOutlastsALongSnapshot", "TestSeriesRulesWaitForTheUpgrade",
 	}},
 	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestRightsOfTheToken"}},
 	"farm/engine/fuzzgen": {except: []string{"FuzzPrograms", "TestPrograms", "TestProgramsAsCells"}},
