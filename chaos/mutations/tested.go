@@ -64,7 +64,7 @@ var testedMutations = []mutation{
 	},
 	{
 		name: "busy-follower", what: "a follower answers no heartbeats during a snapshot", test: "TestBareMajorityOutlastsALongSnapshot", pkg: "./replica/consensus",
-		edits: []edit{{"replica/consensus/busy.go", "if stuck(begun) ||", "if true || stuck(begun) ||"}},
+		edits: []edit{{"replica/consensus/busy.go", "!in.answerHeartbeat(other)", "true || !in.answerHeartbeat(other)"}},
 	},
 	{
 		name: "busy-term", what: "a busy follower accepts the heartbeats of a deposed leader", test: "TestBusyFollowerConfirmsOnlyItsTerm", pkg: "./replica/consensus",
