@@ -1,10 +1,12 @@
-// Package clock provides the wall clock of a node. Tests can shift it.
+// Package clock provides the clocks of a node. Tests can shift them.
 //
-// The clock is the clock of the machine, unless the environment variable FARM_CLOCK is set
-// when the process starts. Then it names a file with an offset in Go's notation for
-// durations, such as -1h. The process reads the file continuously, so a test can change the
-// clock of a running process. Only wall-clock times shift. Use the monotonic clock to
-// measure how long something takes.
+// The clocks are those of the machine, unless the environment variable FARM_CLOCK is set when the
+// process starts. Then it names a file with one or two offsets in Go's notation for durations. The
+// first shifts Now, as if somebody had set the wall clock. The second shifts Elapsed, and must
+// never decrease. So "-1h" is a wrong wall clock, and "24h 24h" is a machine that has slept for a day.
+//
+// Each reading of a clock reads the file, so all processes with the same file move at the same
+// moment. Package time is never shifted: use it to measure how long something takes.
 package clock
 
 import (
@@ -17,33 +19,42 @@ import (
 // Variable is the name of the environment variable that contains the path of the file.
 const Variable = "FARM_CLOCK"
 
-// pollInterval is the time between two reads of the file.
-const pollInterval = 20 * time.Millisecond
+// offsets are the content of the file.
+type offsets struct{ wall, elapsed time.Duration }
 
-var offset atomic.Int64 // nanoseconds
+var (
+	path     = os.Getenv(Variable)
+	lastRead atomic.Pointer[offsets]
+)
 
-func init() {
-	if path := os.Getenv(Variable); path != "" {
-		readOffset(path)
-		go func() {
-			for range time.Tick(pollInterval) {
-				readOffset(path)
-			}
-		}()
+// currentOffsets returns the offsets in the file. If the file is unreadable or incomplete, for
+// example while it is being written, the offsets stay the same.
+func currentOffsets() offsets {
+	if path == "" {
+		return offsets{}
 	}
+	if o, ok := readOffsets(); ok {
+		lastRead.Store(&o)
+		return o
+	}
+	if last := lastRead.Load(); last != nil {
+		return *last
+	}
+	return offsets{}
 }
 
-// readOffset updates the offset from the file. If the file is unreadable or incomplete, for
-// example while it is being written, the offset stays the same.
-func readOffset(path string) {
+func readOffsets() (o offsets, ok bool) {
 	b, err := os.ReadFile(path)
 	if err != nil {
-		return
+		return o, false
 	}
-	if d, err := time.ParseDuration(strings.TrimSpace(string(b))); err == nil {
-		offset.Store(int64(d))
+	wall, elapsed, hasBoth := strings.Cut(strings.TrimSpace(string(b)), " ")
+	o.wall, err = time.ParseDuration(wall)
+	if err == nil && hasBoth {
+		o.elapsed, err = time.ParseDuration(elapsed)
 	}
+	return o, err == nil
 }
 
 // Now returns the time in nanoseconds since 1970.
-func Now() int64 { return time.Now().UnixNano() + offset.Load() }
+func Now() int64 { return int64(currentOffsets().wall) + time.Now().UnixNano() }

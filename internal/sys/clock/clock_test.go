@@ -8,23 +8,37 @@ import (
 )
 
 func TestFollow(t *testing.T) {
-	t.Cleanup(func() { offset.Store(0) })
-	path := filepath.Join(t.TempDir(), "offset")
-	off := func() time.Duration { return time.Duration(Now() - time.Now().UnixNano()).Round(time.Minute) }
-	readOffset(path)
-	if off() != 0 {
-		t.Error("shifted without a file")
+	path = filepath.Join(t.TempDir(), "offsets")
+	t.Cleanup(func() {
+		path = ""
+		lastRead.Store(nil)
+	})
+	measure := func() offsets {
+		return offsets{
+			wall:    time.Duration(Now() - time.Now().UnixNano()).Round(time.Minute),
+			elapsed: time.Duration(Elapsed() - elapsed()).Round(time.Minute),
+		}
+	}
+	if got := measure(); got != (offsets{}) {
+		t.Errorf("without a file, the clocks are off by %+v", got)
 	}
 	for _, step := range []struct {
 		text string
-		want time.Duration
-	}{{"1h\n", time.Hour}, {"nonsense", time.Hour}, {"-48h", -48 * time.Hour}, {"0s", 0}} {
+		want offsets
+	}{
+		{"1h\n", offsets{wall: time.Hour}},
+		{"nonsense", offsets{wall: time.Hour}},
+		{"-48h", offsets{wall: -48 * time.Hour}},
+		{"0s", offsets{}},
+		{"3h 2h\n", offsets{wall: 3 * time.Hour, elapsed: 2 * time.Hour}},
+		{"5h 4", offsets{wall: 3 * time.Hour, elapsed: 2 * time.Hour}},
+		{"", offsets{wall: 3 * time.Hour, elapsed: 2 * time.Hour}},
+	} {
 		if err := os.WriteFile(path, []byte(step.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		readOffset(path)
-		if off() != step.want {
-			t.Errorf("after %q the clock is off by %v", step.text, off())
+		if got := measure(); got != step.want {
+			t.Errorf("after %q the clocks are off by %+v, want %+v", step.text, got, step.want)
 		}
 	}
 }

@@ -8,12 +8,12 @@ import (
 var fakeTime atomic.Bool
 
 // Elapsed returns the nanoseconds since a fixed moment. On Linux it includes the time in which the
-// machine slept. Neither FARM_CLOCK nor a change of the wall clock shifts it.
+// machine slept. A change of the wall clock does not shift it.
 func Elapsed() int64 {
 	if fakeTime.Load() {
 		return time.Now().UnixNano()
 	}
-	return elapsed()
+	return int64(currentOffsets().elapsed) + elapsed()
 }
 
 // FollowFakeTime makes Elapsed follow the clock of testing/synctest in the whole process, until
