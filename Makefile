@@ -150,6 +150,10 @@ test-rest: command program-runtime ## run the long tests that test-gate leaves o
 test-scenarios: program-runtime ## inject each fault of each chaos scenario, with a new seed: CASE=workers SEED=N
 	$(GO) test -count=1 -vet=off -timeout 1h -parallel 3 -run '^TestAllScenarios$$/$(CASE)' ./chaos -chaos.all -chaos.seed $(SEED)
 
+.PHONY: test-year
+test-year: ## live through a year on three nodes with 1 GiB each, and report their memory and disks; needs 10 GB of disk
+	$(GO) test -count=1 -vet=off -v -timeout 2h ./chaos/year -year.full
+
 .PHONY: test-search
 test-search: command program-runtime ## run the generated cases with a new seed; SEED=N repeats a search
 	@seed=$(SEED); [ "$$seed" != 0 ] || seed=$$(od -An -N4 -tu4 /dev/urandom | tr -d ' '); \
