@@ -15,6 +15,8 @@ import (
 // At the limit the farm refuses new work, as with full disks, but it still starts the tasks that it has. These can create
 // subtasks and namespaces in a reserve above the limit. To spare the reserve, their subtasks then start before other tasks.
 // When the reserve is used up too, an attempt that would add more than it removes has no effect, and its task runs again later.
+// If that held for all attempts, a backlog in which each task has two subtasks would never shrink. So there is one
+// exception, see nextStageHasRoom.
 
 // SetMemory sets the limit of the account of memory. It needs the level CountedMemory.
 type SetMemory struct {
@@ -33,11 +35,19 @@ const memoryKey = "M"
 // reservePart divides the limit to give the reserve above it.
 const reservePart = 4
 
+// A stage consists of the live tasks with the same Depth.
+const (
+	countedStages = 8  // number of the first stages, which can pass the reserve
+	stagePart     = 32 // divides the limit to give the bytes up to which such a stage takes tasks beyond the reserve
+)
+
 // memoryAccount has the limit, and the parts of the account that no other list counts.
 type memoryAccount struct {
-	limit SetMemory
-	tasks uint64 // sum of TaskRecord.counted
-	jobs  uint64 // bytes of the bodies of open jobs
+	limit  SetMemory
+	tasks  uint64                // sum of TaskRecord.counted
+	causes uint64                // sum of TaskRecord.causeBytes
+	stages [countedStages]uint64 // sums of TaskRecord.counted by Depth
+	jobs   uint64                // bytes of the bodies of open jobs
 
 	changed []*TaskRecord // tasks that the current command has touched
 }
@@ -53,12 +63,16 @@ func (m *memoryAccount) load(b []byte) error {
 
 // count brings the share of a task up to date.
 func (m *memoryAccount) count(t *TaskRecord) {
-	m.tasks -= uint64(t.counted)
-	t.counted = 0
+	var bytes, causeBytes uint64
 	if !t.State.Final() {
-		t.counted = uint32(t.footprint())
+		bytes, causeBytes = uint64(t.footprint()), uint64(listMemory(t.Causes))
 	}
-	m.tasks += uint64(t.counted)
+	m.tasks = m.tasks - uint64(t.counted) + bytes
+	m.causes = m.causes - uint64(t.causeBytes) + causeBytes
+	if t.Depth < countedStages {
+		m.stages[t.Depth] = m.stages[t.Depth] - uint64(t.counted) + bytes
+	}
+	t.counted, t.causeBytes = uint32(bytes), uint16(causeBytes)
 }
 
 // recountChanged ends a command. A rule can touch a task before it changes the task, so counting any earlier would miss changes.
@@ -110,7 +124,19 @@ func (s *State) memoryIsFull() bool {
 // reserveIsUsed reports whether the account has reached the end of the reserve above its limit.
 func (s *State) reserveIsUsed() bool {
 	limit := s.memory.limit.Bytes
-	return limit > 0 && s.memoryUsed() >= limit+limit/reservePart
+	return limit > 0 && s.memoryOfWork() >= limit+limit/reservePart
+}
+
+// memoryOfWork returns the account without the causes. An outage gives each task of a backlog some causes, which must not take
+// the room for its subtasks.
+func (s *State) memoryOfWork() uint64 { return s.memoryUsed() - s.memory.causes }
+
+// nextStageHasRoom reports whether a task can create subtasks and namespaces beyond the reserve. It can while the stage after
+// its own is small. So the last stage of a pipeline always continues, and makes room for the stages before it. A runaway
+// recursion stops after the counted stages, and namespaces, which need not end, stop at twice the limit.
+func (s *State) nextStageHasRoom(t *TaskRecord) bool {
+	limit, next := s.memory.limit.Bytes, t.Depth+1
+	return next < countedStages && s.memory.stages[next] <= limit/stagePart && s.memoryOfWork() < 2*limit
 }
 
 // memoryForCommand refuses a command that adds work while the memory is full.
@@ -157,8 +183,8 @@ func (s *State) changeNeedsMemory(c *Submit) bool {
 
 // outgrowsMemory reports whether a successful report adds too much to take effect now. The end of its own task makes
 // room for one subtask or namespace, so a series always continues.
-func (s *State) outgrowsMemory(c *Complete, children []*Submit) bool {
-	if !s.reserveIsUsed() {
+func (s *State) outgrowsMemory(t *TaskRecord, c *Complete, children []*Submit) bool {
+	if !s.reserveIsUsed() || s.nextStageHasRoom(t) {
 		return false
 	}
 	added := len(children)

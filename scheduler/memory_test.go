@@ -12,12 +12,20 @@ import (
 
 // checkAccount compares the account of memory with a count from the beginning.
 func checkAccount(s *State) error {
-	var tasks, jobs uint64
+	var tasks, causes, jobs uint64
+	var stages [countedStages]uint64
 	for _, t := range s.tasks {
 		tasks += uint64(t.footprint())
+		causes += uint64(listMemory(t.Causes))
+		if t.Depth < countedStages {
+			stages[t.Depth] += uint64(t.footprint())
+		}
 	}
 	for _, j := range s.jobs {
 		jobs += uint64(len(j.Body))
+	}
+	if causes != s.memory.causes || stages != s.memory.stages {
+		return fmt.Errorf("the account has %d bytes of causes and the stages %v, want %d and %v", s.memory.causes, s.memory.stages, causes, stages)
 	}
 	if tasks != s.memory.tasks || jobs != s.memory.jobs {
 		return fmt.Errorf("the account has %d bytes of tasks and %d of jobs, want %d and %d", s.memory.tasks, s.memory.jobs, tasks, jobs)
@@ -263,5 +271,97 @@ func TestFinishedTasksAreFreed(t *testing.T) {
 			}
 		}
 		runtime.KeepAlive(s)
+	}
+}
+
+// work lets the worker make attempts until all tasks have ended. It returns the number of discarded reports.
+func (f smallFarm) work(report func(*TaskRecord) *Complete) (discarded int) {
+	f.t.Helper()
+	const week = 7 * 24 * 3600 * second
+	for len(f.tasks) > 0 {
+		if f.Clock > week {
+			f.t.Fatalf("%d tasks are left after a week, and the account has %d of %d bytes", len(f.tasks), f.Memory().Used, f.Memory().Max)
+		}
+		if len(f.Assigned("w")) == 0 {
+			f.Advance(f.NextDeadline())
+			continue
+		}
+		x := f.Assigned("w")[0]
+		c := report(x)
+		f.must(c)
+		f.Effects()
+		if c.Status == Success && x.State == Queued {
+			discarded++
+		}
+	}
+	return discarded
+}
+
+// The errors of an outage lift a full account above the reserve. They end with their tasks, so no success is discarded.
+func TestBacklogFinishesAfterOutage(t *testing.T) {
+	f := newSmallFarm(t, 100_000, 1)
+	f.must(&Submit{ID: "shop", Kind: Run})
+	timers := success(f.Assigned("w")[0], 10) // they fill the next stage
+	for _, timer := range timers.Submits {
+		timer.Delay = 3600 * second
+	}
+	f.must(timers)
+	for n := 0; !f.memoryIsFull(); n++ {
+		f.must(&Submit{ID: fmt.Sprint("t", n), Kind: Run, Retries: 5, Options: &TaskOptions{Timing: Timing{Backoff: second, BackoffMax: second}}})
+	}
+	discarded := f.work(func(x *TaskRecord) *Complete {
+		c := success(x, 0)
+		switch {
+		case x.Depth == 0 && x.Failures < 4:
+			c.Status, c.Cause = Failure, strings.Repeat("503 ", 50)
+		case x.Depth == 0:
+			c = success(x, 2)
+		}
+		return c
+	})
+	if discarded > 0 {
+		t.Errorf("%d successes were discarded", discarded)
+	}
+}
+
+// The first stage of a pipeline uses up the reserve before the second one starts, whose tasks also need room.
+func TestPipelineFinishesBeyondReserve(t *testing.T) {
+	fanOut := []int{4, 2, 0}
+	f := newSmallFarm(t, 100_000, 1)
+	roots, _ := f.fill()
+	f.work(func(x *TaskRecord) *Complete {
+		c := success(x, fanOut[x.Depth])
+		for _, child := range c.Submits {
+			child.Delay = second
+		}
+		return c
+	})
+	if want := uint64(roots * (1 + 4 + 8)); f.Succeeded != want {
+		t.Errorf("%d tasks have succeeded, want %d", f.Succeeded, want)
+	}
+}
+
+// An upgrade or a smaller node can put the limit below the backlog.
+func TestBacklogFinishesAboveLowerLimit(t *testing.T) {
+	f := newSmallFarm(t, 150_000, 1)
+	f.fill()
+	f.must(&SetMemory{Bytes: 100_000, Node: "n2"})
+	f.State = mustLoad(f.settled())
+	f.work(func(x *TaskRecord) *Complete { return success(x, 2*(1-int(x.Depth))) })
+}
+
+func TestRunawayRecursionStopsNearReserve(t *testing.T) {
+	const limit = 1_000_000
+	f := newSmallFarm(t, limit, 1)
+	f.must(&Submit{ID: "root", Kind: Run})
+	for n := 0; len(f.Assigned("w")) > 0; n++ {
+		c := success(f.Assigned("w")[0], 3)
+		for i, child := range c.Submits {
+			child.ID = fmt.Sprint(n, ".", i)
+		}
+		f.must(c)
+		if used := f.Memory().Used; used > limit*7/4 {
+			t.Fatalf("the account has %d bytes after %d reports", used, n)
+		}
 	}
 }

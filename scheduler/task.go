@@ -56,7 +56,8 @@ type TaskRecord struct {
 	Started     int64    // unix nanoseconds at which that attempt was assigned
 	Finished    int64    // unix nanoseconds
 	Cancelling  bool     // must stop: it was cancelled while it ran
-	counted     uint32   // its bytes in the account of memory; the field fills a gap here
+	causeBytes  uint16   // the part of counted that is for Causes
+	counted     uint32   // its bytes in the account of memory; these two fields fill a gap here
 	Causes      []string // of a live task perhaps only the newest: use ReadCauses for all
 	Outcome     []byte
 	LargeResult *chunk.Manifest  // manifest of the result if it is too large for Outcome, see blob_largeresult.go

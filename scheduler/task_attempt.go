@@ -54,7 +54,7 @@ func (s *State) completeCurrent(t *TaskRecord, c *Complete) Result {
 	}
 	rerun = rerun && r.Code == OK
 	s.workers.measureReport(t.Worker, c.Status, s.weightOf(t, c.Duration))
-	if c.Status == Success && !rerun && s.outgrowsMemory(c, children) {
+	if c.Status == Success && !rerun && s.outgrowsMemory(t, c, children) {
 		s.emit(s.acceptance(t))
 		s.awaitMemory(t)
 		return Result{Code: OK, Order: t.Order}
