@@ -15,8 +15,8 @@ import (
 // At the limit the farm refuses new work, as with full disks, but it still starts the tasks that it has. These can create
 // subtasks and namespaces in a reserve above the limit. To spare the reserve, their subtasks then start before other tasks.
 // When the reserve is used up too, an attempt that would add more than it removes has no effect, and its task runs again later.
-// If that held for all attempts, a backlog in which each task has two subtasks would never shrink. So there is one
-// exception, see nextStageHasRoom.
+// If that held for all attempts, a backlog in which each task has two subtasks would never shrink. So there are
+// exceptions, see nextStageHasRoom and mustKeepOrder.
 
 // SetMemory sets the limit of the account of memory. It needs the level CountedMemory.
 type SetMemory struct {
@@ -139,6 +139,15 @@ func (s *State) nextStageHasRoom(t *TaskRecord) bool {
 	return next < countedStages && s.memory.stages[next] <= limit/stagePart && s.memoryOfWork() < 2*limit
 }
 
+// mustKeepOrder reports whether a task passes the reserve because later tasks would overtake it: a transaction leaves its lines
+// during a backoff. At twice the limit, the survival of the nodes comes first.
+func (s *State) mustKeepOrder(t *TaskRecord) bool {
+	if !t.IsTransaction() || s.memoryUsed() >= 2*s.memory.limit.Bytes {
+		return false
+	}
+	return t.Namespace != "" || slices.ContainsFunc(t.Options.imports(), t.isOrderedIn)
+}
+
 // memoryForCommand refuses a command that adds work while the memory is full.
 func (s *State) memoryForCommand(c Command) Result {
 	if !s.memoryIsFull() || !s.needsMemory(c) {
@@ -184,7 +193,7 @@ func (s *State) changeNeedsMemory(c *Submit) bool {
 // outgrowsMemory reports whether a successful report adds too much to take effect now. The end of its own task makes
 // room for one subtask or namespace, so a series always continues.
 func (s *State) outgrowsMemory(t *TaskRecord, c *Complete, children []*Submit) bool {
-	if !s.reserveIsUsed() || s.nextStageHasRoom(t) {
+	if !s.reserveIsUsed() || s.nextStageHasRoom(t) || s.mustKeepOrder(t) {
 		return false
 	}
 	added := len(children)

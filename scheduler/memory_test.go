@@ -365,3 +365,25 @@ func TestRunawayRecursionStopsNearReserve(t *testing.T) {
 		}
 	}
 }
+
+func TestTransactionKeepsItsOrderBeyondReserve(t *testing.T) {
+	f := newSmallFarm(t, 100_000, 1)
+	delta := Delta{Put: []Item{{Key: "x", Value: []byte("1")}}}
+	f.must(&Submit{ID: "set", Kind: Patch, Namespace: "account", Body: delta.Encode()}, &Submit{ID: "filler", Kind: Run})
+	filler := success(f.Assigned("w")[0], 170)
+	for _, child := range filler.Submits {
+		child.Delay = 3600 * second
+	}
+	writes := &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "account", Written: true}}}}
+	f.must(&Submit{ID: "first", Kind: Run, Options: writes}, &Submit{ID: "second", Kind: Run, Namespace: "account"}, filler)
+	if !f.reserveIsUsed() {
+		t.Fatalf("the account has only %d bytes", f.Memory().Used)
+	}
+	first := f.Task("first")
+	c := success(first, 2)
+	c.Access = &Access{}
+	f.must(c)
+	if first.State != Succeeded {
+		t.Errorf("the transaction is %s, so the later cell overtakes it: %q", first.State, first.Causes)
+	}
+}
