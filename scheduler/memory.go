@@ -111,7 +111,7 @@ func (s *State) Memory() LimitUsage {
 }
 
 func (s *State) memoryUsed() uint64 {
-	others := len(s.jobs)*jobMemory + s.placement.Keys()*keyMemory + s.namespaces.count()*namespaceMemory
+	others := len(s.jobs)*jobMemory + s.placement.Keys()*keyMemory + s.namespaces.count()*namespaceMemory + allocated(s.namespaces.nameBytes)
 	return s.memory.tasks + s.memory.jobs + uint64(others)
 }
 
@@ -139,13 +139,21 @@ func (s *State) nextStageHasRoom(t *TaskRecord) bool {
 	return next < countedStages && s.memory.stages[next] <= limit/stagePart && s.memoryOfWork() < 2*limit
 }
 
-// mustKeepOrder reports whether a task passes the reserve because later tasks would overtake it: a transaction leaves its lines
-// during a backoff. At twice the limit, the survival of the nodes comes first.
-func (s *State) mustKeepOrder(t *TaskRecord) bool {
-	if !t.IsTransaction() || s.memoryUsed() >= 2*s.memory.limit.Bytes {
+// mustKeepOrder reports whether a task cannot wait for memory, because later tasks would overtake it: a transaction leaves its
+// lines during a backoff.
+func (t *TaskRecord) mustKeepOrder() bool {
+	if !t.IsTransaction() {
 		return false
 	}
 	return t.Namespace != "" || slices.ContainsFunc(t.Options.imports(), t.isOrderedIn)
+}
+
+// memoryForOrdered refuses the report of a task that cannot wait for memory, once the account has reached twice its limit.
+func (s *State) memoryForOrdered(t *TaskRecord, c *Complete, children []*Submit) Result {
+	if s.outgrowsMemory(t, c, children) && t.mustKeepOrder() && s.memoryUsed() >= 2*s.memory.limit.Bytes {
+		return refuse(Limit, "node %s has no memory for the subtasks and namespaces that the task creates", s.memory.limit.Node)
+	}
+	return Result{Code: OK}
 }
 
 // memoryForCommand refuses a command that adds work while the memory is full.
@@ -193,7 +201,7 @@ func (s *State) changeNeedsMemory(c *Submit) bool {
 // outgrowsMemory reports whether a successful report adds too much to take effect now. The end of its own task makes
 // room for one subtask or namespace, so a series always continues.
 func (s *State) outgrowsMemory(t *TaskRecord, c *Complete, children []*Submit) bool {
-	if !s.reserveIsUsed() || s.nextStageHasRoom(t) || s.mustKeepOrder(t) {
+	if !s.reserveIsUsed() || s.nextStageHasRoom(t) {
 		return false
 	}
 	added := len(children)

@@ -12,7 +12,7 @@ const (
 	elementMemory   = 48  // an element of a list
 	classMemory     = 500 // a task with namespaces can be the only one of its class in the census of package taskindex
 	keyMemory       = 500
-	namespaceMemory = 300
+	namespaceMemory = 270
 	jobMemory       = 4 << 10
 )
 

@@ -27,6 +27,13 @@ func checkAccount(s *State) error {
 	if causes != s.memory.causes || stages != s.memory.stages {
 		return fmt.Errorf("the account has %d bytes of causes and the stages %v, want %d and %v", s.memory.causes, s.memory.stages, causes, stages)
 	}
+	names := 0
+	for name := range s.namespaces.byName {
+		names += len(name)
+	}
+	if names != s.namespaces.nameBytes {
+		return fmt.Errorf("the account has %d bytes of names, want %d", s.namespaces.nameBytes, names)
+	}
 	if tasks != s.memory.tasks || jobs != s.memory.jobs {
 		return fmt.Errorf("the account has %d bytes of tasks and %d of jobs, want %d and %d", s.memory.tasks, s.memory.jobs, tasks, jobs)
 	}
@@ -385,5 +392,20 @@ func TestTransactionKeepsItsOrderBeyondReserve(t *testing.T) {
 	f.must(c)
 	if first.State != Succeeded {
 		t.Errorf("the transaction is %s, so the later cell overtakes it: %q", first.State, first.Causes)
+	}
+}
+
+// Far beyond the limit, a transaction can neither commit nor wait without being overtaken.
+func TestTransactionFailsAtTwiceTheLimit(t *testing.T) {
+	f := newSmallFarm(t, 100_000, 1)
+	writes := &TaskOptions{Sharing: &Sharing{Imports: []Import{{Name: "account", Written: true}}}}
+	f.must(&Submit{ID: "first", Kind: Run, Namespace: "own", Options: writes})
+	f.fill()
+	f.must(&SetMemory{Bytes: 40_000, Node: "n1"})
+	c := success(f.Task("first"), 2)
+	c.Access = &Access{}
+	f.must(c)
+	if code, detail := f.Task("first").Refusal(); code != Limit || !strings.Contains(detail, "no memory") {
+		t.Errorf("the transaction has the causes %q, want a lack of memory", f.Task("first").Causes)
 	}
 }

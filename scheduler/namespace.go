@@ -24,12 +24,13 @@ import (
 // There can be a million namespaces, and the log waits for each command and query. So only Load may visit all of them,
 // and the loss of a worker below the level lastingHolders.
 type namespaceStore struct {
-	rec     Records
-	chunks  *chunkStore
-	byName  map[string]*NamespaceRecord
-	dirty   []*NamespaceRecord
-	dropped int64               // see droppedKey
-	largeOn map[holderKey]int64 // number of large namespaces by their holder, see namespace_holder.go
+	rec       Records
+	chunks    *chunkStore
+	byName    map[string]*NamespaceRecord
+	nameBytes int // of the keys of byName
+	dirty     []*NamespaceRecord
+	dropped   int64               // see droppedKey
+	largeOn   map[holderKey]int64 // number of large namespaces by their holder, see namespace_holder.go
 
 	// Only queries read these indexes.
 	existing sorted.Map[string, struct{}] // names of the namespaces that exist
@@ -91,6 +92,7 @@ func (d *namespaceStore) open(name string, now int64) *NamespaceRecord {
 	if n == nil {
 		n = &NamespaceRecord{Name: name, Created: now}
 		d.byName[name] = n
+		d.nameBytes += len(name)
 		d.touch(n)
 	}
 	return n
@@ -100,6 +102,7 @@ func (d *namespaceStore) open(name string, now int64) *NamespaceRecord {
 func (d *namespaceStore) remove(n *NamespaceRecord) {
 	n.gone = true
 	delete(d.byName, n.Name)
+	d.nameBytes -= len(n.Name)
 	d.rec.Delete("n/" + n.Name)
 }
 
@@ -142,6 +145,7 @@ func (d *namespaceStore) load(b []byte) error {
 		n.ChunkedBytes = r.Uint()
 	}
 	d.byName[n.Name] = n
+	d.nameBytes += len(n.Name)
 	if n.Exists() {
 		d.existing.Put(n.Name, struct{}{})
 	}

@@ -54,7 +54,7 @@ func (s *State) completeCurrent(t *TaskRecord, c *Complete) Result {
 	}
 	rerun = rerun && r.Code == OK
 	s.workers.measureReport(t.Worker, c.Status, s.weightOf(t, c.Duration))
-	if c.Status == Success && !rerun && s.outgrowsMemory(t, c, children) {
+	if c.Status == Success && !rerun && s.outgrowsMemory(t, c, children) && !t.mustKeepOrder() {
 		s.emit(s.acceptance(t))
 		s.awaitMemory(t)
 		return Result{Code: OK, Order: t.Order}
@@ -104,7 +104,8 @@ func (s *State) outputsAllowed(t *TaskRecord, c *Complete, rerun bool) (children
 	if r.Code != OK || !succeeds {
 		return nil, r
 	}
-	return s.submitsAllowed(t, c.Submits)
+	children, r = s.submitsAllowed(t, c.Submits)
+	return children, firstRefusal(r, s.memoryForOrdered(t, c, children))
 }
 
 // endAttempt finishes a task after its report was accepted, or lets it try again.
