@@ -3,6 +3,7 @@ package compat
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -49,6 +50,30 @@ func TestDropWaitsForTheUpgrade(t *testing.T) {
 	m.secure()
 	m.checkDropTokens()
 	m.compare()
+	m.replay()
+}
+
+// Nodes of both versions agree on the namespaces of a lost worker, and no namespace shows such a worker as its holder.
+func TestLostHoldersAcrossTheUpgrade(t *testing.T) {
+	m := startMixed(t, released.Level6)
+	loseHolder := func(name string) {
+		m.on(newNode, func() { m.expect(name, "n := 1; n", "1") })
+		holder := func() string {
+			i, err := m.Namespace(name).Show(m.ctx)
+			m.must(err)
+			return i.Worker
+		}
+		if holder() == "" {
+			t.Errorf("namespace %s has no holder after a cell", name)
+		}
+		m.upgrade(newNode) // restarts it
+		m.until("the namespace shows a lost holder", func() bool { return holder() == "" })
+		m.compare()
+		m.expect(name, "n + 1", "2")
+	}
+	loseHolder("before")
+	m.upgradeAll()
+	loseHolder("after")
 	m.replay()
 }
 
@@ -103,7 +128,7 @@ func (m *mixed) dropAsClient(name string) error {
 }
 
 func (m *mixed) dropAsHandler(c *tasks.Client, name string) error {
-	_, err := c.Run(m.ctx, tasks.Task{Handler: "drop", Input: name})
+	_, err := c.Run(m.ctx, tasks.Task{Handler: "drop", Input: fmt.Appendf(nil, "%q", name)})
 	return err
 }
 

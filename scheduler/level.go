@@ -241,16 +241,21 @@ const (
 	// retriedWaits is the level from which a Retry lets a blocked task run now. See task_retry.go.
 	retriedWaits = 7
 	// heldTransactions is the level from which a task keeps no reserved place while its queue holds it back. See
-	// transaction_stranded.go.
+	// transaction_held.go.
 	heldTransactions = 7
 	// confinedSubtasks is the level from which the namespaces of a worker's token also limit the subtasks of its handlers.
+	// See access_confinement.go.
 	confinedSubtasks = 7
 	// RemovingCommits is the level from which a transaction can remove namespaces.
 	RemovingCommits = 7
 	// storedHistory is the level from which earlier outcomes and long causes have records of their own, see task_history.go.
 	storedHistory = 7
-	// CountedMemory is the level from which the account of memory can have a limit, see memory.go.
+	// CountedMemory is the level from which the account of memory can have a limit, and from which a farm can have
+	// MaxNamespaces. See memory.go.
 	CountedMemory = 7
+	// lastingHolders is the level from which the loss of a worker leaves its idle namespaces as they are. See
+	// namespace_holder.go.
+	lastingHolders = 7
 )
 
 // RaiseLevel raises the feature level.

@@ -12,7 +12,7 @@ const (
 	elementMemory   = 48  // an element of a list
 	classMemory     = 500 // a task with namespaces can be the only one of its class in the census of package taskindex
 	keyMemory       = 500
-	namespaceMemory = 300
+	namespaceMemory = 270
 	jobMemory       = 4 << 10
 )
 
@@ -54,6 +54,11 @@ func (o *TaskOptions) footprint() int {
 	}
 	if o.Fingerprint != nil {
 		n += partMemory
+	}
+	if o.confined != nil {
+		for _, token := range o.confined.tokens { // after Load, each task has its own copy
+			n += 2*elementMemory + textMemory(token.name) + listMemory(token.namespaces)
+		}
 	}
 	if o.setbacks != nil {
 		n += partMemory + len(o.setbacks.list)*elementMemory

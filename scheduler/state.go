@@ -40,7 +40,7 @@ const (
 	MaxLive           = 1_000_000 // tasks of one queue that are not final
 	MaxLiveTotal      = 1_250_000 // tasks and changes of namespaces that are not final; see maxLive
 	MaxNamespaceQueue = 100_000   // tasks of one namespace that are not final
-	MaxNamespaces     = 100_000   // namespaces
+	MaxNamespaces     = 1_000_000 // namespaces; see maxNamespaces
 	MaxItems          = 100_000   // items of one namespace
 	MaxItemKey        = 512       // bytes of an item's key
 	MaxChangeBytes    = 1 << 20   // bytes of the keys and values that one task puts, without values in chunks
@@ -97,6 +97,7 @@ type State struct {
 	// Work that assignReady does before the command ends.
 	workerless []*NamespaceRecord // namespaces whose first task needs no worker
 	commits    []*TaskRecord      // tasks of the kind Commit that are first in their lines
+	heldBack   []*TaskRecord      // transactions that are first in their lines, but that a limit holds back
 	extensible []*NamespaceRecord // namespaces whose series may get more transactions
 	cancelled  []*TaskRecord      // tasks that were revoked while they were being cancelled
 	stopping   []*Job             // jobs that may have to cancel tasks, see sweep
@@ -219,6 +220,7 @@ func Load(rec Records) (*State, error) {
 		}
 	}
 	s.loadCandidates(live)
+	s.namespaces.countLines()
 	s.placement.Loaded()
 	if s.Level >= exactPlacement {
 		s.placement.SetExact()
@@ -246,7 +248,7 @@ func emptyState(rec Records) *State {
 		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
 		dependencies: newDependencies(),
-		blocked:      blockedTasks{byNamespace: map[string][]*TaskRecord{}},
+		blocked:      newBlockedTasks(),
 		unfinished:   unfinishedTasks{rec},
 		workers:      workerList{rec: rec, placement: p, orders: map[string]standingOrder{}},
 		health:       workerHealth{rec: rec, placement: p, byWorker: map[*Worker][]*doubt{}, streaks: map[*Worker][]*streak{}},
@@ -343,6 +345,9 @@ func (s *State) loadPlaces(t *TaskRecord) error {
 		}
 		n.insert(t)
 		t.places = append(t.places, n)
+	}
+	if t.State == Queued && t.standing().claims() {
+		s.placement.Claim(&t.placing)
 	}
 	if len(t.places) == 0 {
 		s.enqueueIfFirst(t)

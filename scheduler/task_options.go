@@ -48,11 +48,13 @@ type TaskOptions struct {
 	singledOut bool            // the task runs alone until it loses a worker again, see settleLoss
 	released   bool            // the task no longer holds Attached
 	outsiders  outsiders       // see access_outsiders.go
+	standing   standing        // see transaction_held.go
 	files      *chunk.Manifest // see OutputFiles
 	setbacks   *setbacks       // nil unless attempts of the live task have failed
 	resumable  *resumable      // see worker_return.go
 	race       *race           // see task_second.go
 	duplicates []string        // pairs of IDs, see DuplicateSubtasks
+	confined   *confinement    // see access_confinement.go
 }
 
 // Tags of options. A tag is never used again for another option.
@@ -63,6 +65,7 @@ const (
 	optUnique      = 4
 	optSpan        = 40
 	optSharing     = 50
+	optStanding    = 55
 	optTrace       = 60
 	optWork        = 70
 	optRequires    = 80
@@ -74,6 +77,7 @@ const (
 	optLossLimit   = 130
 	optSingledOut  = 131
 	optFingerprint = 180
+	optConfined    = 195
 	optDuplicates  = 210
 	optReuseTerms  = 225
 	optRace        = 240
@@ -126,6 +130,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.Sharing != nil {
 		w.put(optSharing, o.Sharing.append(w.room[:0]))
 	}
+	if o.standing != inLines {
+		w.put(optStanding, append(w.room[:0], byte(o.standing)))
+	}
 	if o.Trace != "" {
 		w.put(optTrace, wire.AppendString(w.room[:0], o.Trace))
 	}
@@ -162,6 +169,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.outsiders != 0 {
 		w.put(optOutsiders, append(w.room[:0], byte(o.outsiders)))
 	}
+	if o.confined != nil {
+		w.put(optConfined, o.confined.append(w.room[:0]))
+	}
 	if len(o.duplicates) > 0 {
 		w.put(optDuplicates, appendStrings(nil, o.duplicates))
 	}
@@ -186,6 +196,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Unique = readUnique(r)
 	case optSharing:
 		o.Sharing = readSharing(r)
+	case optStanding:
+		o.standing = standing(r.Byte())
 	case optSpan:
 		o.Span = Span{r.Uint(), r.Uint()}
 	case optTrace:
@@ -207,6 +219,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Fingerprint.Terms = readReuseTerms(r)
 	case optOutsiders:
 		o.outsiders = outsiders(r.Byte())
+	case optConfined:
+		o.confined = readConfinement(r)
 	case optDuplicates:
 		o.duplicates = readStrings(r)
 	case optRace:
@@ -238,7 +252,7 @@ func (o *TaskOptions) None() bool {
 		return false
 	case o.FailAfterLosses != 0: // only such a task can be singled out
 		return false
-	case len(o.duplicates) > 0 || o.race != nil:
+	case len(o.duplicates) > 0 || o.race != nil || o.confined != nil:
 		return false
 	}
 	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none() &&
@@ -334,7 +348,7 @@ func propertiesAllowed(what string, things []string, most int) Result {
 func (o *TaskOptions) clone() *TaskOptions {
 	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace, Work: o.Work,
 		Requires: o.Requires, Attached: o.Attached, FailAfterLosses: o.FailAfterLosses, Fingerprint: o.Fingerprint}
-	c.outsiders = o.outsiders
+	c.outsiders, c.confined = o.outsiders, o.confined
 	if o.Unique != nil {
 		u := *o.Unique
 		c.Unique = &u
