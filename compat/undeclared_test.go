@@ -6,6 +6,7 @@ import (
 	"log"
 	"math/big"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -20,6 +21,18 @@ func logged(f func()) string {
 	defer log.SetOutput(os.Stderr)
 	f()
 	return text.String()
+}
+
+// warned has the texts that warns has looked for. A test can run several times in a process, which logs each warning once.
+var warned = map[string]bool{}
+
+// warns checks that a function logs a text.
+func (u goUser) warns(want string, f func()) {
+	u.t.Helper()
+	if text := logged(f); !strings.Contains(text, want) && !warned[want] {
+		u.t.Errorf("the log lacks %q:\n%s", want, text)
+	}
+	warned[want] = true
 }
 
 type (
@@ -72,6 +85,26 @@ func testUnexported(u goUser) {
 	}
 	u.ok(n.Set(u.ctx, "service", service{1, funcClock{time.Now}}))
 	u.cell("unexported", `service["N"]`, "1")
+
+	type settings struct{ Port int }
+	type versioned struct {
+		*settings
+		Version int
+	}
+	for key, stored := range map[string]any{"asMap": map[string]int{"Port": 80}, "asStruct": versioned{&settings{80}, 1}} {
+		own := &settings{}
+		u.ok(n.Set(u.ctx, key, stored))
+		u.ok(n.Get(u.ctx, key, &versioned{settings: own}))
+		u.equal(own.Port, 80)
+	}
+
+	type registry struct {
+		N    int
+		seen sync.Map
+	}
+	filled := &registry{N: 1}
+	filled.seen.Store("a", 1)
+	u.warns("cannot store the unexported fields seen", func() { u.ok(n.Set(u.ctx, "registry", filled)) })
 }
 
 func testCopies(u goUser) {
@@ -84,8 +117,10 @@ func testCopies(u goUser) {
 	view, row := u.View("copies"), particle{[]float64{0}, new(0.0), map[string]int{}}
 	rows := []particle{row, row}
 	u.cell("copies", declare, "")
-	u.ok(tasks.Scatter(u.ctx, view, "a", rows))
-	u.ok(view.Push(u.ctx, "b", rows))
+	u.warns("each place gets its own copy", func() {
+		u.ok(tasks.Scatter(u.ctx, view, "a", rows))
+		u.ok(view.Push(u.ctx, "b", rows))
+	})
 	u.ok(u.Namespace("copies").Set(u.ctx, "c", rows))
 	u.cell("copies", `for _, ps := range [][]particle{a, b, c} { ps[0].Pos[0]++; *ps[0].Mass++; ps[0].Marks["x"]++ }; []particle{a[1], b[1], c[1]}`,
 		`[{"Pos":[0],"Mass":0,"Marks":{}},{"Pos":[0],"Mass":0,"Marks":{}},{"Pos":[0],"Mass":1,"Marks":{"x":1}}]`)
@@ -109,6 +144,21 @@ func testCopies(u goUser) {
 	u.ok(view.Push(u.ctx, "ring", ring))
 	u.ok(view.Push(u.ctx, "tree", tree))
 	u.cell("copies", "[]bool{ring.Next == ring, tree.Kids[0] == tree.Kids[1], tree.Kids[1].parent == tree}", "[true,false,true]")
+
+	// Copies of these values would exceed the limits of a variable.
+	tables := slices.Repeat([][]float64{make([]float64, 100_000)}, 1000)
+	u.cell("copies", "var tables [][]float64", "")
+	u.warns("too much memory for copies", func() { u.ok(view.Push(u.ctx, "tables", tables)) })
+	u.ok(u.Namespace("copies").Set(u.ctx, "fresh", tables))
+	u.cell("copies", "len(tables) + len(fresh)", "2000")
+	var back [][]float64
+	u.ok(u.Namespace("copies").Get(u.ctx, "tables", &back))
+	u.equal(len(back[999]), 100_000)
+	for range 100 {
+		leaf = &node{Kids: []*node{leaf, leaf}}
+	}
+	u.ok(view.Push(u.ctx, "tree", leaf))
+	u.cell("copies", "tree.Kids[0] == tree.Kids[1]", "true")
 }
 
 func testFurtherFields(u goUser) {

@@ -1,27 +1,66 @@
 package value
 
+import (
+	"fmt"
+	"reflect"
+)
+
 // Without a declaration, exported data travels as a tree, as it would in JSON. So two rows that begin with the same slice
 // can change independently. The mode Loose copies slices, and the mode Plain also copies pointers and maps. A value with
-// a cycle has no tree, and unexported fields have no JSON, so both keep their references.
+// a cycle has no tree, and unexported fields have no JSON, so both keep their references. So does a value whose tree is too large.
+
+// maxCopiedBytes limits the size that copies add to a value. No release has stored a larger tree.
+const maxCopiedBytes = 128 << 20
 
 // copiesForm reports whether each reference to an object of some form gets its own copy.
 func (m Mode) copiesForm(f form) bool { return m == Plain || (m == Loose && f == formArray) }
 
-// needsCopies reports whether the exported data of a part has no cycle, and reaches an object twice.
+// needsCopies reports whether the exported data of a part has a tree, and reaches an object twice.
 func (m Mode) needsCopies(p part) bool {
-	if !m.copiesForm(formArray) || len(p.objs) == 1 {
-		return false
+	w := m.walkSharing(p)
+	return w.hasTree && w.shares
+}
+
+// sharingWarning returns the warning about a sent unit of a type if cells may expect other sharing than they get, or "".
+// Copies of slices get no warning, because most slices of one array do not overlap.
+func (m Mode) sharingWarning(unit []byte, rt reflect.Type) string {
+	var w sharingWalk
+	_ = caught(func() { w = m.walkSharing(openRoot(unit, 0, MarshalOptions{})) }) // the node reports a unit that it cannot read
+	switch {
+	case w.room < 0:
+		const text = "the parts of a %v share too much memory for copies, so a change of one part also changes the others: " +
+			"copy the parts that cells change, and declare the variable with tasks.DeclareVar"
+		return fmt.Sprintf(text, rt)
+	case w.hasTree && w.sharesTargets:
+		const text = "a %v has the same pointer or map in several places, and each place gets its own copy: " +
+			"to keep them shared, declare the variable with tasks.DeclareVar"
+		return fmt.Sprintf(text, rt)
 	}
-	w := sharingWalk{mode: m, reached: map[identity]bool{}, used: make([]bool, len(p.objs))}
-	return w.isAcyclic(p, 0) && w.shares
+	return ""
+}
+
+func (m Mode) walkSharing(p part) (w sharingWalk) {
+	if !m.copiesForm(formArray) || len(p.objs) == 1 {
+		return w
+	}
+	w = sharingWalk{mode: m, sizes: map[identity]int{}, used: make([]bool, len(p.objs)), room: len(p.data) + maxCopiedBytes}
+	w.hasTree = w.isAcyclic(p, 0)
+	return w
 }
 
 type sharingWalk struct {
-	mode    Mode
-	reached map[identity]bool // true after the walk has left the target
-	used    []bool            // by the numbers of the objects
-	shares  bool
+	mode  Mode
+	sizes map[identity]int // of the trees behind references, or openTarget
+	used  []bool           // by the numbers of the objects
+	room  int              // bytes that are left for the tree; the walk ends if it is negative
+
+	hasTree       bool
+	shares        bool // some reference needs a copy
+	sharesTargets bool // some pointer or map needs a copy
 }
+
+// openTarget is the size of a target that the walk has not left yet.
+const openTarget = -1
 
 func (w *sharingWalk) isAcyclic(p part, depth int) bool {
 	p = p.content()
@@ -71,8 +110,14 @@ func (w *sharingWalk) follow(p part, depth int) bool {
 	if r.tag != tagWhole && r.tag != tagInterior {
 		return true
 	}
-	w.shares = w.shares || (w.used[r.object] && w.mode.copiesForm(p.objs[r.object].form))
+	form, wasUsed := p.objs[r.object].form, w.used[r.object]
+	isCopy := wasUsed && w.mode.copiesForm(form)
 	w.used[r.object] = true
+	w.shares = w.shares || isCopy
+	w.sharesTargets = w.sharesTargets || (isCopy && form != formArray)
+	if (isCopy || !wasUsed) && !w.spend(p.targetBytes(r)) {
+		return false
+	}
 	id := p.identityAs(nil)
 	switch {
 	case !p.part(p.desc().elem, 0).mayRefer():
@@ -82,12 +127,37 @@ func (w *sharingWalk) follow(p part, depth int) bool {
 	case p.kind() == kSlice:
 		id.part, id.len = p.span()
 	}
-	if hasLeft, known := w.reached[id]; known {
-		return hasLeft
+	if size, known := w.sizes[id]; known {
+		return size != openTarget && (!isCopy || w.spend(size))
 	}
-	w.reached[id] = false
-	w.reached[id] = w.areAcyclic(p, depth)
-	return w.reached[id]
+	before := w.room
+	w.sizes[id] = openTarget
+	isAcyclic := w.areAcyclic(p, depth)
+	w.sizes[id] = before - w.room
+	return isAcyclic
+}
+
+// spend reports whether the tree has room for further bytes.
+func (w *sharingWalk) spend(bytes int) bool {
+	w.room -= bytes
+	return w.room >= 0
+}
+
+// targetBytes estimates the size of a copy of a reference's target, without the objects that the target refers to.
+func (p part) targetBytes(r reference) int {
+	const objectBytes = 16 // keeps the number of copies within maxConvertedObjects
+	o, end := p.objs[r.object], len(p.data)
+	if r.object+1 < len(p.objs) {
+		end = p.objs[r.object+1].offset
+	}
+	switch size := end - o.offset; {
+	case o.form == formArray && o.count > 0:
+		return objectBytes + size/o.count*max(r.len, 1)
+	case r.tag == tagInterior: // a field, which is usually far smaller than its object
+		return objectBytes
+	default:
+		return objectBytes + size
+	}
 }
 
 // mayRefer reports whether the type of a part has references.

@@ -26,16 +26,23 @@ type examinedType struct {
 
 // EncodeAndWarn is Encode for a client. Without a declaration, it calls warn once in the process for each struct whose
 // unexported fields may surprise its user. If such a field has a value that cannot be stored, only plain ones travel.
+// It also calls warn with a sharingWarning.
 func (m Mode) EncodeAndWarn(v reflect.Value, warn func(message string)) ([]byte, error) {
 	if m != Loose && m != Plain {
 		return m.Encode(v)
 	}
 	data, err := encodeExamining(v, false, m.sentPlan, warn)
-	if _, refused := errors.AsType[*UnserializableError](err); !refused {
+	if _, refused := errors.AsType[*UnserializableError](err); refused {
+		plainPlan := func(pl *plan) *plan { return (&sentPlanner{onlyPlain: true}).finished(pl) }
+		data, err = encodeExamining(v, true, plainPlan, warn)
+	}
+	if err != nil || !v.IsValid() {
 		return data, err
 	}
-	plainPlan := func(pl *plan) *plan { return (&sentPlanner{onlyPlain: true}).finished(pl) }
-	return encodeExamining(v, true, plainPlan, warn)
+	if message := m.sharingWarning(data, v.Type()); message != "" {
+		warn(message)
+	}
+	return data, nil
 }
 
 // encodeExamining encodes a value with the plans that adapt returns. It warns only after a success.

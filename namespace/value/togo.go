@@ -19,19 +19,26 @@ import (
 // ToGo sets the Go variable that v points to from root index of a unit. It matches names, calls methods and keeps
 // the parts that the unit does not have as json.Unmarshal does. It also sets all that JSON lacks: unexported fields, NaN,
 // any bytes in strings, and maps with any keys. Pointers with the same target have the same target again, even in a cycle.
-// Exported slices are copies. ToGo never writes to memory that an unexported field of the variable refers to.
+// Exported slices are copies, unless the copies would exceed maxCopiedBytes. ToGo never writes to memory that an unexported
+// field of the variable refers to, except to an embedded struct with exported fields.
 func ToGo(data []byte, index int, v any, opt MarshalOptions) error {
 	to := reflect.ValueOf(v)
 	if to.Kind() != reflect.Pointer || to.IsNil() {
 		return &json.InvalidUnmarshalError{Type: reflect.TypeOf(v)}
 	}
 	err := new(goSetter).root(data, index, to.Elem(), opt)
+	if errors.Is(err, errTooManyCopies) {
+		err = (&goSetter{sharesSlices: true}).root(data, index, to.Elem(), opt)
+	}
 	_, needsMethod := errors.AsType[*MethodError](err)
 	if root := (Root{Value: to.Elem()}); needsMethod && HasStructure(data, root) && CheckJSON(data, index) != nil {
 		return Exact.Decode(Codec{}, data, index, root)
 	}
 	return err
 }
+
+// errTooManyCopies ends the work of a goSetter whose copies exceed maxCopiedBytes.
+var errTooManyCopies = errors.New("too many copies of shared slices")
 
 // Elements lets a caller decode a slice into memory of its choice. It returns the length of a root, and a function that fills
 // a slice of that length and the given type. The function is nil if the root is empty, or needs ToGo or Decode because its
@@ -66,8 +73,9 @@ type goSetter struct {
 	open   map[identity]bool // slices that are being filled, and so can contain themselves
 	depth  int
 
-	private bool // an unexported field leads to the value that is being set
-	copied  int  // bytes of the slices that are further copies of a part
+	private      bool // an unexported field leads to the value that is being set
+	copied       int  // bytes of the slices that are further copies of a part
+	sharesSlices bool // make no such copies
 }
 
 // goType has the properties of a type that goSetter fills.
@@ -126,8 +134,15 @@ func (g *goSetter) fieldStep(s pathStep, p part, f field, to reflect.Value) erro
 		return nil
 	}
 	defer func(before bool) { g.private = before }(g.private)
-	g.private = g.private || (!token.IsExported(f.name) && (!f.embedded || f.plan.kind != kStruct))
+	g.private = g.private || f.hidesFromJSON()
 	return g.step(s, p, to)
+}
+
+// hidesFromJSON reports whether json.Unmarshal sets nothing in a field of this process. It does set the exported fields
+// of an embedded struct whose name is unexported, also behind a pointer.
+func (f field) hidesFromJSON() bool {
+	promotes := f.embedded && (f.plan.kind == kStruct || hasExportedField(f.plan))
+	return !token.IsExported(f.name) && !promotes
 }
 
 // detach ends the sharing of memory between a private value and the rest of its process. A pointer to a struct gets a copy, which
@@ -349,14 +364,14 @@ func (g *goSetter) setList(p part, t *plan, to reflect.Value) error {
 	first, n := p.span()
 	if t.kind == kSlice {
 		id := identity{first, n, t}
-		if (g.private || g.open[id]) && g.reuse(id, to) {
+		if (g.private || g.sharesSlices || g.open[id]) && g.reuse(id, to) {
 			return nil
 		}
 		if g.shared[id].IsValid() {
 			g.copied += n * int(t.elem.size)
 		}
-		if g.copied > maxSentBytes {
-			panic(&LimitError{"bytes of the copies of shared slices", maxSentBytes, g.copied})
+		if g.copied > maxCopiedBytes {
+			return errTooManyCopies
 		}
 		g.shared[id], g.open[id] = reflect.MakeSlice(t.rt, n, n), true
 		defer delete(g.open, id)
@@ -403,7 +418,7 @@ func (g *goSetter) setStruct(p part, t *plan, to reflect.Value) error {
 		for _, i := range m.path {
 			inner := f.plan
 			if inner.kind == kPointer {
-				if g.private || !token.IsExported(f.name) {
+				if g.private || f.hidesFromJSON() {
 					g.detach(g.typeOf(inner.rt), place)
 				}
 				if place.IsNil() {
