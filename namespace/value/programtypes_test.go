@@ -201,6 +201,40 @@ func warningsOf[T any](t *testing.T, v T, global any) string {
 	return strings.Join(all, "")
 }
 
+// queue stores itself, because it has a function.
+type queue struct {
+	items []*forgetful
+	less  func(a, b *forgetful) bool
+}
+
+func (queue) MarshalBinary() ([]byte, error) { return nil, nil }
+func (*queue) UnmarshalBinary([]byte) error  { return nil }
+
+func TestWarningOfAPointerIntoATypeThatStoresItself(t *testing.T) {
+	type shop struct {
+		ByName       map[string]*forgetful
+		First, Again *queue
+		Second       queue
+		Last         *forgetful `farm:"-"`
+	}
+	item := &forgetful{1}
+	q := &queue{items: []*forgetful{item, item}, less: func(a, b *forgetful) bool { return a.N < b.N }}
+	for name, c := range map[string]struct {
+		shop shop
+		want string
+	}{
+		"map and queue":    {shop{ByName: map[string]*forgetful{"a": item}, First: q}, "in the field First is also in the field ByName, but value.queue stores itself"},
+		"two queues":       {shop{First: q, Second: *q}, "in the field Second is also in the field First"},
+		"copy":             {shop{ByName: map[string]*forgetful{"a": new(*item)}, First: q}, ""},
+		"same queue twice": {shop{First: q, Again: q}, ""},
+		"cache":            {shop{First: q, Last: item}, ""},
+	} {
+		if got := warningsOf(t, c.shop, nil); !strings.Contains(got, c.want) || (c.want == "") != (got == "") {
+			t.Errorf("%s: the warning is %q, want %q", name, got, c.want)
+		}
+	}
+}
+
 func TestWarningsOfPrograms(t *testing.T) {
 	type cache struct {
 		Count map[string]int `farm:"-"`

@@ -206,7 +206,6 @@ func (m Mode) decodeSelfStored(c Codec, p part, to Root) error {
 		return cmp.Or(mismatch, err)
 	}
 	sent := m.sentPlan(planOfReflect(to.Value.Type()))
-	storesItself := func(pl *plan) bool { return pl.kind == kString && pl.opaque != nil }
 	if !slices.ContainsFunc(sent.singleTable().plans, storesItself) {
 		return mismatch
 	}
