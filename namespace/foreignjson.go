@@ -9,9 +9,9 @@ import (
 	"farm/namespace/value"
 )
 
-// checkForeignJSON returns an error if the JSON from which a unit was made would erase or misread a value in a variable.
+// checkForeignJSON returns an error if the JSON text from which a unit was made would erase or misread a value in a variable.
 // That can happen to a type whose JSON methods exist only in its program.
-func checkForeignJSON(items Items, name string, v item.Var, unit []byte) error {
+func checkForeignJSON(items Items, name string, v item.Var, text, unit []byte) error {
 	var hasMarks, isField bool
 	for key, b := range items {
 		if declared, ok := strings.CutPrefix(key, item.DeclPrefix); ok {
@@ -23,7 +23,7 @@ func checkForeignJSON(items Items, name string, v item.Var, unit []byte) error {
 		return nil
 	}
 	isMarked := func(typ string) bool { return items[item.DeclPrefix+typ+value.InGoForm] != nil }
-	return value.Replacement{Stored: v.Data, Given: unit, IsMarked: isMarked, MayLackMarks: isField}.Check()
+	return value.Replacement{Stored: v.Data, Given: unit, JSON: text, IsMarked: isMarked, MayLackMarks: isField}.Check()
 }
 
 // declaresField reports whether an item is a struct with the given field, as the receiver of a program is for each of its

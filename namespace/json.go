@@ -170,7 +170,7 @@ func (x Given) Set(items Items, name string) (Delta, error) {
 	default:
 		a, err = x.next(items, name, v)
 		if err == nil && !x.Unit && !x.isExact() {
-			err = checkForeignJSON(items, name, v, a.data)
+			err = checkForeignJSON(items, name, v, x.Value, a.data)
 		}
 	}
 	if err != nil {

@@ -43,11 +43,8 @@ func Bind(items Items, r schema.Receiver) (schema.Binding, error) {
 	if err := b.compile(); err != nil {
 		return b.Binding, err
 	}
-	for _, t := range r.Types {
-		if !slices.Contains(r.OwnJSON, t.Name) {
-			continue
-		}
-		if err := b.scope.MarkGoForm(t.Name); err != nil {
+	for _, name := range r.OwnJSON {
+		if err := b.scope.MarkGoForm(name); err != nil {
 			return b.Binding, err
 		}
 	}

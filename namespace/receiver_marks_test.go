@@ -10,8 +10,15 @@ import (
 	"farm/namespace/value"
 )
 
+type level int
+
+func (level) MarshalText() ([]byte, error) { return []byte("low"), nil }
+
 func TestBindMarksTheTypesWithJSONMethods(t *testing.T) {
-	type shop struct{ Orders []order }
+	type shop struct {
+		Orders []order
+		Level  level
+	}
 	r, err := value.NewReceiver(reflect.TypeFor[shop](), nil, nil, value.CodecLimits{})
 	if err != nil {
 		t.Fatal(err)
@@ -27,7 +34,7 @@ func TestBindMarksTheTypesWithJSONMethods(t *testing.T) {
 		}
 	}
 	slices.Sort(marked)
-	if want := []string{"cents", "decimal"}; !slices.Equal(marked, want) {
+	if want := []string{"cents", "decimal", "level", "levelSettable"}; !slices.Equal(marked, want) {
 		t.Errorf("the marked types are %q, want %q", marked, want)
 	}
 	again, err := namespace.Bind(b.Put, r.Schema())

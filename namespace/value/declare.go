@@ -33,8 +33,8 @@ func (m Mode) Declare(unit []byte, scope TypeScope) (data []byte, typ string, er
 		if err := scope.Declare(t.plan.name, t.source); err != nil {
 			return nil, "", err
 		}
-		if isBypassed(d.owners[t.plan.name].pkg) {
-			if err := scope.MarkGoForm(t.plan.name); err != nil {
+		for _, marked := range marksOf(d.owners[t.plan.name], t.plan.name) {
+			if err := scope.MarkGoForm(marked); err != nil {
 				return nil, "", err
 			}
 		}

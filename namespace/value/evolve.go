@@ -36,6 +36,8 @@ func (p part) compareVersions(to *plan) bool {
 	switch {
 	case isReal(d.kind):
 		return isReal(to.kind)
+	case d.kind == kString && isBypassed(d.pkg) && to.kind == kStruct: // it has begun to store itself
+		return d.name == to.name
 	case d.kind != to.kind, d.len != to.len:
 		return false
 	case d.kind == kOpaque, d.pkg == jsonPath, to.pkg == jsonPath:

@@ -3,12 +3,14 @@ package value
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"go/token"
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"farm/internal/text/jsonfields"
 )
@@ -173,6 +175,7 @@ func (s *search) hiddenField(p part) *MismatchError {
 type Replacement struct {
 	Stored []byte // can be only the beginning of a large unit
 	Given  []byte
+	JSON   []byte // from which Given was made
 	// IsMarked reports whether a type of the namespace has the mark InGoForm.
 	IsMarked func(name string) bool
 	// MayLackMarks makes a struct whose JSON is always {} count as marked. Programs of earlier releases mark no types.
@@ -181,11 +184,12 @@ type Replacement struct {
 
 // Check returns a *MismatchError if the JSON would erase or misread a value of a marked type. Nobody can tell whether
 // a 13 is in the form of the type's methods or in that of farm. So JSON can only repeat such a value in its place, or
-// remove it.
+// remove it. See mayChange for the exceptions.
 func (r Replacement) Check() (err error) {
 	defer recoverError(&err)
 	c := replacementCheck{Replacement: r}
 	given := openRoot(r.Given, 0, MarshalOptions{})
+	c.isComplete = sync.OnceValue(func() bool { return len(r.JSON) <= maxComparedJSON && isSameJSON(r.JSON, given.json()) })
 	c.stored, err = openWhole(r.Stored)
 	if err != nil {
 		return err
@@ -194,6 +198,14 @@ func (r Replacement) Check() (err error) {
 		return found
 	}
 	return nil
+}
+
+// maxComparedJSON limits the texts for isSameJSON, which needs many times their memory.
+const maxComparedJSON = 1 << 20
+
+func isSameJSON(a, b []byte) bool {
+	var x, y any
+	return json.Unmarshal(a, &x) == nil && json.Unmarshal(b, &y) == nil && reflect.DeepEqual(x, y)
 }
 
 // openWhole returns the root of a unit, or an absent part for the beginning of a unit.
@@ -213,6 +225,8 @@ type replacementCheck struct {
 	stored  part
 	foreign map[*typeDesc]bool
 	hides   map[part]bool
+	// isComplete reports whether the JSON has exactly the keys that farm would write.
+	isComplete func() bool
 	// Each search remembers what it has visited for its own test.
 	inInterfaces, forHidden search
 }
@@ -223,6 +237,16 @@ func (c *replacementCheck) isForeign(p part) bool {
 		isSealed := len(d.fields) > 0 && len(jsonFields(p.typ, p.shape)) == 0
 		return c.IsMarked(d.name) || (c.MayLackMarks && isSealed)
 	})
+}
+
+// mayChange reports whether the JSON for a part of a marked type can only be in the stored form.
+func (c *replacementCheck) mayChange(p part) bool {
+	d := p.desc()
+	if len(d.fields) == 1 && d.fields[0].embedded && p.part(d.fields[0].typ, 0).plan().id == "time.Time" {
+		return true // farm reads only a complete instant
+	}
+	// The method of a struct could know further keys, and defaults for missing ones.
+	return c.IsMarked(d.name+settableSuffix) && (d.kind != kStruct || c.isComplete())
 }
 
 // refuse returns the finding for a part of a marked type, and nil for others.
@@ -237,6 +261,9 @@ func (c *replacementCheck) refuse(p part) *MismatchError {
 
 // hidesData reports whether the JSON of a stored part lacks something. That is possible if the part is absent.
 func (c *replacementCheck) hidesData(p part) bool {
+	if p.exists() && p.kind() <= kString { // saves an entry for each number of a large variable
+		return false
+	}
 	return !p.exists() || cached(&c.hides, p, func() bool {
 		c.forHidden.seen = nil
 		return c.forHidden.find(p, c.forHidden.hiddenField, 0) != nil
@@ -252,7 +279,7 @@ func (c *replacementCheck) compare(given, stored part) *MismatchError {
 		stored = part{}
 	}
 	switch {
-	case c.isForeign(given):
+	case c.isForeign(given) && !c.mayChange(given):
 		if !c.keeps(given, stored) {
 			return c.refuse(given)
 		}

@@ -55,8 +55,13 @@ func (r *Receiver) Schema() schema.Receiver {
 		s.Fields = append(s.Fields, schema.Decl{Name: f.name, Type: r.types.use(f.plan)})
 	}
 	for _, d := range s.Types {
-		if hasOwnJSON(r.types.declared[d.Name]) {
-			s.OwnJSON = append(s.OwnJSON, d.Name)
+		p := r.types.declared[d.Name]
+		if !hasOwnJSON(p) {
+			continue
+		}
+		s.OwnJSON = append(s.OwnJSON, d.Name)
+		if !storesItself(p) && isSettable(p.rt) {
+			s.OwnJSON = append(s.OwnJSON, d.Name+settableSuffix)
 		}
 	}
 	return s

@@ -51,6 +51,29 @@ func TestDeclaredTypesWithEqualNames(t *testing.T) {
 	}
 }
 
+func TestTwoVariablesWhoseTypesHaveOneName(t *testing.T) {
+	ns := taskstest.New(t).Client().Namespace("n")
+	type status string
+	type record struct {
+		ID     int
+		Status status
+	}
+	first := record{1, "sent"}
+	for range 2 {
+		if got := setAndGet(t, ns, "order", first); got != first {
+			t.Errorf("the order is %v, want %v", got, first)
+		}
+		type status int
+		type record struct {
+			ID     string
+			Status status
+		}
+		if got, want := setAndGet(t, ns, "payment", record{"a", 2}), (record{"a", 2}); got != want {
+			t.Errorf("the payment is %v, want %v", got, want)
+		}
+	}
+}
+
 func TestDeclaredDate(t *testing.T) {
 	type date time.Time
 	ns := taskstest.New(t).Client().Namespace("n")
@@ -106,5 +129,36 @@ func TestDeclaredTypeStoresItself(t *testing.T) {
 	err := tasks.DeclareVar[ast.Filter]("filter").Set(t.Context(), ns, nil)
 	if err == nil || !strings.Contains(err.Error(), "MarshalBinary") {
 		t.Errorf("a function has the error %v, want advice", err)
+	}
+}
+
+// A message does that when it gains its first oneof.
+func TestDeclaredTypeBeginsToStoreItself(t *testing.T) {
+	ns := taskstest.New(t).Client().Namespace("n")
+	{
+		type threshold struct{ Earlier int }
+		setAndGet(t, ns, "v", []threshold{{3}})
+	}
+	if got := setAndGet(t, ns, "v", []threshold{{func() int { return 7 }}})[0].get(); got != 7 {
+		t.Errorf("the value is %d, want 7", got)
+	}
+}
+
+type cents int
+
+func (c cents) MarshalJSON() ([]byte, error) { return []byte(strconv.Itoa(int(c) / 100)), nil }
+
+func TestJSONRepeatsTheMarkedValuesOfALargeVariable(t *testing.T) {
+	type offer struct {
+		Text  string
+		Price cents
+	}
+	ns := taskstest.New(t).Client().Namespace("n")
+	setAndGet(t, ns, "v", offer{strings.Repeat("a", 1<<20), 1200})
+	if err := ns.SetJSON(t.Context(), "v", []byte(`{"Text":"b","Price":13}`)); err == nil {
+		t.Error("JSON has changed the price")
+	}
+	if err := ns.SetJSON(t.Context(), "v", []byte(`{"Text":"b","Price":1200}`)); err != nil {
+		t.Error(err)
 	}
 }

@@ -11,7 +11,7 @@ type Receiver struct {
 	Name   string // of the struct, which is one of Types
 	Fields []Decl
 	Types  []Decl // with their underlying types
-	// OwnJSON has the names of the Types that have JSON methods in the program.
+	// OwnJSON has the names that get the mark value.InGoForm, because their Types have JSON methods in the program.
 	OwnJSON []string `json:",omitempty"`
 }
 

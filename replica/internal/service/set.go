@@ -54,7 +54,12 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 		list = append(list, declarations(s, x.q.Namespace)...)
 	})
 	now.stored = list
-	release, err := n.values.ReserveMemory(uploaded + min(list.ChunkedBytes(), chunk.MaxBytes))
+	needed := min(list.ChunkedBytes(), chunk.MaxBytes)
+	compares := x.comparesJSON(list)
+	if compares {
+		needed = list.ChunkedBytes()
+	}
+	release, err := n.values.ReserveMemory(uploaded + needed)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +72,7 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 		return nil, x.refuse(fmt.Errorf("the value was not sent, or has expired: %w", err))
 	}
 	for _, it := range list {
-		if now.items[it.Key], err = n.values.LoadReplaced(it); err != nil {
+		if now.items[it.Key], err = x.loadReplaced(it, compares); err != nil {
 			return nil, err
 		}
 	}
@@ -77,6 +82,25 @@ func (x *change) planSet() (*scheduler.Submit, error) {
 		}
 	}
 	return x.planWith(&now, text.Value)
+}
+
+// comparesJSON reports whether a set needs all of the old value, because JSON can only repeat the values of marked types.
+func (x *change) comparesJSON(list values.ItemList) bool {
+	isMark := func(it scheduler.Item) bool {
+		_, is := values.GoFormMark(it.Key)
+		return is
+	}
+	return !x.q.Unit && list.ChunkedBytes() <= MaxSetBytes && slices.ContainsFunc(list, isMark)
+}
+
+// loadReplaced loads an item for a set. Of a lost variable it returns only the beginning, so that a set can replace it.
+func (x *change) loadReplaced(it scheduler.Item, whole bool) ([]byte, error) {
+	if whole {
+		if b, err := x.n.values.LoadItem(it); !transfer.IsLost(err) {
+			return b, err
+		}
+	}
+	return x.n.values.LoadReplaced(it)
 }
 
 // givenText returns the value in a request as an item. The client can have sent it in chunks.

@@ -1,0 +1,80 @@
+package value
+
+import (
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+)
+
+// JSON cannot change a value with the mark InGoForm, because a 13 could be in either form. Many types with JSON methods
+// have no such doubt: an enum writes names, so a number can only be its stored form. Only the program can tell. So it
+// asks for a second mark, such as StatusSettableInGoForm.
+
+// settableSuffix follows the name of a type in that mark.
+const settableSuffix = "Settable"
+
+// settablePrefix is bypassedPrefix for a type that gets both marks.
+const settablePrefix = bypassedPrefix + "settable.json/"
+
+// bypassedPath returns the package path with which the mode Exact sends a type that has JSON methods.
+func bypassedPath(pl *plan) string {
+	if isSettable(pl.rt) {
+		return settablePrefix + pl.pkg
+	}
+	return bypassedPrefix + pl.pkg
+}
+
+// marksOf returns the names that get the mark InGoForm for a sent type with the given name in the namespace.
+func marksOf(sent *plan, name string) []string {
+	switch {
+	case strings.HasPrefix(sent.pkg, settablePrefix):
+		return []string{name, name + settableSuffix}
+	case isBypassed(sent.pkg):
+		return []string{name}
+	}
+	return nil
+}
+
+// isSettable reports whether nobody can mistake the JSON that a type with methods writes for another stored value.
+func isSettable(rt reflect.Type) bool {
+	isHidden := func(f reflect.StructField) bool { return !f.IsExported() || f.Anonymous || f.Tag.Get("json") == "-" }
+	switch k := reflectKinds[rt.Kind()]; {
+	case isReal(k):
+		return isIntegerKind(k) && isEnum(rt)
+	case implementsMarshaler(rt):
+		return false
+	case k == kStruct:
+		return !slices.ContainsFunc(slices.Collect(rt.Fields()), isHidden)
+	}
+	return true // it writes its stored form
+}
+
+// enums has the results of isEnum by their types.
+var enums sync.Map
+
+// isEnum reports whether an integer type writes names. An amount such as "12.00" is no name.
+func isEnum(rt reflect.Type) bool {
+	if is, known := enums.Load(rt); known {
+		return is.(bool)
+	}
+	j, err := jsonOfNumber(rt, 0)
+	if err != nil || string(j) == "null" { // many enums begin with 1
+		j, err = jsonOfNumber(rt, 1)
+	}
+	var name string
+	isText := err == nil && strings.HasPrefix(string(j), `"`) && json.Unmarshal(j, &name) == nil
+	_, notNumber := strconv.ParseFloat(name, 64)
+	is := isText && notNumber != nil
+	enums.Store(rt, is)
+	return is
+}
+
+func jsonOfNumber(rt reflect.Type, n int) (j []byte, err error) {
+	defer recoverMethod(&err)
+	pointer := reflect.New(rt)
+	pointer.Elem().Set(reflect.ValueOf(n).Convert(rt))
+	return json.Marshal(pointer.Interface())
+}
