@@ -329,7 +329,7 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		}
 	}
 	n := s.namespaces.get(t.Home())
-	if n != nil && (n.tasks[0] != t`}}, []string{"once", "durable"}, "1"},
+	if n != nil && (n.tasks[0] != t`}}, []string{"once", "durable", "unique"}, "1"},
 	{"farm accepts the submissions of a failed attempt", false, []edit{{"scheduler/task_attempt.go",
 		`	default:
 		t.Failures++

@@ -164,7 +164,7 @@ func (s *sentPlanner) plan(from *plan, addressable bool) *plan {
 		to.id += " by value"
 	}
 	if hasMethods {
-		to.pkg = bypassedPrefix + to.pkg
+		to.pkg = bypassedPath(from)
 	}
 	if from.key != nil {
 		to.key = s.key(from.key)

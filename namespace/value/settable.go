@@ -4,9 +4,10 @@ import (
 	"encoding/json"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
+	"unicode"
+	"unicode/utf8"
 )
 
 // JSON cannot change a value with the mark InGoForm, because a 13 could be in either form. Many types with JSON methods
@@ -55,7 +56,7 @@ func isSettable(rt reflect.Type) bool {
 // enums has the results of isEnum by their types.
 var enums sync.Map
 
-// isEnum reports whether an integer type writes names. An amount such as "12.00" is no name.
+// isEnum reports whether an integer type writes names. Amounts such as "12.00", "$0" and "EUR 0,00" are no names.
 func isEnum(rt reflect.Type) bool {
 	if is, known := enums.Load(rt); known {
 		return is.(bool)
@@ -66,8 +67,9 @@ func isEnum(rt reflect.Type) bool {
 	}
 	var name string
 	isText := err == nil && strings.HasPrefix(string(j), `"`) && json.Unmarshal(j, &name) == nil
-	_, notNumber := strconv.ParseFloat(name, 64)
-	is := isText && notNumber != nil
+	first, _ := utf8.DecodeRuneInString(name)
+	isName := name == "" || unicode.IsLetter(first)
+	is := isText && isName && !strings.ContainsAny(name, ".,")
 	enums.Store(rt, is)
 	return is
 }
