@@ -67,13 +67,15 @@ func Encode(cmd scheduler.Command) []byte { return cmd.AppendTo(make([]byte, 0, 
 
 // withSchedulerResult adapts a callback for scheduler results to package consensus.
 func withSchedulerResult(done func(scheduler.Result, error)) func(logtypes.Result, error) {
-	return func(r logtypes.Result, err error) {
-		x, _ := r.(*scheduler.Result)
-		if x == nil {
-			x = &scheduler.Result{}
-		}
-		done(*x, err)
+	return func(r logtypes.Result, err error) { done(schedulerResult(r), err) }
+}
+
+// schedulerResult returns the result of a command, or the zero value if the log has none.
+func schedulerResult(r logtypes.Result) scheduler.Result {
+	if x, _ := r.(*scheduler.Result); x != nil {
+		return *x
 	}
+	return scheduler.Result{}
 }
 
 // commitTimeout is the longest wait for the result of a command that ProposeWait proposes.
@@ -105,6 +107,10 @@ func (n *Store) ProposeWait(ctx context.Context, cmd scheduler.Command) (schedul
 // overloadPause is the pause before a command is proposed again to an overloaded log.
 const overloadPause = 5 * time.Millisecond
 
+// turnWindow limits the bytes of the commands that ProposeInTurn has proposed and that have no result yet. Such a command
+// is in memory several times, so reports with large results could fill a small leader before they fill the queue of the log.
+const turnWindow = 16 << 20
+
 // ProposeInTurn works like propose, but waits while the log is overloaded. If it returns an
 // error, it does not call done.
 func (n *Store) ProposeInTurn(ctx context.Context, cmd scheduler.Command, done func(scheduler.Result, error)) error {
@@ -114,7 +120,7 @@ func (n *Store) ProposeInTurn(ctx context.Context, cmd scheduler.Command, done f
 	}
 	b := Encode(cmd)
 	for {
-		err := n.Log.ProposeAsync(b, withSchedulerResult(done))
+		err := n.proposeInWindow(b, done)
 		if !errors.Is(err, logtypes.ErrOverloaded) {
 			return err
 		}
@@ -122,6 +128,23 @@ func (n *Store) ProposeInTurn(ctx context.Context, cmd scheduler.Command, done f
 			return ctx.Err()
 		}
 	}
+}
+
+// proposeInWindow proposes an encoded command. It returns ErrOverloaded while turnWindow is full.
+func (n *Store) proposeInWindow(cmd []byte, done func(scheduler.Result, error)) error {
+	if n.bytesInTurn.Load() >= turnWindow {
+		return logtypes.ErrOverloaded
+	}
+	size := int64(len(cmd))
+	n.bytesInTurn.Add(size)
+	err := n.Log.ProposeAsync(cmd, func(r logtypes.Result, err error) {
+		n.bytesInTurn.Add(-size)
+		done(schedulerResult(r), err)
+	})
+	if err != nil {
+		n.bytesInTurn.Add(-size)
+	}
+	return err
 }
 
 // ProposeAll puts commands into the log in the given order. It calls done once, with all

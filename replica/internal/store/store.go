@@ -26,6 +26,8 @@ type Store struct {
 
 	// reign is nil unless this node leads. Its channel is closed when the node ceases to lead.
 	reign atomic.Pointer[chan struct{}]
+
+	bytesInTurn atomic.Int64 // see turnWindow
 }
 
 // Log has the methods of consensus.Raft that a node needs to serve clients and workers.
