@@ -151,7 +151,7 @@ test-scenarios: program-runtime ## inject each fault of each chaos scenario, wit
 	$(GO) test -count=1 -vet=off -timeout 1h -parallel 3 -run '^TestAllScenarios$$/$(CASE)' ./chaos -chaos.all -chaos.seed $(SEED)
 
 .PHONY: test-year
-test-year: ## live through a year on three nodes with 1 GiB each, and report their memory and disks; needs 10 GB of disk
+test-year: ## live through a year on three nodes with 1 GiB each, and report their memory and disks; needs 15 GB of disk
 	$(GO) test -count=1 -vet=off -v -timeout 2h ./chaos/year -year.full
 
 .PHONY: test-search

@@ -2,10 +2,12 @@ package year
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -67,12 +69,24 @@ func startFarm(t *testing.T) *farm {
 	})
 	f.must(err)
 	t.Cleanup(func() { f.must(f.nodes.Stop()) })
+	t.Cleanup(f.reportCrashes)
 	f.Client, err = tasks.Options{Token: f.nodes.Token(), Timeout: patience}.Dial(life, f.nodes.Addrs()...)
 	f.must(err)
 	t.Cleanup(func() { f.Close() })
 	f.stall = time.AfterFunc(patience, func() { end(fmt.Errorf("a step has not ended within %v", patience)) })
 	t.Cleanup(func() { f.stall.Stop() })
 	return f
+}
+
+var crashLine = regexp.MustCompile(`(?m)^(fatal error|panic): .*`)
+
+// reportCrashes reports why nodes have crashed. The end of such a log has only the stacks of other goroutines.
+func (f *farm) reportCrashes() {
+	for node := range f.nodes.Nodes() {
+		if line := crashLine.FindString(f.nodeLog(node)); line != "" {
+			f.t.Errorf("node %d has crashed: %s", node+1, line)
+		}
+	}
 }
 
 // buildCappedCommand returns the path of a farm command that dies when it needs more than nodeMemory.
@@ -100,7 +114,7 @@ func (f *farm) must(err error) {
 	if err == nil {
 		return
 	}
-	if cause := context.Cause(f.life); cause != nil {
+	if cause := context.Cause(f.life); cause != nil && !errors.Is(err, cause) {
 		f.t.Fatalf("%v: %v", err, cause)
 	}
 	f.t.Fatal(err)
