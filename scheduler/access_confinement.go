@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 
 	"farm/internal/wire"
@@ -11,7 +12,7 @@ import (
 //
 // A task stores the patterns and not the token, because a timer outlives the tokens of its workers. When a service needs a
 // further namespace, its operator creates a token with the same name. A worker with that token replaces the old patterns
-// by its own, for the tasks that it runs and for their subtasks.
+// by its own, for the tasks that it runs and for their subtasks. Tasks that other workers run get the new patterns with a retry.
 
 // maxConfiners limits the tokens with different names and patterns that confine one task.
 const maxConfiners = 16
@@ -110,6 +111,31 @@ func (s *State) confinementBelow(parent *TaskRecord) *confinement {
 		return nil
 	}
 	return parent.Options.confinement().with(s.Token(s.access.actor))
+}
+
+// widenConfinement gives a retried task the patterns of the newest tokens that extend its confiners.
+func (s *State) widenConfinement(t *TaskRecord) {
+	k := t.Options.confinement()
+	if k == nil {
+		return
+	}
+	tokens := slices.Clone(k.tokens)
+	for i, x := range k.tokens {
+		extensions := s.access.tokens.where(func(y *Token) bool { return x.isExtendedBy(y) && !y.Expired(s.Clock) })
+		if len(extensions) > 0 {
+			tokens[i].namespaces = slices.MaxFunc(extensions, func(a, b *Token) int { return cmp.Compare(a.Created, b.Created) }).Namespaces
+		}
+	}
+	t.Options.confined = &confinement{tokens}
+}
+
+// isExtendedBy reports whether a token has the name and all patterns of x, and further ones. The name is not enough, because
+// the workers of different tenants can share it.
+func (x confiner) isExtendedBy(t *Token) bool {
+	if t.Role != RoleWork || t.Name != x.name || len(t.Namespaces) <= len(x.namespaces) {
+		return false
+	}
+	return !slices.ContainsFunc(x.namespaces, func(pattern string) bool { return !slices.Contains(t.Namespaces, pattern) })
 }
 
 // withConfinement returns a submission with a confinement, which can be nil.

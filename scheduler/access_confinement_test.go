@@ -134,3 +134,31 @@ func TestConfinedTimerGetsNewTokens(t *testing.T) {
 		}
 	}
 }
+
+// No worker with the new token runs the subtask, so only the retry can give it a further namespace.
+func TestRetryWidensConfinement(t *testing.T) {
+	for name, c := range map[string]struct {
+		token      string
+		namespaces []string
+		want       Code
+	}{
+		"further pattern": {"shop", []string{"payroll", "shop-*"}, OK},
+		"same patterns":   {"shop", []string{"shop-*"}, Denied},
+		"other tenant":    {"shop", []string{"payroll", "office"}, Denied},
+		"other name":      {"office", []string{"payroll", "shop-*"}, Denied},
+	} {
+		s := newShop(t, confinedSubtasks, "shop-*")
+		s.submit("a", Submit{ID: "b"})
+		if code := s.submit("b", Submit{ID: "c", Namespace: "payroll"}); code != Denied {
+			t.Fatalf("%s: before the retry: %v", name, code)
+		}
+		s.deploy(c.token, c.namespaces...)
+		s.want(OK, s.admin, &Retry{ID: "b"})
+		if r := s.PermitsSubtask(s.Task("b"), "", "payroll"); r.Code != c.want {
+			t.Errorf("%s: %v, want %v", name, r.Code, c.want)
+		}
+		if r := s.PermitsSubtask(s.Task("b"), "", "bank"); r.Code != Denied {
+			t.Errorf("%s: the task is no longer confined", name)
+		}
+	}
+}

@@ -373,6 +373,7 @@ func (s *State) createReplacement(j *Job, t *TaskRecord, c *Replace, i int, requ
 	}
 	n.inheritSetback(t, s.Level)
 	s.noteStarter(n)
+	s.widenConfinement(n)
 	j.noteRetried(n, s.Level)
 	s.setInputs(n, 1) // each input is tried again in a task of its own
 	s.addTask(n)

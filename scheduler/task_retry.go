@@ -67,6 +67,7 @@ func (s *State) retry(c *Retry) Result {
 	t.keepOutcome(t.Outcome, s.Level)
 	t.inheritSetback(t, s.Level)
 	s.noteStarter(t)
+	s.widenConfinement(t)
 	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished, t.NotBefore = 0, 0, false, nil, 0, 0
 	t.LargeResult = nil
 	if t.Options != nil {
