@@ -120,7 +120,9 @@ func TestPassedKeys(t *testing.T) {
 			t.Run(from+" to "+to, func(t *testing.T) {
 				s := newSeries(t, NewestLevel, handling("new", own))
 				until := s.Clock + max(own.Period, next.Period)
-				successor := func(id string) *Submit { return &Submit{ID: id, Delay: second, Options: handling("new", next)} }
+				successor := func(id string) *Submit {
+					return &Submit{ID: id, Body: []byte("2"), Delay: second, Options: handling("new", next)}
+				}
 				parent := s.end("a", Success, successor("a/1"), successor("a/2"))
 				if got := fmt.Sprint(parent.State, parent.Causes, parent.DuplicateSubtasks()); got != "succeeded [] map[a/2:a/1]" {
 					t.Fatalf("the parent has %s", got)
@@ -154,6 +156,7 @@ func TestSubtasksWithHeldKeys(t *testing.T) {
 		own         *UniqueKey
 		holder      string
 		body        string
+		delay       int64
 		state       TaskState
 		runs        bool
 		causeOfDrop string
@@ -165,13 +168,15 @@ func TestSubtasksWithHeldKeys(t *testing.T) {
 		"same work, earlier":       {level: passedKeys - 1, own: keyModes["running"], state: Succeeded},
 		"next page in a period":    {level: passedKeys, own: keyModes["hour"], body: "2", state: Succeeded, runs: true},
 		"same page in a period":    {level: passedKeys, own: keyModes["hour"], state: Succeeded, causeOfDrop: "it repeats this task"},
+		"same page, politely":      {level: passedKeys, own: keyModes["hour"], delay: second, state: Succeeded, causeOfDrop: "it repeats this task"},
+		"same page after a period": {level: passedKeys, own: keyModes["hour"], delay: 3600 * second, state: Succeeded, runs: true},
 		"key that another one has": {level: passedKeys, own: keyModes["queued"], holder: "new", state: Succeeded},
 	} {
 		s := newSeries(t, c.level, handling("new", c.own))
 		if c.holder != "" {
 			submitted(t, s.State, Submit{ID: "b", Options: handling(c.holder, keyModes["running"])}, OK, "")
 		}
-		parent := s.end("a", Success, &Submit{ID: "a/1", Body: []byte(c.body), Options: handling("new", keyModes["running"])})
+		parent := s.end("a", Success, &Submit{ID: "a/1", Body: []byte(c.body), Delay: c.delay, Options: handling("new", keyModes["running"])})
 		if parent.State != c.state {
 			t.Errorf("%s: the parent is %s, want %s", name, parent.State, c.state)
 		}

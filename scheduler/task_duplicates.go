@@ -13,8 +13,12 @@ func (s *State) passesKey(t *TaskRecord, c *Submit) bool {
 	if s.Level < passedKeys || own == nil || own.Key != key || s.UniqueHolder(key) != t.ID {
 		return false
 	}
-	// The same work at once is what a period rules out. A crawler would otherwise follow the link of a page to itself for ever.
-	repeats := own.While == WhilePeriod && !s.isTimerStep(c, t) && t.hasWorkOf(c)
+	// A period rules out the same work before its end. A crawler would otherwise follow the link of a page to itself for ever.
+	start := s.Clock + c.Delay
+	if c.Options.At > 0 {
+		start = max(start, s.logTime(c.Options.At))
+	}
+	repeats := own.While == WhilePeriod && start < t.Submitted+own.Period && t.hasWorkOf(c)
 	return !repeats
 }
 

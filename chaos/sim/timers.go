@@ -40,7 +40,8 @@ func nextTick(parent string) []child {
 		return nil
 	}
 	id := parent + "/1"
-	return []child{{id: id, work: work{op: opTick}, delay: time.Duration(1+hashOf(id)%500) * time.Millisecond, unique: keyOfTick(id)}}
+	step := work{op: opTick, n: strings.Count(id, "/")} // a key for a period does not pass to the same work
+	return []child{{id: id, work: step, delay: time.Duration(1+hashOf(id)%500) * time.Millisecond, unique: keyOfTick(id)}}
 }
 
 // losesKey reports whether another task keeps the unique key of a subtask, and checks that the subtask then does not exist.
