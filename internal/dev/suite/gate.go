@@ -56,6 +56,7 @@ var gateChoices = map[string]choice{
 		"TestStoredWorkInABackup", "TestStoredState", "TestStoredStateInABackup", "TestStoredWaitEnds",
 		"TestDropWaitsForTheUpgrade", "TestHistoryAcrossAnUpgrade", "TestLostHoldersAcrossTheUpgrade",
 		"TestMixedMajorityOutlastsALongSnapshot", "TestSeriesRulesWaitForTheUpgrade",
+		"TestChangedTypesInAMixedFarm", "TestExactTimersAndReplies", "TestGoValues",
 	}},
 	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestRightsOfTheToken"}},
 	"farm/engine/fuzzgen": {except: []string{"FuzzPrograms", "TestPrograms", "TestProgramsAsCells"}},
