@@ -23,7 +23,7 @@ var groups = []place{
 	{pkg: "internal/sys/...", uses: []string{"internal/sys/..."}, tests: []string{"internal/credential"}},
 	{pkg: "internal/net/...", uses: []string{"internal/net/..."}},
 	{pkg: "internal/wire/bulk", uses: []string{"api"}},
-	{pkg: "internal/wire/overlay", uses: []string{"scheduler", "internal/chunk"}},
+	{pkg: "internal/wire/overlay", uses: []string{"scheduler", "internal/chunk", "internal/sys/budget"}},
 	{pkg: "internal/wire/...", uses: []string{"internal/wire"}},
 	{pkg: "internal/nsimport/..."},
 	{pkg: "internal/text", uses: []string{"api", "internal/wire/bulk"}},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/internal/chunk"
+	"farm/internal/sys/budget"
 	"farm/scheduler"
 )
 
@@ -21,8 +22,13 @@ const (
 	pinIdle = 30 * time.Second
 	// MaxPastBytes limits the memory for replaced values. Beyond it, the oldest pins end.
 	MaxPastBytes = 256 << 20
+	// On a small node, the limit is the memory divided by pastParts. Any handler that runs again pins an index, so a busy
+	// leader often reaches the limit.
+	pastParts = 8
 	// pastEntryBytes is the memory for a pin or a replaced value, without key and value.
 	pastEntryBytes = 128
+	// pastGroupBytes is the memory for a set in past.groups that has few keys.
+	pastGroupBytes = 320
 )
 
 // past has the pins and the values that they need. The lock of the state guards it.
@@ -31,6 +37,7 @@ type past struct {
 	values map[string][]pastValue     // by key, the oldest first
 	groups map[string]map[string]bool // keys of values by group, see groupOf
 	bytes  int
+	limit  int // of bytes
 }
 
 type pin struct {
@@ -61,9 +68,10 @@ func (o *Overlay) remember(key string) {
 	group := groupOf(key)
 	if p.groups[group] == nil {
 		p.groups[group] = map[string]bool{}
+		p.bytes += pastGroupBytes
 	}
 	p.groups[group][key] = true
-	for p.bytes += pastEntryBytes + len(key) + len(value); p.bytes > MaxPastBytes; {
+	for p.bytes += pastEntryBytes + len(key) + len(value); p.bytes > p.limit; {
 		p.dropOldest()
 	}
 }
@@ -82,6 +90,7 @@ func (p *past) dropOldest() {
 		delete(p.groups[group], key)
 		if len(p.groups[group]) == 0 {
 			delete(p.groups, group)
+			p.bytes -= pastGroupBytes
 		}
 	}
 	p.pins[0] = nil
@@ -92,7 +101,8 @@ func (p *past) dropOldest() {
 // must write the changes that the state has only in memory. The caller must hold lock, under which the pins later end.
 func (o *Overlay) Pin(index uint64, lock sync.Locker, settle func()) {
 	if o.past == nil {
-		o.past = &past{values: map[string][]pastValue{}, groups: map[string]map[string]bool{}}
+		limit := min(MaxPastBytes, budget.PartOfMemory(pastParts))
+		o.past = &past{values: map[string][]pastValue{}, groups: map[string]map[string]bool{}, limit: int(limit)}
 		time.AfterFunc(pinIdle, func() { o.SweepPins(lock) })
 	}
 	p := o.past
