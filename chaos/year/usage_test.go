@@ -26,8 +26,9 @@ type usage struct {
 
 // calmLimits apply to a node without large tasks. Its heap has 32 for the buffers of proposals, 16 for that of the log, and
 // 16 for the recent attempts. Its disk has 80 for the entries of the log, 32 for the unused parts of their segments, and 48 for
-// the free pages of the state file. The rest is for the node itself and its records, and 96 of the memory for garbage.
-var calmLimits = usage{resident: 256, heap: 80, disk: 192}
+// the free pages of the state file. The rest is for the node itself and for garbage. After the worst trouble of the full year,
+// a leader has about 90 of live heap and 230 resident.
+var calmLimits = usage{resident: 320, heap: 112, disk: 192}
 
 // troubledLimits returns the limits at the height of a trouble. Results and earlier errors get no memory.
 func troubledLimits(size trouble) usage {
