@@ -60,7 +60,7 @@ func testUnexported(u goUser) {
 		clock  timeSource
 		cache  int `farm:"-"`
 	}
-	prices, rates, sum, held := &priceList{Seat: 12, round: func(n int) int { return n }}, map[string]int{"a": 2}, big.NewInt(2), new(2.0)
+	prices, rates, sum, held := &priceList{mu: sync.Mutex{}, Seat: 12, round: func(n int) int { return n }}, map[string]int{"a": 2}, big.NewInt(2), new(2.0)
 	for _, stored := range []timeSource{nil, fixedClock{1}} {
 		sent := invoice{Seats: 3, prices: &priceList{Seat: 10}, rates: map[string]int{"a": 1}, sum: big.NewInt(1), held: 1.0, clock: stored, cache: 1}
 		u.ok(n.Set(u.ctx, "invoice", sent))

@@ -41,6 +41,7 @@
 //	queueList        the settings and limits of queues
 //	scheduleList     the schedules and their next times
 //	reusableTasks    the successful tasks of each fingerprint
+//	memoryAccount    the memory of the live tasks and open jobs, and its limit
 //
 // Package internal/placement chooses the next task and its worker. workerList and queueList pass their
 // changes to it. State tells it which tasks can start, and assigns them (task_assign.go).

@@ -176,10 +176,7 @@ func (s *State) NextDeadline() (at int64) {
 // Step applies one command. A command that cannot be applied changes nothing, and its result
 // has the reason. Call Advance before and Effects afterwards.
 func (s *State) Step(c Command) Result {
-	if r := s.roomForCommand(c); r.Code != OK {
-		return r
-	}
-	if r := s.memoryForCommand(c); r.Code != OK {
+	if r := firstRefusal(s.roomForCommand(c), s.memoryForCommand(c)); r.Code != OK {
 		return r
 	}
 	var r Result

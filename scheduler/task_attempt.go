@@ -27,6 +27,11 @@ func (s *State) completeCurrent(t *TaskRecord, c *Complete) Result {
 		}
 		s.namespaces.completeStamps(t, c.Access)
 	}
+	return s.applyReport(t, c, n)
+}
+
+// applyReport applies the report of a current attempt. n is the namespace in which it has run, or nil.
+func (s *State) applyReport(t *TaskRecord, c *Complete, n *NamespaceRecord) Result {
 	r := s.completeAllowed(c, n)
 	cause, parts := r.Detail, c.Parts
 	var children []*Submit

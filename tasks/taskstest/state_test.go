@@ -217,7 +217,7 @@ func TestSubtaskWhoseKeyIsHeld(t *testing.T) {
 	_, err := s.c.SubmitMany(t.Context(), []tasks.Task{side.With(key(1)).Task(0), step.With(key(2)).Task(0), step.With(waiting).Task(0)})
 	s.must(err)
 	s.Advance(time.Minute) // the first two holders expire
-	for i := range 4 { // the last key goes to the first subtask
+	for i := range 4 {     // the last key goes to the first subtask
 		parent := s.after(0, step.Task(i+1))
 		s.must(parent.Err())
 		if got := strings.Count(fmt.Sprint(parent.Causes), "of another handler holds its unique key"); got != 1 {
