@@ -78,7 +78,7 @@ func (s *State) noteDuplicates(t *TaskRecord, submits, children []*Submit) {
 		if sibling != nil {
 			holder = sibling.ID
 		}
-		t.options().duplicates = append(t.options().duplicates, c.ID, holder)
+		t.options().addDuplicate(c.ID, holder)
 		switch {
 		case s.Level < passedKeys:
 		case s.heldByOtherHandler(c, sibling):
@@ -87,6 +87,13 @@ func (s *State) noteDuplicates(t *TaskRecord, submits, children []*Submit) {
 			t.addCause(fmt.Sprintf("dropped: subtask %s does not run, because it repeats this task within the period of its unique key", c.ID))
 		}
 	}
+}
+
+func (o *TaskOptions) addDuplicate(subtask, holder string) {
+	if o.duplicates == nil {
+		o.duplicates = new([]string)
+	}
+	*o.duplicates = append(*o.duplicates, subtask, holder)
 }
 
 // withUniqueKey returns the first submission with a unique key, or nil.
@@ -102,10 +109,10 @@ func withUniqueKey(submits []*Submit, key string) *Submit {
 // DuplicateSubtasks returns the task's submissions that created no task because of their unique key. It maps the ID
 // of each to the ID of the task that held the key.
 func (t *TaskRecord) DuplicateSubtasks() map[string]string {
-	if t.Options == nil || len(t.Options.duplicates) == 0 {
+	if t.Options == nil || t.Options.duplicates == nil {
 		return nil
 	}
-	list, holders := t.Options.duplicates, map[string]string{}
+	list, holders := *t.Options.duplicates, map[string]string{}
 	for i := 1; i < len(list); i += 2 {
 		holders[list[i-1]] = list[i]
 	}

@@ -53,7 +53,7 @@ type TaskOptions struct {
 	setbacks   *setbacks       // nil unless attempts of the live task have failed
 	resumable  *resumable      // see worker_return.go
 	race       *race           // see task_second.go
-	duplicates []string        // pairs of IDs, see DuplicateSubtasks
+	duplicates *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
 	confined   *confinement    // see access_confinement.go
 }
 
@@ -172,8 +172,8 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.confined != nil {
 		w.put(optConfined, o.confined.append(w.room[:0]))
 	}
-	if len(o.duplicates) > 0 {
-		w.put(optDuplicates, appendStrings(nil, o.duplicates))
+	if o.duplicates != nil {
+		w.put(optDuplicates, appendStrings(nil, *o.duplicates))
 	}
 	if f := o.Fingerprint; f != nil && f.Terms != (ReuseTerms{}) {
 		w.put(optReuseTerms, f.Terms.append(w.room[:0]))
@@ -222,7 +222,7 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 	case optConfined:
 		o.confined = readConfinement(r)
 	case optDuplicates:
-		o.duplicates = readStrings(r)
+		o.duplicates = new(readStrings(r))
 	case optRace:
 		o.race = readRace(r)
 	case optSingledOut:
@@ -252,7 +252,7 @@ func (o *TaskOptions) None() bool {
 		return false
 	case o.FailAfterLosses != 0: // only such a task can be singled out
 		return false
-	case len(o.duplicates) > 0 || o.race != nil || o.confined != nil:
+	case o.duplicates != nil || o.race != nil || o.confined != nil:
 		return false
 	}
 	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none() &&

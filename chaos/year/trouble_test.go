@@ -3,6 +3,8 @@ package year
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"farm/tasks"
@@ -111,10 +113,12 @@ func (r *run) liveUsualTrouble() (checked []string) {
 func (r *run) liveWorstTrouble() (checked []string) {
 	away := r.follower()
 	r.must(r.nodes.Kill(away))
+	segments := r.logSegments(away)
 	ids := r.beginTrouble(r.size.worst)
 	limits := sameLimits(troubledLimits(r.size.worst))
 	delete(limits, away)
 	r.awaitUsage("in the worst trouble", limits)
+	r.awaitRemoved(segments) // a leader holds the entries for a silent follower for some seconds
 	logged := len(r.nodeLog(away))
 	r.must(r.nodes.Restart(r.life, away))
 	checked = r.endTrouble(ids)
@@ -123,6 +127,30 @@ func (r *run) liveWorstTrouble() (checked []string) {
 		r.t.Fatalf("node %d has caught up without a snapshot", away+1)
 	}
 	return checked
+}
+
+// logSegments returns the files of the logs of all nodes except one.
+func (r *run) logSegments(except int) (all []string) {
+	for node := range r.nodes.Nodes() {
+		if node == except {
+			continue
+		}
+		files, err := filepath.Glob(filepath.Join(r.folder(node), "raft", "wal", "*.wal"))
+		r.must(err)
+		all = append(all, files...)
+	}
+	return all
+}
+
+func (r *run) awaitRemoved(files []string) {
+	r.await(func() error {
+		for _, file := range files {
+			if _, err := os.Stat(file); err == nil {
+				return fmt.Errorf("the log still has the segment %s", file)
+			}
+		}
+		return nil
+	})
 }
 
 // pauseAudits submits an audit of each customer, and pauses their queue. One audit has begun by then, and meets a

@@ -146,8 +146,7 @@ func (f *farm) scrape(node int) {
 func (f *farm) disk(node int) int {
 	const blockBytes = 512
 	var bytes int64
-	folder := strings.TrimSuffix(f.nodes.LogPath(node), ".log")
-	f.must(filepath.Walk(folder, func(_ string, info fs.FileInfo, err error) error {
+	f.must(filepath.Walk(f.folder(node), func(_ string, info fs.FileInfo, err error) error {
 		if err == nil {
 			bytes += info.Sys().(*syscall.Stat_t).Blocks * blockBytes
 		}
@@ -187,3 +186,6 @@ func (f *farm) auditBytes() (bytes int64) {
 	}
 	return bytes
 }
+
+// folder returns the data folder of a node.
+func (f *farm) folder(node int) string { return strings.TrimSuffix(f.nodes.LogPath(node), ".log") }

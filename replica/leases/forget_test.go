@@ -22,6 +22,7 @@ func (l *forgetLink) Push(i *api.Instruction) {
 // The holder drops its copy of a removed namespace, even if it has got that copy from an earlier leader.
 func TestHolderForgetsAfterANewLeader(t *testing.T) {
 	l := newLeader(t)
+	l.step(&scheduler.RaiseLevel{Level: scheduler.RemovingCommits})
 	l.step(&scheduler.WorkerUp{Worker: "holder", Incarnation: 1, Slots: 1})
 	l.step(&scheduler.Submit{ID: "t", Namespace: "n", Kind: scheduler.Run})
 	l.step(&scheduler.Complete{Task: "t", Attempt: 1, Worker: "holder", Incarnation: 1, Epoch: 1, Status: scheduler.Success,

@@ -14,7 +14,6 @@ import (
 	"farm/internal/sys/headroom"
 	"farm/internal/work/feature"
 	"farm/namespace"
-	"farm/namespace/value"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/values"
 	"farm/scheduler"
@@ -176,8 +175,7 @@ func declarationsOf(items namespace.Items, variable []byte) (list []scheduler.It
 	if len(items) == 1 || variable == nil {
 		return nil
 	}
-	types, _ := value.DeclaredTypes(variable[len(namespace.VariableHead(variable)):]) // the node has just encoded these bytes
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(types))) {
+	for _, name := range values.DeclaredTypes(variable) {
 		if source := items["d/"+name]; source != nil {
 			list = append(list, scheduler.Item{Key: "d/" + name, Value: source[:min(len(source), chunk.MinBytes)]}) // the scheduler compares only one chunk
 		}

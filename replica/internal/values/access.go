@@ -239,3 +239,9 @@ func GoFormMark(key string) (name string, ok bool) {
 	}
 	return path.Base(typ) + "." + value.InGoForm, true
 }
+
+// DeclaredTypes returns the sorted names of the declared types in the item of a variable that the node has just encoded.
+func DeclaredTypes(variable []byte) []string {
+	types, _ := value.DeclaredTypes(variable[len(namespace.VariableHead(variable)):])
+	return slices.Compact(slices.Sorted(slices.Values(types)))
+}
