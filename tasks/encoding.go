@@ -70,7 +70,7 @@ func decode(unit []byte, stored *api.Variable, to any, mode value.Mode) error {
 		to = p.decoded.Addr().Interface()
 	}
 	if mode == value.Exact {
-		return valueError(mode.Decode(value.Codec{}, unit, root, value.Root{Value: reflect.ValueOf(to).Elem()}))
+		return valueError(mode.DecodeAndWarn(value.Codec{}, unit, root, value.Root{Value: reflect.ValueOf(to).Elem()}, warnOnce))
 	}
 	return valueError(value.ToGo(unit, root, to, marshalOptions(stored)))
 }

@@ -49,7 +49,12 @@ func (c *converter) convertLike(sample []byte, index int, unit []byte, opt ReadO
 
 // Decode converts a root of a unit to the type of a variable, and sets that variable. Its static type can be nil.
 // After an error, the variable is unchanged.
-func (m Mode) Decode(c Codec, unit []byte, index int, to Root) (err error) {
+func (m Mode) Decode(c Codec, unit []byte, index int, to Root) error {
+	return m.DecodeAndWarn(c, unit, index, to, nil)
+}
+
+// DecodeAndWarn is Decode for a client. It calls warn, which can be nil, if it converts between text and bytes as base64.
+func (m Mode) DecodeAndWarn(c Codec, unit []byte, index int, to Root, warn func(message string)) (err error) {
 	defer recoverError(&err)
 	p := openRoot(unit, index, MarshalOptions{})
 	if m == Exact {
@@ -67,17 +72,18 @@ func (m Mode) Decode(c Codec, unit []byte, index int, to Root) (err error) {
 			return nil
 		}
 	}
-	return m.decodeSelfStored(c, p, to)
+	return m.decodeSelfStored(c, p, to, warn)
 }
 
-func (m Mode) decode(c Codec, p part, to Root) error {
+func (m Mode) decode(c Codec, p part, to Root, warn func(string)) error {
 	c.Limits = sentLimits
-	return c.Decode(m.convert(p, extendedPlanOf(to.Type, to.Value.Type()), m == Argument), []Root{to})
+	x := converter{mode: m, strict: m == Argument, warn: warn}
+	return c.Decode(x.root(p, extendedPlanOf(to.Type, to.Value.Type())), []Root{to})
 }
 
 // convert returns a unit with the value of a part and another type. It panics with the errors of Convert.
-func (m Mode) convert(p part, to *plan, strict bool) []byte {
-	return (&converter{mode: m, strict: strict}).root(p, to)
+func (m Mode) convert(p part, to *plan) []byte {
+	return (&converter{mode: m}).root(p, to)
 }
 
 func (c *converter) root(p part, to *plan) []byte {
@@ -180,6 +186,8 @@ type converter struct {
 	path    []pathStep       // from that object to the value that is being written
 	roots   int              // number of the objects that are roots
 	types   map[string]*plan // by their ids, because one type can have several plans
+
+	warn func(message string) // can be nil
 
 	lenient bool     // ignore the fields that have no place
 	ignored []string // their names
@@ -366,7 +374,24 @@ func (c *converter) direct(p part, to *plan) {
 		c.structValue(p, to)
 	default:
 		c.byText(p, to)
+		c.warnOfBase64(p, to)
 	}
+}
+
+// warnOfBase64 names a field that byText has converted between text and bytes. That is right if JSON has stored the
+// value, and wrong if a program has only changed the type of the field. The data does not tell which.
+func (c *converter) warnOfBase64(p part, to *plan) {
+	toBytes := p.kind() == kString && to.kind == kSlice
+	toText := p.isList() && to.kind == kString
+	if c.warn == nil || (!toBytes && !toText) {
+		return
+	}
+	name := "the value"
+	if len(c.path) > 0 && c.path[len(c.path)-1].name != "" {
+		name = "the field " + c.path[len(c.path)-1].name
+	}
+	c.warn(name + " is stored as " + shortID(p.plan()) + ", and was read as " + describeType(to) + " through base64. " +
+		"If the text is not meant as base64, restore the old type, and add a field with the new one")
 }
 
 // byText converts between a text and the value for which it stands in JSON, such as a time or bytes in base64.

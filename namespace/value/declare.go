@@ -39,7 +39,7 @@ func (m Mode) Declare(unit []byte, scope TypeScope) (data []byte, typ string, er
 			}
 		}
 	}
-	return m.convert(p, root.plan, false), root.source, nil
+	return m.convert(p, root.plan), root.source, nil
 }
 
 // declarer translates the types of another program into types of a namespace.

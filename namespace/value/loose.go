@@ -38,7 +38,7 @@ func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 			to = anyPlan
 		}
 	}
-	return m.convert(p, to, false), strings.Replace(to.id, "uint8", "byte", 1), nil
+	return m.convert(p, to), strings.Replace(to.id, "uint8", "byte", 1), nil
 }
 
 // Widen converts a struct for a variable with a type such as map[string]int, which Infer has chosen for an earlier value of
@@ -53,7 +53,7 @@ func (m Mode) Widen(typ string, unit []byte) (data []byte, wider string, err err
 	}
 	err = caught(func() {
 		if p := openRoot(unit, 0, MarshalOptions{}); ok && p.resolved().kind() == kStruct && !p.hasGoForm() {
-			data = m.convert(p, anyPlan, false)
+			data = m.convert(p, anyPlan)
 		}
 	})
 	return data, anyPlan.id, err

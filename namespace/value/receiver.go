@@ -110,7 +110,7 @@ func (r *Receiver) convert(unit []byte, roots []Root, adopt bool) ([]byte, error
 	if len(roots) == 1 && !r.plan.discards(roots[0].Name) {
 		stored, to := openRoot(unit, 0, MarshalOptions{}), planOf(roots[0].Type, nil)
 		if adopt || Exact.keepsBodies(stored, to.singleTable()) {
-			return Exact.convert(stored, to, false), nil
+			return Exact.convert(stored, to), nil
 		}
 	}
 	return r.evolve(unit, roots)

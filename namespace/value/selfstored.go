@@ -199,9 +199,9 @@ func (s *sentPlanner) isUndeclarable(pl *plan, seen map[*plan]bool) bool {
 
 // decodeSelfStored is Mode.decode for a variable whose type can contain types that store themselves. Their values can
 // also arrive as fields, from a cell or an older client.
-func (m Mode) decodeSelfStored(c Codec, p part, to Root) error {
+func (m Mode) decodeSelfStored(c Codec, p part, to Root, warn func(string)) error {
 	var err error
-	mismatch := caught(func() { err = m.decode(c, p, to) })
+	mismatch := caught(func() { err = m.decode(c, p, to, warn) })
 	if mismatch == nil || m != Exact || to.Type != nil {
 		return cmp.Or(mismatch, err)
 	}
@@ -210,5 +210,5 @@ func (m Mode) decodeSelfStored(c Codec, p part, to Root) error {
 		return mismatch
 	}
 	to.Type = compiledType{sent}
-	return m.decode(c, p, to)
+	return m.decode(c, p, to, warn)
 }

@@ -187,7 +187,7 @@ func setDependency(p part, to reflect.Value) error {
 
 func (m Mode) decodeCaught(p part, to reflect.Value) (err error) {
 	defer recoverError(&err)
-	return m.decode(Codec{}, p, Root{Value: to})
+	return m.decode(Codec{}, p, Root{Value: to}, nil)
 }
 
 func (g *goSetter) set(p part, to reflect.Value) error {
@@ -213,7 +213,7 @@ func (g *goSetter) set(p part, to reflect.Value) error {
 	case t.kind == kInterface:
 		return g.setInterface(p, to)
 	case t.kind == kPointer && x.plan().id == t.id && (x.resolved().isStdState() || !x.hasPointee()):
-		return Exact.decode(Codec{}, x, Root{Value: to})
+		return Exact.decode(Codec{}, x, Root{Value: to}, nil)
 	case t.kind == kPointer:
 		return g.setPointer(x, t.plan, to)
 	case x.hasPointee():
@@ -266,7 +266,7 @@ func (g *goSetter) setContent(p part, t *plan, to reflect.Value) error {
 	case isReal(p.kind()) && setNumber(p, t.kind, to):
 		return nil
 	case to.CanComplex():
-		return Exact.decode(Codec{}, p, Root{Value: to})
+		return Exact.decode(Codec{}, p, Root{Value: to}, nil)
 	case p.isList() && (t.kind == kSlice || t.kind == kArray):
 		return g.setList(p, t, to)
 	case p.hasNames() && t.kind == kStruct:
@@ -339,7 +339,7 @@ func (g *goSetter) setInterface(p part, to reflect.Value) error {
 		return g.set(p, old.Elem())
 	}
 	if to.NumMethod() > 0 {
-		return Exact.decode(Codec{}, p, Root{Value: to})
+		return Exact.decode(Codec{}, p, Root{Value: to}, nil)
 	}
 	p = p.resolved()
 	t := p.looseType()
@@ -507,7 +507,7 @@ func (g *goSetter) setMap(p part, t *plan, to reflect.Value) error {
 // setKey sets the key of a map. A key in an interface keeps its type, so that different keys stay different.
 func (g *goSetter) setKey(p part, key reflect.Value) error {
 	if key.Kind() == reflect.Interface {
-		return Exact.decode(Codec{}, p, Root{Value: key})
+		return Exact.decode(Codec{}, p, Root{Value: key}, nil)
 	}
 	return g.set(p, key)
 }
