@@ -6,11 +6,11 @@ GO     ?= go
 # Flags of "go test" for "make test", test-outer, test-long, test-gate, test-rest and test-search, such as "-p 4".
 TEST   ?=
 # The race detector is slow, so "make test-race" checks only the packages in these folders that start goroutines.
-FOLDERS = fsm replica worker tasks $(filter-out %/frontend %/httpapi %/jupyter %/tables,$(wildcard internal/*)) cmd/farm/internal/lineedit
+FOLDERS = fsm replica worker tasks $(filter-out %/front %/tables,$(wildcard internal/*)) internal/front/remote cmd/farm/internal/lineedit
 STARTS := '^[[:space:]]*go [a-z]|[.]Go[(]|AfterFunc[(]'
 RACE   ?= $(filter-out %/gobuild %/suite,$(sort $(patsubst %/,./%,$(dir $(shell grep -rlE $(STARTS) --include='*.go' --exclude-dir=testdata $(FOLDERS))))))
 # The same for "make test-race-core": the way of a task through client, node and worker.
-CORE   := fsm replica/consensus replica/internal worker/*.go tasks/*.go tasks/internal internal/agent internal/leaderstream
+CORE   := fsm replica/consensus replica/internal worker/*.go tasks/*.go tasks/internal internal/run/agent internal/leaderstream
 # Flags for "make bench", such as --json.
 BENCH  ?=
 # Flags for "make bench-peers", such as "-only map,fold -old /usr/bin/farm".
@@ -56,7 +56,7 @@ CHECKPTR := -gcflags=./engine/vm/...=-d=checkptr
 QUICK  := -gcflags='all=-l -dwarf=false' -gcflags=std=-dwarf=false -gcflags=./engine/vm/...=-dwarf=false
 # Packages whose results depend on the Go version.
 VERSIONED := ./engine/vm/... ./engine/cell ./engine/internal/... ./engine/yaegi/... ./namespace ./namespace/value ./namespace/live ./worker ./tasks \
-  ./internal/sandbox/confine ./internal/tables/records ./internal/taskopts ./internal/text/unicode15 ./internal/text/directjson ./internal/text/plainjson
+  ./internal/run/sandbox/confine ./internal/tables/records ./internal/taskopts ./internal/base/text/unicode15 ./internal/base/text/directjson ./internal/base/text/plainjson
 
 # The compiler and the linker need less time if they seldom collect garbage. The build cache ignores this flag.
 LAZY   := -toolexec='env GOGC=off GOMEMLIMIT=1500MiB'
@@ -69,7 +69,7 @@ help: ## list the targets
 
 .PHONY: build
 build: ## build the farm command into bin/farm
-	$(GO) build -o bin/farm ./cmd/farm
+	$(GO) build $(LAZY) -o bin/farm ./cmd/farm
 
 .PHONY: packages
 packages: ## build packages, archives and images into dist: PLATFORMS=host VERSION=v1.2.3
@@ -82,12 +82,12 @@ test-packages: ## test the packages of this platform, the unit, the manifests an
 
 .PHONY: test-jupyter
 test-jupyter: ## test the kernel with Jupyter's own clients; needs jupyter with nbconvert and jupyter_kernel_test on PATH
-	$(GO) test -count=1 -vet=off -v -run '^TestWithJupyter$$' ./internal/jupyter -jupyter
+	$(GO) test -count=1 -vet=off -v -run '^TestWithJupyter$$' ./internal/front/jupyter -jupyter
 
 .PHONY: test-tables
 test-tables: ## exchange tables with other programs; needs python3 with pyarrow, pandas, duckdb and openpyxl
 	$(GO) test -count=1 -vet=off -v -run '^TestTablesWithPython$$' ./cmd/farm -tables
-	$(GO) test -count=1 -vet=off -v -run '^TestRoundTripsWithPython$$' ./internal/jupyter -tables
+	$(GO) test -count=1 -vet=off -v -run '^TestRoundTripsWithPython$$' ./internal/front/jupyter -tables
 
 .PHONY: test-libraries
 test-libraries: program-runtime ## keep the types of real libraries in fields, with a new process for each call; downloads their modules
@@ -128,7 +128,7 @@ command: deps # put the linked farm command into the build cache
 # Programs need the standard library with other flags. Tests would compile it at the same time, and within their time limits.
 .PHONY: program-runtime
 program-runtime: deps # put the packages that every program imports into the build cache
-	CGO_ENABLED=0 $(GO) build $(LAZY) -trimpath ./internal/program/host
+	CGO_ENABLED=0 $(GO) build $(LAZY) -trimpath ./internal/run/program/host
 
 .PHONY: test
 test: command ## run the short tests of the core, and kill real nodes
@@ -194,7 +194,7 @@ test-next-go: ## test what depends on the Go version with NEXT_GO, and a farm wi
 test-portable: ## check the types of the code for macOS and Windows, and run commands without the calls of Linux
 	GOOS=darwin GOARCH=arm64 $(GO) list -deps -json ./cmd/farm ./tasks/... | $(GO) run ./internal/dev/typecheck
 	GOOS=windows GOARCH=amd64 $(GO) list -deps -json ./tasks/... | $(GO) run ./internal/dev/typecheck
-	$(GO) test -count=1 -vet=off -tags portable -run '^TestPlain' ./internal/sandbox
+	$(GO) test -count=1 -vet=off -tags portable -run '^TestPlain' ./internal/run/sandbox
 
 .PHONY: gotest
 gotest: ## run Go's own test programs: SAMPLE=10 for every tenth, ENGINE=yaegi; the list is in bin/gotest.json

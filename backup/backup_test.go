@@ -18,8 +18,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"farm/fsm"
+	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
-	"farm/internal/net/ports/portstest"
 	"farm/replica"
 	"farm/tasks"
 	"farm/worker"

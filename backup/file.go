@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"farm/internal/sys/atomicfile"
-	"farm/internal/sys/durable"
+	"farm/internal/base/sys/atomicfile"
+	"farm/internal/base/sys/durable"
 	"farm/tasks"
 )
 

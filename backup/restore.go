@@ -11,9 +11,9 @@ import (
 	"syscall"
 
 	"farm/fsm"
+	"farm/internal/base/sys/durable"
+	"farm/internal/base/sys/owner"
 	"farm/internal/credential"
-	"farm/internal/sys/durable"
-	"farm/internal/sys/owner"
 	"farm/replica"
 	"farm/scheduler"
 	"farm/tasks"

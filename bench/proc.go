@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/sys/platform"
+	"farm/internal/base/sys/platform"
 )
 
 // ticksPerSecond is the unit of times in /proc. It is the same on every Linux system that

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/net/pace"
+	"farm/internal/base/net/pace"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/net/pace"
+	"farm/internal/base/net/pace"
 	"farm/localfarm"
 )
 

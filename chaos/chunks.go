@@ -16,11 +16,11 @@ import (
 	"strings"
 
 	"farm/api"
+	"farm/internal/base/sys/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/chunk/transfer"
 	"farm/internal/credential"
-	"farm/internal/sys/failpoint"
 )
 
 // maxCrashJobs is the number of jobs during which a leader must reach its failpoint. A change of the leader can spoil one.

@@ -17,10 +17,10 @@ import (
 	"google.golang.org/grpc"
 
 	"farm/api"
+	"farm/internal/base/sys/clock"
+	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/sys/platform"
 	"farm/internal/credential"
-	"farm/internal/sys/clock"
-	"farm/internal/sys/failpoint"
-	"farm/internal/sys/platform"
 	"farm/tasks"
 )
 

@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/sys/failpoint"
+	"farm/internal/base/sys/failpoint"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/sys/failpoint"
+	"farm/internal/base/sys/failpoint"
 	"farm/tasks"
 )
 

@@ -8,9 +8,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"farm/internal/base/sys/datafolder"
+	"farm/internal/base/sys/failpoint"
 	"farm/internal/chunk/chunkdir"
-	"farm/internal/sys/datafolder"
-	"farm/internal/sys/failpoint"
 )
 
 // crashStaged kills a command that has staged chunks in the folder of its local farm, and repeats it. Then it damages the

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/sys/platform"
+	"farm/internal/base/sys/platform"
 )
 
 // process is one run of a node or a handler worker.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"farm/internal/base/sys/clock"
 	"farm/internal/dev/untar"
-	"farm/internal/sys/clock"
 )
 
 // args are the arguments of a farm command.

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/base/sys/clock"
 	"farm/internal/dev/released"
-	"farm/internal/sys/clock"
 	"farm/localfarm"
 	"farm/scheduler"
 	"farm/tasks"

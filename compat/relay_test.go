@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/base/net/slowlink/slowlinktest"
 	"farm/internal/dev/released"
 	"farm/internal/leaderstream/uplink"
-	"farm/internal/net/slowlink/slowlinktest"
 	"farm/scheduler"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/base/sys/clock"
 	"farm/internal/credential"
-	"farm/internal/sys/clock"
 )
 
 // denied is the expected output of a command that the farm refuses with exit code 4.

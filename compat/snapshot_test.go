@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/base/sys/failpoint"
 	"farm/internal/dev/released"
-	"farm/internal/sys/failpoint"
 )
 
 // Two nodes remain, and one needs a snapshot of many election timeouts. The release would begin it again and again.

@@ -13,7 +13,7 @@ import (
 	"net/http"
 	"time"
 
-	"farm/internal/sys/headroom"
+	"farm/internal/base/sys/headroom"
 	"farm/tasks"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"farm/internal/base/text/present"
 	"farm/internal/taskopts"
-	"farm/internal/text/present"
 	"farm/internal/work/wording"
 	"farm/tasks"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/internal/text/present"
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"farm/internal/text/present"
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 

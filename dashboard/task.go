@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/text/present"
-	"farm/internal/work/argv"
+	"farm/internal/base/text/present"
+	"farm/internal/command/argv"
 	"farm/tasks"
 )
 

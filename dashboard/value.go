@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"farm/internal/text/present"
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/text/present"
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/sys/headroom"
-	"farm/internal/text/present"
+	"farm/internal/base/sys/headroom"
+	"farm/internal/base/text/present"
 	"farm/tasks"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"farm/embedded"
 	"farm/internal/credential"
-	"farm/internal/sandbox"
+	"farm/internal/run/sandbox"
 	"farm/tasks"
 	"farm/worker"
 )

@@ -40,8 +40,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/internal/base/net/ports"
 	"farm/internal/credential"
-	"farm/internal/net/ports"
 	"farm/internal/resources/offer"
 	"farm/replica"
 	"farm/tasks"

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"farm/embedded"
-	"farm/internal/net/ports"
+	"farm/internal/base/net/ports"
 	"farm/tasks"
 )
 

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/net/ports"
+	"farm/internal/base/net/ports"
 	"farm/localfarm"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/net/ports"
+	"farm/internal/base/net/ports"
 	"farm/localfarm"
 )
 

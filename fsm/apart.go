@@ -5,7 +5,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"farm/internal/wire/overlay"
+	"farm/internal/run/overlay"
 	"farm/scheduler"
 )
 

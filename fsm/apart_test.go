@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"farm/internal/chunk"
-	"farm/internal/wire/overlay"
+	"farm/internal/run/overlay"
 )
 
 func emptyStore(t *testing.T) *store {

@@ -8,8 +8,8 @@ import (
 
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
+	"farm/internal/run/overlay"
 	"farm/internal/wire"
-	"farm/internal/wire/overlay"
 	"farm/scheduler"
 )
 

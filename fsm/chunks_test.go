@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"farm/internal/chunk"
-	"farm/internal/wire/overlay"
+	"farm/internal/run/overlay"
 	"farm/scheduler"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"farm/internal/base/sys/boltfile"
 	"farm/internal/chunk"
 	"farm/internal/dev/damage"
-	"farm/internal/sys/boltfile"
 	"farm/scheduler"
 )
 

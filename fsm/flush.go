@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"farm/internal/sys/watchdog"
-	"farm/internal/wire/overlay"
+	"farm/internal/base/sys/watchdog"
+	"farm/internal/run/overlay"
 )
 
 const (

@@ -15,9 +15,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/internal/base/sys/boltfile"
 	"farm/internal/chunk/chunkdir"
-	"farm/internal/sys/boltfile"
-	"farm/internal/wire/overlay"
+	"farm/internal/run/overlay"
 	"farm/scheduler"
 )
 

@@ -1,7 +1,7 @@
 package fsm
 
 import (
-	"farm/internal/wire/overlay"
+	"farm/internal/run/overlay"
 	"farm/scheduler"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/wire/overlay"
+	"farm/internal/run/overlay"
 	"farm/scheduler"
 )
 

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"farm/internal/chunk"
-	"farm/internal/wire/overlay"
+	"farm/internal/run/overlay"
 	"farm/scheduler"
 )
 

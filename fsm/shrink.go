@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"farm/internal/wire/overlay"
+	"farm/internal/run/overlay"
 )
 
 // The state file shrinks when its free pages have at least shrinkBytes, and shrinkFactor times the

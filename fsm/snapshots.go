@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/sys/failpoint"
+	"farm/internal/base/sys/failpoint"
 )
 
 // Snapshot implements raft.FSM.

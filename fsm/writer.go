@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"farm/internal/sys/scratch"
+	"farm/internal/base/sys/scratch"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/sandbox"
+	"farm/internal/run/sandbox"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )

@@ -12,9 +12,9 @@ import (
 	"regexp"
 	"time"
 
-	"farm/internal/net/ports"
-	"farm/internal/sys/filelock"
-	"farm/internal/sys/owner"
+	"farm/internal/base/net/ports"
+	"farm/internal/base/sys/filelock"
+	"farm/internal/base/sys/owner"
 )
 
 // Errors of Start and Attach.

@@ -18,11 +18,11 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"farm/internal/base/net/ports"
+	"farm/internal/base/sys/filelock"
+	"farm/internal/base/sys/platform"
+	"farm/internal/base/sys/timerslack"
 	"farm/internal/credential"
-	"farm/internal/net/ports"
-	"farm/internal/sys/filelock"
-	"farm/internal/sys/platform"
-	"farm/internal/sys/timerslack"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )

@@ -24,8 +24,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"farm/api"
+	"farm/internal/base/net/ports"
 	"farm/internal/credential"
-	"farm/internal/net/ports"
 )
 
 // The test binary also acts as a node. If this variable is set and the first argument is

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
-	"farm/internal/sys/headroom"
+	"farm/internal/base/sys/headroom"
 	"farm/namespace/value"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"farm/internal/sys/headroom"
+	"farm/internal/base/sys/headroom"
 	"farm/namespace/internal/item"
 	"farm/namespace/value"
 )

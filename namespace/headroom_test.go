@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/sys/headroom"
+	"farm/internal/base/sys/headroom"
 	"farm/namespace/value"
 )
 

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"farm/engine/cell"
-	"farm/internal/sys/headroom"
-	"farm/internal/text/unicode15"
+	"farm/internal/base/sys/headroom"
+	"farm/internal/base/text/unicode15"
 	"farm/namespace/internal/item"
 	"farm/namespace/value"
 )

@@ -18,12 +18,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/base/sys/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
-	"farm/internal/sys/failpoint"
 	"farm/replica/internal/route"
 	"farm/scheduler"
 	"farm/tasks"

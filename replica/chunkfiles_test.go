@@ -21,12 +21,12 @@ import (
 
 	"farm/api"
 	"farm/fsm"
+	"farm/internal/base/sys/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/chunk/transfer"
 	"farm/internal/dev/faketime"
 	"farm/internal/dev/seeds"
-	"farm/internal/sys/failpoint"
 	"farm/scheduler"
 	"farm/tasks"
 )

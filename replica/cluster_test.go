@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
-	"farm/internal/net/ports/portstest"
 	"farm/replica/internal/peers"
 	"farm/scheduler"
 )

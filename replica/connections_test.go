@@ -12,11 +12,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"farm/internal/base/net/hosts"
+	"farm/internal/base/net/pace"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
 	"farm/internal/leaderstream/uplink"
-	"farm/internal/net/hosts"
-	"farm/internal/net/pace"
 	"farm/scheduler"
 	"farm/tasks"
 )

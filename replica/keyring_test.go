@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"farm/api"
+	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
-	"farm/internal/net/hosts"
 	"farm/replica/consensus"
 	"farm/replica/internal/gate"
 	"farm/replica/internal/security"

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"syscall"
 
+	"farm/internal/base/sys/openfiles"
 	"farm/internal/resources/offer"
-	"farm/internal/sys/openfiles"
 )
 
 // ErrLimits means that the operating system gives the process too few resources for a node. The

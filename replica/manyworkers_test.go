@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/base/net/pace"
 	"farm/internal/dev/faketime"
-	"farm/internal/net/pace"
 )
 
 // attachMany opens the streams of workers that send nothing after their Hello.

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"farm/api"
+	"farm/internal/base/net/hosts"
 	"farm/internal/chunk"
 	"farm/internal/dev/faketime"
-	"farm/internal/net/hosts"
 	"farm/worker"
 )
 

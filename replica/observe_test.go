@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/net/traceparent"
+	"farm/internal/base/net/traceparent"
 	"farm/replica/monitor"
 	"farm/scheduler"
 	"farm/tasks"

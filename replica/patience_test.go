@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc"
 
 	"farm/api"
+	"farm/internal/base/net/slowlink/slowlinktest"
 	"farm/internal/dev/faketime"
-	"farm/internal/net/slowlink/slowlinktest"
 	"farm/scheduler"
 	"farm/tasks"
 	"farm/worker"

@@ -17,13 +17,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/internal/agent"
+	"farm/internal/base/net/slowlink/slowlinktest"
+	"farm/internal/base/sys/openfiles"
 	"farm/internal/chunk"
 	"farm/internal/credential"
 	"farm/internal/dev/faketime"
 	"farm/internal/leaderstream/uplink"
-	"farm/internal/net/slowlink/slowlinktest"
-	"farm/internal/sys/openfiles"
+	"farm/internal/run/agent"
 	"farm/scheduler"
 	"farm/tasks"
 )

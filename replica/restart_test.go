@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"farm/internal/base/net/ports/portstest"
 	"farm/internal/dev/diskreplay"
-	"farm/internal/net/ports/portstest"
 	"farm/replica/consensus"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/base/net/slowlink/slowlinktest"
 	"farm/internal/dev/faketime"
-	"farm/internal/net/slowlink/slowlinktest"
 	"farm/tasks"
 )
 

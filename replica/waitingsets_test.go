@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"farm/api"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/resources/offer"
-	"farm/internal/sys/headroom"
 	"farm/replica/internal/background"
 	"farm/scheduler"
 	"farm/tasks"

@@ -3,7 +3,7 @@ package scheduler
 import (
 	"fmt"
 
-	"farm/internal/text/unicode15"
+	"farm/internal/base/text/unicode15"
 	"farm/internal/work/names"
 )
 

@@ -14,16 +14,16 @@ import (
 type deadlineList struct{ byTime heap.Heap[deadlineItem] }
 
 // deadlineItem is a live task in the heap of deadlines.
-type deadlineItem struct{ *TaskRecord }
+type deadlineItem struct{ task *TaskRecord }
 
 func (d deadlineItem) Before(o deadlineItem) bool {
-	if a, b := d.Options.Deadline, o.Options.Deadline; a != b {
+	if a, b := d.task.Options.Deadline, o.task.Options.Deadline; a != b {
 		return a < b
 	}
-	return d.ID < o.ID
+	return d.task.ID < o.task.ID
 }
 
-func (d deadlineItem) Position() *heap.Position { return &d.deadlineIndex }
+func (d deadlineItem) Position() *heap.Position { return &d.task.deadlineIndex }
 
 // Deadline returns the log time at which the task fails unless it is final; 0 means never.
 func (t *TaskRecord) Deadline() int64 { return t.timing().Deadline }
@@ -66,7 +66,7 @@ func (l *deadlineList) first() *TaskRecord {
 	if l.byTime.Len() == 0 {
 		return nil
 	}
-	return l.byTime.Min().TaskRecord
+	return l.byTime.Min().task
 }
 
 // failOverdue fails the tasks whose deadline has passed. It starts with the newest one, because

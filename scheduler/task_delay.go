@@ -5,17 +5,17 @@ import "farm/scheduler/internal/heap"
 // delayedTasks contains the tasks that wait for their time, see TaskRecord.NotBefore.
 type delayedTasks struct{ byTime heap.Heap[delayedTask] }
 
-type delayedTask struct{ *TaskRecord }
+type delayedTask struct{ task *TaskRecord }
 
 // Before orders delayed tasks by their time, then by submission.
 func (d delayedTask) Before(o delayedTask) bool {
-	if d.NotBefore != o.NotBefore {
-		return d.NotBefore < o.NotBefore
+	if d.task.NotBefore != o.task.NotBefore {
+		return d.task.NotBefore < o.task.NotBefore
 	}
-	return d.Order < o.Order
+	return d.task.Order < o.task.Order
 }
 
-func (d delayedTask) Position() *heap.Position { return &d.delayIndex }
+func (d delayedTask) Position() *heap.Position { return &d.task.delayIndex }
 
 func (t *TaskRecord) isDelayed() bool { return t.delayIndex.InHeap() }
 
@@ -42,5 +42,5 @@ func (d *delayedTasks) first() *TaskRecord {
 	if d.byTime.Len() == 0 {
 		return nil
 	}
-	return d.byTime.Min().TaskRecord
+	return d.byTime.Min().task
 }

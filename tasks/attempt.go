@@ -12,10 +12,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/agent"
-	"farm/internal/agent/attempts"
+	"farm/internal/base/text"
+	"farm/internal/run/agent"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/taskopts"
-	"farm/internal/text"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 )

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"farm/api"
-	"farm/internal/agent"
-	"farm/internal/work/checkpoint"
+	"farm/internal/run/agent"
+	"farm/internal/run/checkpoint"
 	"farm/tasks/internal/conn"
 )
 

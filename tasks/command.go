@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/work/argv"
+	"farm/internal/command/argv"
+	"farm/internal/command/shell"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
-	"farm/internal/work/shell"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 )

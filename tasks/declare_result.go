@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/text/jsonfields"
+	"farm/internal/base/text/jsonfields"
 	"farm/namespace/value"
 )
 

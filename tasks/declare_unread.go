@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"slices"
 
-	"farm/internal/text/jsonfields"
+	"farm/internal/base/text/jsonfields"
 )
 
 // A caller ignores the fields of a result that its type lacks, so that a newer worker can add some. But if it ignores all

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 	"farm/internal/work/feature"
 	"farm/namespace/value"
 )

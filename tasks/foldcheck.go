@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"farm/internal/text"
+	"farm/internal/base/text"
 	"farm/internal/work/names"
 	"farm/tasks/internal/job/record"
 )

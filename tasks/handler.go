@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 	"farm/internal/work/names"
 	"farm/namespace/value"
 )

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/base/text"
+	"farm/internal/base/text/plainjson"
+	"farm/internal/command/argv"
 	"farm/internal/taskopts"
-	"farm/internal/text"
-	"farm/internal/text/plainjson"
-	"farm/internal/work/argv"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
 	"farm/tasks/internal/cargo"

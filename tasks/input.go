@@ -12,8 +12,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/internal/text/jsonfields"
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/jsonfields"
+	"farm/internal/base/text/plainjson"
 )
 
 // encodeInput returns the JSON of a handler's input. It refuses text that JSON would change, and a struct of which

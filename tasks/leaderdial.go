@@ -7,10 +7,10 @@ import (
 	"google.golang.org/grpc"
 
 	"farm/api"
+	"farm/internal/base/net/slowlink"
+	"farm/internal/base/text"
 	"farm/internal/leaderstream"
 	"farm/internal/leaderstream/relay"
-	"farm/internal/net/slowlink"
-	"farm/internal/text"
 	"farm/tasks/internal/conn"
 )
 

@@ -7,7 +7,7 @@ import (
 	"iter"
 	"time"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 	"farm/internal/work/finding"
 	"farm/tasks/internal/job"
 	"farm/tasks/internal/job/check"

@@ -4,9 +4,9 @@ import (
 	"strings"
 
 	"farm/api"
-	"farm/internal/work/argv"
+	"farm/internal/command/argv"
+	"farm/internal/command/shell"
 	"farm/internal/work/kinds"
-	"farm/internal/work/shell"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"

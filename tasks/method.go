@@ -7,7 +7,7 @@ import (
 	"reflect"
 
 	"farm/api"
-	"farm/internal/program/protocol"
+	"farm/internal/run/program/protocol"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/namespace/value"

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/internal/net/hosts"
+	"farm/internal/base/net/hosts"
 	"farm/tasks/internal/conn"
 )
 

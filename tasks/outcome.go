@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/base/text"
 	"farm/internal/leaderstream"
-	"farm/internal/text"
 )
 
 // Limits of the report on an attempt. The farm accepts reports of this size.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"farm/api"
-	"farm/internal/sys/budget"
+	"farm/internal/base/sys/budget"
 	"farm/tasks/internal/job/deliver"
 	"farm/tasks/internal/job/read"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent/attempts"
 )
 
 // routineIdleTime is how long an idle goroutine is kept.

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/agent"
-	"farm/internal/agent/attempts"
-	"farm/internal/net/traceparent"
+	"farm/internal/base/net/traceparent"
+	"farm/internal/run/agent"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
 	"farm/tasks/internal/timeskip"

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/agent"
 	"farm/internal/dev/faketime"
 	"farm/internal/leaderstream"
+	"farm/internal/run/agent"
 	"farm/tasks/internal/fake"
 )
 

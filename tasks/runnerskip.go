@@ -3,7 +3,7 @@ package tasks
 import (
 	"time"
 
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent/attempts"
 	"farm/tasks/internal/timeskip"
 )
 

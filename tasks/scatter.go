@@ -12,7 +12,7 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 	"farm/internal/work/feature"
 	"farm/namespace/value"
 )

@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"farm/internal/agent"
 	"farm/internal/leaderstream"
 	"farm/internal/resources/offer"
+	"farm/internal/run/agent"
 	"farm/internal/work/label"
 	"farm/internal/work/names"
 	"farm/tasks/internal/conn"

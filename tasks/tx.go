@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/text"
+	"farm/internal/base/text"
 	"farm/internal/work/feature"
 	"farm/namespace/value"
 	"farm/tasks/internal/conn"

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/base/sys/budget"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
-	"farm/internal/sys/budget"
-	"farm/internal/sys/headroom"
 	"farm/namespace/value"
 	"farm/tasks/internal/conn"
 )

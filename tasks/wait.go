@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/text"
+	"farm/internal/base/text"
 	"farm/internal/work/feature"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strconv"
 
 	"farm/internal/credential"
-	"farm/internal/sandbox"
+	"farm/internal/run/sandbox"
 	"farm/internal/work/kinds"
 	"farm/worker/internal/command"
 	"farm/worker/internal/program"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/sandbox/confine"
+	"farm/internal/run/sandbox/confine"
 	"farm/namespace"
 	"farm/namespace/live"
 )

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
 	"farm/internal/dev/seeds"
+	"farm/internal/run/agent/attempts"
 )
 
 var seed = flag.Uint64("seed", seeds.Chosen(), "of TestChaos; 0: the time")

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"sync"
 
-	"farm/internal/agent/attempts"
 	"farm/internal/nsimport"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/wire"
 	"farm/worker/internal/outcome"
 )

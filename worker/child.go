@@ -17,11 +17,11 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/sandbox/confine"
-	"farm/internal/sys/gcpace"
+	"farm/internal/base/sys/gcpace"
+	"farm/internal/base/zones"
+	"farm/internal/run/sandbox/confine"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
-	"farm/internal/work/zones"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"
 )

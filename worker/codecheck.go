@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/work/jobcode"
+	"farm/internal/run/jobcode"
 )
 
 // This file checks the code of jobs for the clients of a node. Like the source of a subtask (sourcecheck.go), that code can be
@@ -43,7 +43,7 @@ func (w *Worker) CheckCode(ctx context.Context, q *api.CheckCode) (*api.Findings
 	if err != nil {
 		return nil, err
 	}
-	answer, err := w.cells.check(ctx, &request{check: true, jobCode: question})
+	answer, err := w.cells.check(ctx, &request{kind: checkJob, value: question})
 	if err != nil {
 		return nil, err
 	}

@@ -7,9 +7,9 @@ import (
 	"runtime"
 	"time"
 
+	"farm/internal/base/sys/budget"
+	"farm/internal/base/sys/openfiles"
 	"farm/internal/resources/offer"
-	"farm/internal/sys/budget"
-	"farm/internal/sys/openfiles"
 	"farm/namespace"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/sandbox/confine"
+	"farm/internal/run/sandbox/confine"
 )
 
 // TestConfinement checks the environment, limits, descriptors and process group of a child.

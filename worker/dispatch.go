@@ -4,8 +4,8 @@ import (
 	"hash/maphash"
 	"maps"
 
-	"farm/internal/agent"
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/taskopts/batches"
 	"farm/internal/work/kinds"
 	"farm/worker/internal/runner"

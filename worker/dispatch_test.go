@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent/attempts"
 	"farm/worker/internal/subprocess"
 )
 

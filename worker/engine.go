@@ -9,9 +9,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/internal/text"
+	"farm/internal/base/text"
+	"farm/internal/run/subtask"
 	"farm/internal/wire/changes"
-	"farm/internal/work/subtask"
 	"farm/namespace"
 	"farm/namespace/live"
 	"farm/worker/internal/outcome"
@@ -76,11 +76,13 @@ func (e *liveEngine) update(d delta) error {
 func (e *liveEngine) run(ctx context.Context, req *request) *response {
 	e.current.ctx, e.current.request = ctx, req
 	e.omitted = append(e.omitted, req.omitted...)
-	if len(req.jobCode) > 0 {
-		return checkJobCode(req.jobCode)
-	}
-	if req.check {
+	switch req.kind {
+	case checkSubtask:
 		return e.checkSource(ctx, req)
+	case checkJob:
+		return checkJobCode(req.value)
+	case bindFields:
+		return bindReceiver(req.items, req.value)
 	}
 	if req.set != "" {
 		return e.setVariable(ctx, req)

@@ -5,9 +5,9 @@ import (
 	"io"
 	"os"
 
-	"farm/internal/agent/attempts"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
-	"farm/internal/sys/headroom"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/namespace"

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/wire/frame"
 )
 

@@ -7,8 +7,8 @@ import (
 	"runtime/debug"
 	"slices"
 
-	"farm/internal/sandbox/confine"
-	"farm/internal/sys/gcpace"
+	"farm/internal/base/sys/gcpace"
+	"farm/internal/run/sandbox/confine"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"

@@ -7,9 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/sys/headroom"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/namespace"

@@ -6,7 +6,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
-	"farm/internal/program/schema"
+	"farm/internal/run/program/schema"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 )
@@ -16,11 +16,8 @@ type forMethods struct{ cells *cellExecutor }
 
 // Bind implements program.Namespaces. Like a check of source, it leaves the namespace of its child alone.
 func (m forMethods) Bind(ctx context.Context, items map[string][]byte, description []byte) ([]byte, error) {
-	return m.cells.check(ctx, &request{check: true, value: description, imports: namespace.Imports{boundNamespace: items}})
+	return m.cells.check(ctx, &request{kind: bindFields, value: description, items: items})
 }
-
-// boundNamespace is the name under which the request of Bind imports its items. No namespace has this name.
-const boundNamespace = ""
 
 // bindReceiver is the child's side of Bind.
 func bindReceiver(items namespace.Items, description []byte) *response {

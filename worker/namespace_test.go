@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent/attempts"
 	"farm/worker/internal/outcome"
 )
 

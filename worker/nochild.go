@@ -3,7 +3,7 @@ package worker
 import (
 	"context"
 
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent/attempts"
 	"farm/worker/internal/runner"
 )
 

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/internal/agent/attempts"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk/transfer"
-	"farm/internal/sys/headroom"
+	"farm/internal/run/agent/attempts"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"

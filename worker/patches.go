@@ -3,9 +3,9 @@ package worker
 import (
 	"fmt"
 
-	"farm/internal/agent/attempts"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
-	"farm/internal/sys/headroom"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/wire"
 	"farm/internal/wire/changes"
 	"farm/internal/wire/frame"

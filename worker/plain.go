@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"farm/internal/sandbox"
+	"farm/internal/run/sandbox"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
-	"farm/internal/sandbox/confine"
+	"farm/internal/run/agent/attempts"
+	"farm/internal/run/sandbox/confine"
 	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )

@@ -3,9 +3,9 @@ package worker
 import (
 	"slices"
 
-	"farm/internal/agent/attempts"
 	"farm/internal/nsimport"
 	"farm/internal/resources"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/namespace"
@@ -76,8 +76,19 @@ const (
 	loadDelta                   // apply request.delta to the content that the child holds
 )
 
-// request asks a child to run an attempt.
+// requestKind says what a child does for a request. All kinds but runAttempt leave its namespace alone.
+type requestKind byte
+
+const (
+	runAttempt   requestKind = iota
+	checkSubtask             // check source and call, see sourcecheck.go
+	checkJob                 // answer the api.CheckCode in value, see codecheck.go
+	bindFields               // bind the schema.Receiver in value to items, see methods.go
+)
+
+// request asks a child to run an attempt, or to check code.
 type request struct {
+	kind  requestKind
 	mode  loadMode
 	items map[string][]byte
 	delta delta
@@ -119,9 +130,6 @@ type request struct {
 	fold      bool   // this is a fold: load the source only if the namespace does not contain it
 	engine    string // engine for the source and the call; a fold uses it only in an empty namespace
 
-	check   bool   // only check the source of a subtask, see sourcecheck.go
-	jobCode []byte // an api.CheckCode to answer instead, see codecheck.go
-
 	set   string // name of the variable to set to value, instead of running source
 	value []byte
 }
@@ -139,11 +147,11 @@ func (req *request) valueBytes() int {
 func itemBytes(items map[string][]byte) int { return namespace.Delta{Put: items}.Size() }
 
 func (req *request) append(b []byte) []byte {
-	b = append(b, byte(req.mode))
-	switch req.mode {
-	case loadAll:
+	b = append(b, byte(req.kind), byte(req.mode))
+	switch {
+	case req.mode == loadAll, req.kind == bindFields:
 		b = frame.AppendItems(b, req.items)
-	case loadDelta:
+	case req.mode == loadDelta:
 		b = req.delta.append(b)
 	}
 	b = wire.AppendUint(appendItemNames(b, req.omitted), uint64(len(req.imports)))
@@ -164,8 +172,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendBool(wire.AppendBool(b, req.fold), req.message)
 	b = wire.AppendString(b, req.set)
 	b = wire.AppendBytes(b, req.value)
-	b = wire.AppendBool(wire.AppendString(b, req.engine), req.check)
-	b = wire.AppendBytes(b, req.jobCode)
+	b = wire.AppendString(b, req.engine)
 	b = wire.AppendBool(wire.AppendBool(b, req.forFold), req.strict)
 	b = wire.AppendBool(b, req.fit)
 	b = wire.AppendString(frame.AppendBlobs(b, req.encoded), req.inputType)
@@ -178,11 +185,11 @@ func (req *request) append(b []byte) []byte {
 
 func readRequest(body []byte) (*request, error) {
 	r := wire.NewReader(body)
-	req := &request{mode: loadMode(r.Byte())}
-	switch req.mode {
-	case loadAll:
+	req := &request{kind: requestKind(r.Byte()), mode: loadMode(r.Byte())}
+	switch {
+	case req.mode == loadAll, req.kind == bindFields:
 		req.items = frame.ReadItems(r)
-	case loadDelta:
+	case req.mode == loadDelta:
 		req.delta = readDelta(r)
 	}
 	req.omitted = readItemNames(r)
@@ -193,7 +200,7 @@ func readRequest(body []byte) (*request, error) {
 	req.files = frame.ReadItems(r)
 	req.source, req.call, req.inputs, req.first = r.String(), r.String(), frame.ReadBlobs(r), r.Uint()
 	req.fold, req.message, req.set, req.value = r.Bool(), r.Bool(), r.String(), r.Bytes()
-	req.engine, req.check, req.jobCode = r.String(), r.Bool(), r.Bytes()
+	req.engine = r.String()
 	req.forFold, req.strict, req.fit = r.Bool(), r.Bool(), r.Bool()
 	req.encoded, req.inputType = frame.ReadBlobs(r), r.String()
 	req.allotment = allotment{int(r.Int()), r.Int(), r.Int()}

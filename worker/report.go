@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
 	"farm/internal/chunk"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/work/feature"
 	"farm/namespace"
 	"farm/worker/internal/outcome"

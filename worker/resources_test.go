@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/base/sys/gcpace"
 	"farm/internal/resources"
-	"farm/internal/sys/gcpace"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 )

@@ -13,8 +13,8 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/seeds"
-	"farm/internal/sandbox"
-	"farm/internal/sandbox/procfs"
+	"farm/internal/run/sandbox"
+	"farm/internal/run/sandbox/procfs"
 	"farm/internal/work/kinds"
 )
 

@@ -33,7 +33,7 @@ type sourceCheck struct {
 
 // checkSource is program.Config.CheckSource.
 func (e *cellExecutor) checkSource(ctx context.Context, s *namespace.Submission) error {
-	req := &request{check: true, namespace: s.Namespace, source: s.Source, call: s.Call, engine: s.Engine}
+	req := &request{kind: checkSubtask, namespace: s.Namespace, source: s.Source, call: s.Call, engine: s.Engine}
 	_, err := e.check(ctx, req)
 	return err
 }
@@ -141,9 +141,6 @@ func (e *cellExecutor) errorOfCheck(res result) error {
 
 // checkSource is the child's side of a check. Its failure has the kind that a cell with this subtask would get.
 func (e *liveEngine) checkSource(ctx context.Context, req *request) *response {
-	if items, binds := req.imports[boundNamespace]; binds {
-		return bindReceiver(items, req.value)
-	}
 	err := e.sources.Check(&namespace.Submission{Namespace: req.namespace, Source: req.source, Call: req.call, Engine: req.engine})
 	if err == nil {
 		return &response{}

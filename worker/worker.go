@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"farm/internal/agent"
 	"farm/internal/leaderstream"
-	"farm/internal/sandbox"
+	"farm/internal/run/agent"
+	"farm/internal/run/sandbox"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/worker/internal/outcome"

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/sys/clock"
+	"farm/internal/base/sys/clock"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"farm/chaos/methods/model"
-	"farm/internal/program/protocol"
+	"farm/internal/run/program/protocol"
 	"farm/internal/wire/changes"
 	"farm/internal/wire/frame"
 	"farm/tasks"

@@ -135,8 +135,8 @@ var mutations = append([]mutation{
 	{
 		name: "mixed-up", what: "a worker exchanges results after a change of leader", promise: "exactly once", scenario: "queues",
 		edits: []edit{
-			{"internal/agent/attempts/tracker.go", "func (t *Tracker) Resume() {\n", "func (t *Tracker) Resume() {\n	var first *api.Outcome\n"},
-			{"internal/agent/attempts/tracker.go", "			t.sendReport(a)\n", "			first = cmp.Or(first, a.report.Outcome)\n			a.report.Outcome = first\n			t.sendReport(a)\n"},
+			{"internal/run/agent/attempts/tracker.go", "func (t *Tracker) Resume() {\n", "func (t *Tracker) Resume() {\n	var first *api.Outcome\n"},
+			{"internal/run/agent/attempts/tracker.go", "			t.sendReport(a)\n", "			first = cmp.Or(first, a.report.Outcome)\n			a.report.Outcome = first\n			t.sendReport(a)\n"},
 		},
 	},
 	{

@@ -119,8 +119,8 @@ var testedMutations = []mutation{
 		edits: []edit{{"replica/internal/route/stream.go", "if n <= maxReply {", "if true {"}},
 	},
 	{
-		name: "repeated-hour", what: "an interval pauses in the hour that clocks show twice", test: "TestNext", pkg: "./internal/work/cron",
-		edits: []edit{{"internal/work/cron/cron.go", "s.interval = unrestricted(fields[0]) || ", "s.interval = "}},
+		name: "repeated-hour", what: "an interval pauses in the hour that clocks show twice", test: "TestNext", pkg: "./internal/base/cron",
+		edits: []edit{{"internal/base/cron/cron.go", "s.interval = unrestricted(fields[0]) || ", "s.interval = "}},
 	},
 	{
 		name: "full-queue", what: "one full queue blocks the others", test: "TestFullQueueLeavesRoom", pkg: "./scheduler",

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent/attempts"
 	"farm/scheduler"
 )
 

@@ -1,7 +1,7 @@
 package sim
 
 import (
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent/attempts"
 	"farm/scheduler"
 )
 

@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"farm/internal/sys/clock"
+	"farm/internal/base/sys/clock"
 )
 
 // calendar divides the year into equal steps. The clocks jump to the beginning of each step, and then

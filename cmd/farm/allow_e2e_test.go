@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"farm/internal/credential"
-	"farm/internal/sandbox"
+	"farm/internal/run/sandbox"
 	"farm/localfarm"
 )
 

@@ -13,7 +13,7 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/node"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 	"farm/localfarm"
 	"farm/namespace"
 	"farm/replica"

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/net/ports/portstest"
+	"farm/internal/base/net/ports/portstest"
 	"farm/tasks"
 )
 

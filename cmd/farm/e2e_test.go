@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/frontend/view"
-	"farm/internal/net/ports/portstest"
+	"farm/internal/base/net/ports/portstest"
+	"farm/internal/front/view"
 	"farm/localfarm"
 )
 

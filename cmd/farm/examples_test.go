@@ -13,7 +13,7 @@ import (
 
 	"farm/api"
 	"farm/cmd/farm/internal/manual"
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 	"farm/namespace"
 )
 

@@ -20,8 +20,8 @@ import (
 
 	"farm/api"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/frontend/console"
-	"farm/internal/net/hosts"
+	"farm/internal/base/net/hosts"
+	"farm/internal/front/console"
 	"farm/tasks"
 )
 

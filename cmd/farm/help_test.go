@@ -10,7 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/manual"
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/frontend/view"
+	"farm/internal/front/view"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/net/ports/portstest"
+	"farm/internal/base/net/ports/portstest"
 	"farm/tasks"
 )
 

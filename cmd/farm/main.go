@@ -22,8 +22,8 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/node"
-	"farm/internal/frontend/console"
-	"farm/internal/sys/gcpace"
+	"farm/internal/base/sys/gcpace"
+	"farm/internal/front/console"
 	"farm/worker"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/net/ports/portstest"
+	"farm/internal/base/net/ports/portstest"
 )
 
 func TestNodeCheck(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/net/ports/portstest"
-	"farm/internal/sys/failpoint"
+	"farm/internal/base/net/ports/portstest"
+	"farm/internal/base/sys/failpoint"
 )
 
 // runningNode is a "farm node" process.

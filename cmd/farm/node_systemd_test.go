@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/net/ports/portstest"
+	"farm/internal/base/net/ports/portstest"
 )
 
 // fakeSystemd sets NOTIFY_SOCKET. The function that it returns waits for a message with a prefix.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/net/ports/portstest"
+	"farm/internal/base/net/ports/portstest"
 	"farm/localfarm"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"farm/api"
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 )
 
 // brokenWriter returns an error after room bytes, as a file does.

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"farm/internal/net/ports/portstest"
+	"farm/internal/base/net/ports/portstest"
 )
 
 // The test follows docs/resources.md.

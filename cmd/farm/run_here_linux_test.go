@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/work/here"
+	"farm/internal/command/here"
 	"farm/localfarm"
 )
 

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/base/net/ports/portstest"
+	"farm/internal/base/sys/clock"
 	"farm/internal/credential"
-	"farm/internal/net/ports/portstest"
-	"farm/internal/sys/clock"
 	"farm/tasks"
 )
 

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/net/ports/portstest"
+	"farm/internal/base/net/ports/portstest"
 )
 
 // family returns a process and its descendants, parents first.

@@ -24,8 +24,8 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/base/net/ports/portstest"
 	"farm/internal/credential"
-	"farm/internal/net/ports/portstest"
 	"farm/tasks"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"farm/api"
 	"farm/internal/dev/faketime"
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 )
 
 // A command whose --timeout is over ends with exit code 3 and names the operation for which

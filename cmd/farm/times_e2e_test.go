@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/frontend/view"
+	"farm/internal/front/view"
 	"farm/tasks"
 )
 

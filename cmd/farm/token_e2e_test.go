@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"farm/internal/net/ports/portstest"
+	"farm/internal/base/net/ports/portstest"
 	"farm/tasks"
 )
 

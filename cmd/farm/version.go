@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/work/zones"
+	"farm/internal/base/zones"
 )
 
 // version is the version of this build. The linker sets it: -ldflags "-X

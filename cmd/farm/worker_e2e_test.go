@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/net/ports/portstest"
+	"farm/internal/base/net/ports/portstest"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	"farm/internal/base/net/ports"
 	"farm/internal/dev/released"
-	"farm/internal/net/ports"
 	"farm/localfarm"
 )
 

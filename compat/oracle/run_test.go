@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/net/ports"
+	"farm/internal/base/net/ports"
 )
 
 const (

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/engine/bench/programs"
-	"farm/internal/sys/gcpace"
+	"farm/internal/base/sys/gcpace"
 	ns "farm/namespace"
 	"farm/namespace/live"
 )

@@ -6,7 +6,7 @@ import (
 	"go/token"
 	"strings"
 
-	"farm/internal/text/unicode15"
+	"farm/internal/base/text/unicode15"
 )
 
 // MaxNesting limits the depth of brackets in a cell, because the parser and the type checker are

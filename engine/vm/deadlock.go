@@ -11,7 +11,7 @@ import (
 	"golang.org/x/tools/go/ssa"
 
 	"farm/engine/vm/rtype"
-	"farm/internal/sys/watchdog"
+	"farm/internal/base/sys/watchdog"
 )
 
 // A program is deadlocked if all its goroutines wait for each other. The Go runtime cannot detect

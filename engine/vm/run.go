@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/tools/go/ssa"
 
-	"farm/internal/sys/watchdog"
+	"farm/internal/base/sys/watchdog"
 )
 
 // run is one execution of the program: from a call into the machine until all goroutines of that

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/tools/go/types/typeutil"
 
 	"farm/engine/vm/rtype"
-	celljson "farm/internal/text/celljson"
+	celljson "farm/internal/base/text/celljson"
 )
 
 // vmType contains everything that the VM knows about a type: the type checker's type, the run-time

@@ -22,7 +22,7 @@ import (
 
 	"farm/engine/typeinfo/packages"
 	"farm/engine/yaegi/internal/stdlib"
-	celljson "farm/internal/text/celljson"
+	celljson "farm/internal/base/text/celljson"
 )
 
 // InterpreterOptions configures an Engine.

@@ -5,7 +5,7 @@ import (
 	"crypto/x509"
 	"slices"
 
-	"farm/internal/net/hosts"
+	"farm/internal/base/net/hosts"
 )
 
 // FetchAuthority asks the node at addr for the certificate of the token's authority, and returns it

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"farm/internal/net/hosts"
-	"farm/internal/sys/clock"
+	"farm/internal/base/net/hosts"
+	"farm/internal/base/sys/clock"
 )
 
 // TLSConfig returns the settings that both sides of each connection use.

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"syscall"
 
-	"farm/internal/sys/datafolder"
-	"farm/internal/sys/durable"
-	"farm/internal/sys/filelock"
-	"farm/internal/sys/owner"
+	"farm/internal/base/sys/datafolder"
+	"farm/internal/base/sys/durable"
+	"farm/internal/base/sys/filelock"
+	"farm/internal/base/sys/owner"
 )
 
 // A user's tokens are in files that are named after the address of a node:

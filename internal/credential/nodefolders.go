@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/sys/datafolder"
-	"farm/internal/sys/owner"
+	"farm/internal/base/sys/datafolder"
+	"farm/internal/base/sys/owner"
 )
 
 // A node notes where it keeps its data and keys, in the file ~/.config/farm/nodes/HASH. The workers of the same user read

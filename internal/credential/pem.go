@@ -5,7 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 
-	"farm/internal/sys/pipefile"
+	"farm/internal/base/sys/pipefile"
 )
 
 // maxPEMFile is the size of the largest file with certificates or a key, in bytes.

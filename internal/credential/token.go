@@ -20,7 +20,7 @@ import (
 	"regexp"
 	"strings"
 
-	"farm/internal/sys/pipefile"
+	"farm/internal/base/sys/pipefile"
 )
 
 // Fingerprint is the SHA-256 hash of a public key.

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"farm/internal/net/pace"
+	"farm/internal/base/net/pace"
 )
 
 // Delays between attempts to reach the leader.

@@ -1,7 +1,6 @@
 // Package tables groups the code that turns data files into JSON records, and results into data files.
-// It has no code itself, and none of its packages connects to a farm.
+// It has no code itself, and none of its packages connects to a farm. Package front/datafile opens the files that a user names.
 //
-//   - datafile opens the files that a user names. Start there.
 //   - records reads and writes the text formats, and converts each record to a Go type.
 //   - tablefile adds Excel workbooks and Parquet files.
 //   - codecs adds zstd, and encodings other than Unicode.

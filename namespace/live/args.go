@@ -12,8 +12,8 @@ import (
 	"strconv"
 
 	"farm/engine/cell"
+	"farm/internal/command/argv"
 	"farm/internal/tables/records"
-	"farm/internal/work/argv"
 	ns "farm/namespace"
 	"farm/namespace/value"
 )

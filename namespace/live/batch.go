@@ -7,8 +7,8 @@ import (
 	"errors"
 	"reflect"
 
-	"farm/internal/text/directjson"
-	"farm/internal/work/argv"
+	"farm/internal/base/text/directjson"
+	"farm/internal/command/argv"
 	ns "farm/namespace"
 )
 

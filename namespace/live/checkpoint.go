@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"farm/internal/work/checkpoint"
+	"farm/internal/run/checkpoint"
 	"farm/namespace/internal/item"
 	"farm/namespace/value"
 )

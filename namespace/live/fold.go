@@ -7,8 +7,8 @@ import (
 	"go/types"
 	"sync"
 
+	"farm/internal/command/argv"
 	"farm/internal/tables/records"
-	"farm/internal/work/argv"
 	"farm/internal/work/finding"
 )
 

@@ -33,8 +33,8 @@ import (
 	"farm/engine/cell"
 	"farm/engine/vm"
 	"farm/internal/nsimport"
+	"farm/internal/run/subtask"
 	"farm/internal/wire/changes"
-	"farm/internal/work/subtask"
 	ns "farm/namespace"
 	"farm/namespace/value"
 )

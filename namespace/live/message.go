@@ -9,7 +9,7 @@ import (
 	"reflect"
 
 	"farm/engine/cell"
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 	ns "farm/namespace"
 	"farm/namespace/internal/farm"
 	"farm/namespace/value"

@@ -16,9 +16,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/internal/command/argv"
 	"farm/internal/nsimport"
 	"farm/internal/taskopts"
-	"farm/internal/work/argv"
 	ns "farm/namespace"
 	"farm/namespace/internal/farm"
 	"farm/namespace/internal/os"

@@ -3,9 +3,9 @@ package live
 import (
 	"sync"
 
+	"farm/internal/base/text/plainjson"
+	"farm/internal/run/subtask"
 	"farm/internal/taskopts"
-	"farm/internal/text/plainjson"
-	"farm/internal/work/subtask"
 	ns "farm/namespace"
 	"farm/namespace/internal/farm"
 )

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"farm/engine/cell"
-	"farm/internal/sys/watchdog"
+	"farm/internal/base/sys/watchdog"
 	ns "farm/namespace"
 )
 

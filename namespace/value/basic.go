@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"unicode/utf8"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 )
 
 // The inputs and results of a map are often single numbers, texts or booleans. This file converts

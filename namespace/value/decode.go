@@ -9,7 +9,7 @@ import (
 	"slices"
 	"unsafe"
 
-	"farm/internal/sys/headroom"
+	"farm/internal/base/sys/headroom"
 )
 
 // reader reads encoded bytes. Its methods panic with a *CorruptError. The exported functions turn

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/internal/text/jsonfields"
+	"farm/internal/base/text/jsonfields"
 )
 
 // Display returns root index of a unit for people, if its JSON hides a part of it, and nil

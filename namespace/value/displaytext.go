@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/internal/text/jsonfields"
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/jsonfields"
+	"farm/internal/base/text/plainjson"
 )
 
 // maxTextDepth is the nesting, in levels, down to which DisplayWithMethods looks for methods.

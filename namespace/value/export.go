@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 )
 
 // ExportOptions are the options of Export. The zero value is valid.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"farm/internal/text/jsonfields"
+	"farm/internal/base/text/jsonfields"
 )
 
 // The JSON methods of a type with the mark InGoForm exist only in its program. The JSON that farm writes and reads for

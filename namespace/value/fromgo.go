@@ -12,7 +12,7 @@ import (
 	"strings"
 	"unsafe"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 )
 
 // Mode selects the rules by which a Go value travels to another type. The numbers are part of farm's API.

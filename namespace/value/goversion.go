@@ -8,8 +8,8 @@ import (
 	"strings"
 	"unsafe"
 
-	"farm/internal/program/userpackage"
-	celljson "farm/internal/text/celljson"
+	celljson "farm/internal/base/text/celljson"
+	"farm/internal/base/userpackage"
 )
 
 // Encoded values describe the types of the standard library as Go 1.26 declares them, whichever Go

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 )
 
 // jsonBuilder encodes a unit from JSON. It numbers objects and types as Encode does.

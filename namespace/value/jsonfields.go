@@ -1,6 +1,6 @@
 package value
 
-import "farm/internal/text/jsonfields"
+import "farm/internal/base/text/jsonfields"
 
 // jsonField is a struct field that encoding/json writes and reads. T identifies a type.
 type jsonField[T comparable] struct {

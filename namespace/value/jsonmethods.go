@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 )
 
 // This file converts values whose types have JSON methods. It calls only the methods through

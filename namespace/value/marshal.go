@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 )
 
 // Marshal returns root index of a unit as JSON. The JSON is complete, and equals the output of

@@ -4,13 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"go/token"
-	"iter"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 )
 
 // openUnit is an encoded unit whose parts can be read in any order.
@@ -185,7 +184,7 @@ func (p part) span() (first part, n int) {
 }
 
 // run yields n consecutive values, of which p is the first.
-func (p part) run(n int) iter.Seq2[int, part] {
+func (p part) run(n int) func(func(int, part) bool) {
 	return func(yield func(int, part) bool) {
 		for i := 0; i < n && yield(i, p); i++ {
 			p.at = p.end(1)
@@ -194,7 +193,7 @@ func (p part) run(n int) iter.Seq2[int, part] {
 }
 
 // entries yields the keys and values of a map that is not nil.
-func (p part) entries() iter.Seq2[part, part] {
+func (p part) entries() func(func(part, part) bool) {
 	return func(yield func(part, part) bool) {
 		o := p.objs[p.ref().object]
 		for range o.count {
@@ -227,7 +226,7 @@ func (p part) keyText() string {
 }
 
 // structFields yields the fields of a struct.
-func (p part) structFields() iter.Seq2[int, part] {
+func (p part) structFields() func(func(int, part) bool) {
 	return func(yield func(int, part) bool) {
 		at := p.at
 		for i, f := range p.desc().fields {

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"sync"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 )
 
 // Most variables that programs read often are single numbers, texts or booleans. Their units begin

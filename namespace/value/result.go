@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 )
 
 // The JSON of a result is often all that remains of its value. So it differs from that of encoding/json where that

@@ -30,7 +30,7 @@ import (
 	"time"
 	"unsafe"
 
-	celljson "farm/internal/text/celljson"
+	celljson "farm/internal/base/text/celljson"
 )
 
 // opaque is the encoding of a type that is not encoded field by field. The

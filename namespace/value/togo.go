@@ -13,7 +13,7 @@ import (
 	"strings"
 	"unsafe"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 )
 
 // ToGo sets the Go variable that v points to from root index of a unit. It matches names, calls methods and keeps

@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"slices"
 
-	celljson "farm/internal/text/celljson"
+	celljson "farm/internal/base/text/celljson"
 )
 
 // dynamicTypes reads the types that occur only in interfaces. It finds their Go types or makes

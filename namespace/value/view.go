@@ -11,7 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 )
 
 // TypeString returns the type of root index as Go source, with package names in place of import

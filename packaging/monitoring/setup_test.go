@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/sys/platform"
+	"farm/internal/base/sys/platform"
 	"farm/localfarm"
 	"farm/tasks"
 )

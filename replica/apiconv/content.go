@@ -12,10 +12,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/command/shell"
 	"farm/internal/taskopts"
 	"farm/internal/taskopts/batches"
 	"farm/internal/work/kinds"
-	"farm/internal/work/shell"
 	"farm/scheduler"
 )
 

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/base/text"
 	"farm/internal/resources"
 	"farm/internal/taskopts/batches"
-	"farm/internal/text"
 	"farm/internal/wire/bulk"
 	"farm/internal/work/feature"
 	"farm/scheduler"

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"farm/api"
-	"farm/internal/text"
+	"farm/internal/base/text"
 	"farm/internal/work/names"
 	"farm/scheduler"
 )

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/work/argv"
+	"farm/internal/command/argv"
+	"farm/internal/command/here"
 	"farm/internal/work/feature"
-	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/scheduler"

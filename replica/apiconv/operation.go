@@ -7,9 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/command/here"
 	"farm/internal/nsimport"
 	"farm/internal/work/feature"
-	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )

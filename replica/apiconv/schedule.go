@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/work/cron"
+	"farm/internal/base/cron"
 	"farm/internal/work/names"
 	"farm/scheduler"
 )

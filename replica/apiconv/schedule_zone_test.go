@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/work/cron"
+	"farm/internal/base/cron"
 	"farm/scheduler"
 )
 

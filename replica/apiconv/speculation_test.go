@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/command/here"
 	"farm/internal/work/feature"
-	"farm/internal/work/here"
 	"farm/scheduler"
 )
 

@@ -2,7 +2,7 @@ package apiconv
 
 import (
 	"farm/api"
-	"farm/internal/text"
+	"farm/internal/base/text"
 	"farm/scheduler"
 )
 

@@ -11,8 +11,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
-	"farm/internal/sys/boltfile"
-	"farm/internal/sys/durable"
+	"farm/internal/base/sys/boltfile"
+	"farm/internal/base/sys/durable"
 )
 
 // boltStore keeps the log and the stable values in one bbolt file. Each write is synced.

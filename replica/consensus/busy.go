@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/sys/watchdog"
+	"farm/internal/base/sys/watchdog"
 )
 
 // raft's main loop answers no heartbeat while it stores entries, waits for the state machine, or receives and

@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"farm/internal/sys/boltfile"
+	"farm/internal/base/sys/boltfile"
 )
 
 // The buckets of raft-boltdb.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/sys/clock"
+	"farm/internal/base/sys/clock"
 	"farm/replica/internal/logtypes"
 )
 

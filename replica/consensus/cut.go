@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"farm/internal/sys/watchdog"
+	"farm/internal/base/sys/watchdog"
 )
 
 // raft cuts the log by the number of entries. The node also cuts it by bytes, because one entry can

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/net/slowlink"
+	"farm/internal/base/net/slowlink"
 )
 
 // scaledStream adds time for the size of a message to the deadlines of outbound connections. raft

@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"farm/internal/sys/durable"
-	"farm/internal/sys/filelock"
+	"farm/internal/base/sys/durable"
+	"farm/internal/base/sys/filelock"
 )
 
 const (

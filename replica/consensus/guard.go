@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/sys/failpoint"
-	"farm/internal/sys/watchdog"
+	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/sys/watchdog"
 )
 
 const (

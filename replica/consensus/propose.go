@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"farm/internal/sys/cpuload"
+	"farm/internal/base/sys/cpuload"
 )
 
 // proposer collects commands into log entries. Commands that arrive while earlier entries are in

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
 
-	"farm/internal/sys/watchdog"
+	"farm/internal/base/sys/watchdog"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"farm/internal/net/slowlink"
+	"farm/internal/base/net/slowlink"
 )
 
 // slowNetwork connects a transport with itself in memory, at the lowest supported speed.

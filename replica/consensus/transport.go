@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"farm/internal/net/hosts"
-	"farm/internal/sys/openfiles"
+	"farm/internal/base/net/hosts"
+	"farm/internal/base/sys/openfiles"
 )
 
 const (

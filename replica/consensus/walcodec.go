@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftwal "github.com/hashicorp/raft-wal"
 
-	"farm/internal/sys/scratch"
+	"farm/internal/base/sys/scratch"
 )
 
 // leanCodec is raft-wal's own codec, but encodes into borrowed memory. raft-wal passes a new buffer for each

@@ -13,7 +13,7 @@ import (
 	raftwal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/metadb"
 
-	"farm/internal/sys/durable"
+	"farm/internal/base/sys/durable"
 	_ "farm/replica/consensus/internal/stdlog" // undoes a side effect of importing raft-wal
 )
 

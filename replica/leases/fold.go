@@ -4,10 +4,10 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/internal/base/text/plainjson"
 	"farm/internal/chunk/transfer"
-	"farm/internal/text/plainjson"
+	"farm/internal/command/argv"
 	"farm/internal/wire/bulk"
-	"farm/internal/work/argv"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"

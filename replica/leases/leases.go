@@ -26,7 +26,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/argv"
+	"farm/internal/command/argv"
 	"farm/internal/work/kinds"
 	"farm/replica/apiconv"
 	"farm/scheduler"

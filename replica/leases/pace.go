@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/base/net/pace"
 	"farm/internal/chunk/transfer"
-	"farm/internal/net/pace"
 	"farm/scheduler"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/net/pace"
+	"farm/internal/base/net/pace"
 	"farm/scheduler"
 )
 

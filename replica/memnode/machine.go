@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"farm/internal/chunk"
-	"farm/internal/wire/overlay"
+	"farm/internal/run/overlay"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"farm/api"
-	"farm/internal/text"
+	"farm/internal/base/text"
 	"farm/replica/internal/background"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/peers"

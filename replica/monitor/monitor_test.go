@@ -14,8 +14,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"farm/fsm"
+	"farm/internal/base/net/traceparent"
 	"farm/internal/chunk"
-	"farm/internal/net/traceparent"
 	"farm/scheduler"
 )
 

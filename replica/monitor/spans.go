@@ -13,7 +13,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 
-	"farm/internal/net/traceparent"
+	"farm/internal/base/net/traceparent"
 	"farm/scheduler"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode"
 
-	"farm/internal/text"
+	"farm/internal/base/text"
 	"farm/internal/work/wording"
 	"farm/replica/apiconv"
 	"farm/scheduler"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/text"
+	"farm/internal/base/text"
 	"farm/replica/apiconv"
 	"farm/scheduler"
 )

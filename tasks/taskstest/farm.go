@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/net/hosts"
+	"farm/internal/base/net/hosts"
 	"farm/replica/memnode"
 	"farm/tasks"
 )

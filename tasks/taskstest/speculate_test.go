@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/command/here"
 	"farm/internal/dev/faketime"
-	"farm/internal/work/here"
 	"farm/tasks"
 	"farm/tasks/taskstest"
 )

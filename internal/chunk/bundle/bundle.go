@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/text/advice"
+	"farm/internal/base/text/advice"
 )
 
 // Limits of a bundle.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/sys/datafolder"
+	"farm/internal/base/sys/datafolder"
 )
 
 // The bundles of many inputs share one tree of names. The first input that creates a name keeps it, and a later

@@ -22,10 +22,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"farm/internal/base/sys/durable"
+	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/sys/owner"
 	"farm/internal/chunk"
-	"farm/internal/sys/durable"
-	"farm/internal/sys/failpoint"
-	"farm/internal/sys/owner"
 )
 
 // Name is the name of the folder with the chunks, inside a data folder.

@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 
 	"farm/api"
+	"farm/internal/base/sys/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
-	"farm/internal/sys/failpoint"
 )
 
 // localClient is a client with access to the folder of its farm.

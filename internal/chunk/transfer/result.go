@@ -9,8 +9,8 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/command/argv"
 	"farm/internal/taskopts/batches"
-	"farm/internal/work/argv"
 )
 
 // CutOutcome returns the manifest and the chunks of an outcome, or of some fields of one. The chunks share memory with its

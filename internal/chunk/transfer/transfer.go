@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"farm/api"
+	"farm/internal/base/sys/headroom"
+	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
-	"farm/internal/sys/headroom"
-	"farm/internal/text"
 	"farm/internal/wire/bulk"
 )
 

@@ -19,9 +19,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"farm/internal/base/net/hosts"
+	"farm/internal/base/sys/clock"
 	"farm/internal/dev/memnet"
-	"farm/internal/net/hosts"
-	"farm/internal/sys/clock"
 )
 
 // settleTime is the time in which the goroutines of a test must end after its cleanup.

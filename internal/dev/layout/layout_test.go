@@ -47,16 +47,6 @@ func TestImportsRunOneWay(t *testing.T) {
 	}
 }
 
-func TestInternalHasFewFolders(t *testing.T) {
-	folders, err := os.ReadDir(filepath.Join(moduleRoot(t), "internal"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(folders) > maxGroups {
-		t.Errorf("internal has %d entries, and may have %d: put the new package into a group, or below its only user", len(folders), maxGroups)
-	}
-}
-
 func TestGeneratedCasesHaveFixedSeeds(t *testing.T) {
 	for _, pkg := range load(t) {
 		if file := pkg.tests["pgregory.net/rapid"]; file != "" && pkg.tests[module+"/"+seedsPackage] == "" {
@@ -76,10 +66,45 @@ func violations(pkgs map[string]imports) []string {
 			continue
 		}
 		p := all[i]
+		out = append(out, upwardImports(pkg, pkgs[pkg].code)...)
 		out = append(out, checkFiles(pkg, pkgs[pkg].code, p.uses, false)...)
 		out = append(out, checkFiles(pkg, pkgs[pkg].tests, slices.Concat(p.uses, p.tests, []string{"internal/dev/..."}), true)...)
 	}
 	return append(out, engineLinks(pkgs)...)
+}
+
+// floorOf returns the index of a package's floor, or -1 if it has none.
+func floorOf(pkg string) int {
+	below, isInternal := strings.CutPrefix(pkg, "internal/")
+	if !isInternal {
+		return -1
+	}
+	folder, _, _ := strings.Cut(below, "/")
+	return slices.IndexFunc(floors, func(folders []string) bool { return slices.Contains(folders, folder) })
+}
+
+// upwardImports returns the violations of floors. The tools in internal/dev stand beside the floors.
+func upwardImports(pkg string, files map[string]string) []string {
+	if !fits("internal/...", pkg) || fits("internal/dev/...", pkg) {
+		return nil
+	}
+	floor := floorOf(pkg)
+	if floor < 0 {
+		return []string{fmt.Sprintf("package %s is on no floor", pkg)}
+	}
+	var out []string
+	for _, imp := range slices.Sorted(maps.Keys(files)) {
+		own, isOwn := strings.CutPrefix(imp, module+"/")
+		isInterface := floor == len(floors)-1
+		switch {
+		case !isOwn:
+		case floorOf(own) > floor:
+			out = append(out, fmt.Sprintf("%s: %s imports %s from a higher floor", files[imp], pkg, imp))
+		case own == "tasks" && !isInterface:
+			out = append(out, fmt.Sprintf("%s: %s imports %s, which only the highest floor can", files[imp], pkg, imp))
+		}
+	}
+	return out
 }
 
 func checkFiles(pkg string, files map[string]string, uses []string, test bool) []string {
@@ -236,11 +261,14 @@ func TestViolationsAreSeen(t *testing.T) {
 		{"fsm", "farm/localfarm", "may import of farm only"},
 		{"tasks", "farm/scheduler", "may import of farm only"},
 		{"tasks", "farm/namespace", "may import of farm only"},
-		{"tasks", "farm/internal/sandbox", "may import of farm only"},
+		{"tasks", "farm/internal/run/sandbox", "may import of farm only"},
 		{"tasks", "farm/internal/dev/released", "may import of farm only"},
-		{"replica", "farm/internal/agent", "may import of farm only"},
-		{"internal/sys/clock", "farm/internal/work/kinds", "may import of farm only"},
-		{"internal/agent", "farm/internal/sandbox", "may import of farm only"},
+		{"replica", "farm/internal/run/agent", "may import of farm only"},
+		{"internal/base/sys/clock", "farm/internal/work/kinds", "may import of farm only"},
+		{"internal/run/agent", "farm/internal/run/sandbox", "may import of farm only"},
+		{"internal/work/kinds", "farm/internal/command/argv", "from a higher floor"},
+		{"internal/command/argv", "farm/internal/chunk", "from a higher floor"},
+		{"internal/run/agent", "farm/tasks", "only the highest floor"},
 		{"internal/extra", "fmt", "has no place in the table"},
 		{"tasks", "farm/engine/cell", "tasks links farm/engine/cell"},
 		{"engine/cell", "farm/worker", "may import of farm only"},
@@ -248,8 +276,8 @@ func TestViolationsAreSeen(t *testing.T) {
 		{"api", "farm/tasks", "may import of farm only"},
 		{"chaos", "farm/fsm", "may import of farm only"},
 		{"replica", "farm/cmd/farm", "may import of farm only"},
-		{"internal/jupyter", "farm/cmd/farm/internal/connect", "may import of farm only"},
-		{"internal/tables/datafile", "github.com/urfave/cli/v2", "that module is for"},
+		{"internal/front/jupyter", "farm/cmd/farm/internal/connect", "may import of farm only"},
+		{"internal/front/datafile", "github.com/urfave/cli/v2", "that module is for"},
 		{"tasks", "farm/internal/tables/tablefile", "may import of farm only"},
 		{"worker", "github.com/traefik/yaegi/interp", "that module is for"},
 		{"tasks", "github.com/hashicorp/raft", "that module is for"},

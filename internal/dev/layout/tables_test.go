@@ -10,51 +10,63 @@ type place struct {
 
 // shared returns the groups of internal that clients, nodes and workers all use, and further patterns.
 func shared(more ...string) []string {
-	return append(more, "api", "internal/chunk/...", "internal/credential", "internal/net/...", "internal/nsimport", "internal/resources/...",
-		"internal/sys/...", "internal/taskopts/...", "internal/text/...", "internal/wire/...", "internal/work/...")
+	return append(more, "api", "internal/chunk/...", "internal/credential", "internal/base/...", "internal/nsimport", "internal/resources/...",
+		"internal/taskopts/...", "internal/wire/...", "internal/work/...", "internal/command/...",
+		"internal/run/checkpoint", "internal/run/jobcode", "internal/run/overlay", "internal/run/subtask")
 }
 
-// maxGroups is the greatest number of folders in internal. A newcomer must be able to guess where code is.
-const maxGroups = 20
+// floors lists the folders of internal, from the lowest floor to the highest. Code imports only from its own floor and those
+// below. The first folder of a floor takes new packages. Most others keep their paths, because released signatures have their types.
+var floors = [][]string{
+	{"base", "wire"},
+	{"work", "credential", "nsimport", "resources", "tables", "taskopts"},
+	{"command"},
+	{"run", "chunk", "leaderstream"},
+	{"front"},
+}
 
-// groups has a rule for each folder of internal, from the lowest to the highest. An exception for a single package
+// groups narrows the imports of each group of packages in internal. An exception for a single package
 // comes before the rule of its group.
 var groups = []place{
-	{pkg: "internal/sys/...", uses: []string{"internal/sys/..."}, tests: []string{"internal/credential"}},
-	{pkg: "internal/net/...", uses: []string{"internal/net/..."}},
+	{pkg: "internal/base/sys/...", uses: []string{"internal/base/sys/..."}, tests: []string{"internal/credential"}},
+	{pkg: "internal/base/net/...", uses: []string{"internal/base/net/..."}},
+	{pkg: "internal/base/cron", uses: []string{"internal/base/zones"}},
+	{pkg: "internal/base/zones/...", uses: []string{"internal/base/zones"}},
+	{pkg: "internal/base/userpackage"},
 	{pkg: "internal/wire/bulk", uses: []string{"api"}},
-	{pkg: "internal/wire/overlay", uses: []string{"scheduler", "internal/chunk", "internal/sys/budget"}},
+	{pkg: "internal/run/overlay", uses: []string{"scheduler", "internal/chunk", "internal/base/sys/budget"}},
 	{pkg: "internal/wire/...", uses: []string{"internal/wire"}},
 	{pkg: "internal/nsimport/..."},
-	{pkg: "internal/text", uses: []string{"api", "internal/wire/bulk"}},
-	{pkg: "internal/text/directjson", uses: []string{"internal/text/plainjson", "internal/program/userpackage"}, tests: []string{"namespace/value"}},
-	{pkg: "internal/text/...", uses: []string{"internal/text/unicode15", "internal/text/jsonfields"}},
-	{pkg: "internal/credential/...", uses: []string{"internal/net/...", "internal/sys/..."}},
+	{pkg: "internal/base/text", uses: []string{"api", "internal/wire/bulk"}},
+	{pkg: "internal/base/text/directjson", uses: []string{"internal/base/text/plainjson", "internal/base/userpackage"}, tests: []string{"namespace/value"}},
+	{pkg: "internal/base/text/...", uses: []string{"internal/base/text/unicode15", "internal/base/text/jsonfields"}},
+	{pkg: "internal/credential/...", uses: []string{"internal/base/net/...", "internal/base/sys/..."}},
 	{pkg: "internal/resources/...", uses: []string{"internal/resources", "internal/work/names"}},
-	{pkg: "internal/chunk/transfer", uses: []string{"api", "internal/chunk", "internal/chunk/chunkdir", "internal/sys/failpoint", "internal/sys/headroom", "internal/taskopts/batches", "internal/text", "internal/wire/bulk", "internal/work/..."}},
-	{pkg: "internal/chunk/bundle", uses: []string{"internal/sys/datafolder", "internal/text/advice"}},
-	{pkg: "internal/chunk/chunkdir", uses: []string{"internal/chunk", "internal/sys/..."}},
+	{pkg: "internal/chunk/transfer", uses: []string{"api", "internal/chunk", "internal/chunk/chunkdir", "internal/base/sys/failpoint", "internal/base/sys/headroom", "internal/taskopts/batches", "internal/base/text", "internal/wire/bulk", "internal/command/argv"}},
+	{pkg: "internal/chunk/bundle", uses: []string{"internal/base/sys/datafolder", "internal/base/text/advice"}},
+	{pkg: "internal/chunk/chunkdir", uses: []string{"internal/chunk", "internal/base/sys/..."}},
 	{pkg: "internal/chunk/...", uses: []string{"internal/wire"}},
 	{pkg: "internal/taskopts/...", uses: []string{"api", "internal/resources", "internal/work/feature", "internal/work/label"}},
-	{pkg: "internal/work/checkpoint", uses: []string{"namespace/value"}},
-	{pkg: "internal/work/jobcode", uses: shared("internal/tables/records", "namespace", "engine/cell")},
-	{pkg: "internal/work/named", uses: []string{"api", "internal/work/...", "internal/sys/..."}},
-	{pkg: "internal/work/subtask", uses: shared("namespace", "engine/cell")},
-	{pkg: "internal/work/kinds/kindtest", tests: shared("embedded", "tasks", "internal/agent/...", "internal/leaderstream")},
-	{pkg: "internal/work/...", uses: []string{"api", "internal/work/...", "internal/text/advice", "internal/text/jsonfields"}},
-	{pkg: "internal/sandbox/...", uses: []string{"internal/sandbox/...", "internal/sys/timerslack", "internal/work/kinds"}},
-	{pkg: "internal/program/...", uses: shared("internal/program/...", "engine/typeinfo/packages", "namespace/value"), tests: []string{"engine/cell", "namespace"}},
+	{pkg: "internal/run/checkpoint", uses: []string{"namespace/value"}},
+	{pkg: "internal/run/jobcode", uses: shared("internal/tables/records", "namespace", "engine/cell")},
+	{pkg: "internal/run/subtask", uses: shared("namespace", "engine/cell")},
+	{pkg: "internal/run/kindtest", tests: shared("embedded", "tasks", "internal/run/agent/...", "internal/leaderstream")},
+	{pkg: "internal/work/...", uses: []string{"api", "internal/work/..."}},
+	{pkg: "internal/command/...", uses: []string{"api", "internal/command/...", "internal/work/...", "internal/base/sys/...", "internal/base/text/advice"}},
+	{pkg: "internal/run/sandbox/...", uses: []string{"internal/run/sandbox/...", "internal/base/sys/timerslack", "internal/work/kinds"}},
+	{pkg: "internal/run/program/...", uses: shared("internal/run/program/...", "engine/typeinfo/packages", "namespace/value"), tests: []string{"engine/cell", "namespace"}},
 	{pkg: "internal/leaderstream/...", uses: shared("internal/leaderstream", "internal/leaderstream/relay")},
-	{pkg: "internal/agent/...", uses: shared("internal/agent/...", "internal/leaderstream")},
-	{pkg: "internal/frontend/assist", uses: shared("internal/frontend/console", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
-	{pkg: "internal/frontend/...", uses: shared("internal/frontend/console", "tasks")},
-	{pkg: "internal/tables/records", uses: []string{"internal/text/...", "internal/work/jsonfit"}, tests: []string{"internal/tables/codecs", "namespace/value"}}, // package tasks links it
-	{pkg: "internal/tables/...", uses: []string{"internal/tables/...", "internal/frontend/console", "internal/frontend/usage", "tasks", "internal/text/...", "internal/sys/atomicfile", "internal/work/jsonfit"}},
-	{pkg: "internal/remote/...", uses: []string{"internal/remote/...", "internal/frontend/usage", "internal/credential", "internal/net/hosts", "internal/resources",
-		"internal/work/kinds", "internal/work/waiting", "internal/work/wording", "tasks"}, tests: []string{"internal/net/slowlink", "internal/work/names", "tasks/taskstest"}},
-	{pkg: "internal/httpapi", uses: shared("internal/frontend/...", "tasks"), tests: []string{"internal/jupyter/protocol", "localfarm"}},
-	{pkg: "internal/jupyter/...", uses: shared("internal/jupyter/...", "internal/frontend/...", "internal/tables/...", "engine/cell", "namespace/...", "tasks"), tests: []string{"embedded", "internal/sandbox", "localfarm", "worker"}},
-	{pkg: "internal/dev/...", uses: []string{"internal/dev/...", "internal/net/hosts", "internal/sys/clock"}},
+	{pkg: "internal/run/agent/...", uses: shared("internal/run/agent/...", "internal/leaderstream")},
+	{pkg: "internal/front/assist", uses: shared("internal/front/console", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
+	{pkg: "internal/tables/records", uses: []string{"internal/base/text/...", "internal/base/text/jsonfit"}, tests: []string{"internal/tables/codecs", "namespace/value"}}, // package tasks links it
+	{pkg: "internal/tables/...", uses: []string{"internal/tables/...", "internal/base/text/...", "internal/base/sys/atomicfile"}},
+	{pkg: "internal/front/remote/...", uses: []string{"internal/front/remote/...", "internal/front/usage", "internal/credential", "internal/base/net/hosts", "internal/resources",
+		"internal/work/kinds", "internal/work/waiting", "internal/work/wording", "tasks"}, tests: []string{"internal/base/net/slowlink", "internal/work/names", "tasks/taskstest"}},
+	{pkg: "internal/front/httpapi", uses: shared("internal/front/console", "internal/front/view", "tasks"), tests: []string{"internal/front/jupyter/protocol", "localfarm"}},
+	{pkg: "internal/front/jupyter/...", uses: shared("internal/front/jupyter/...", "internal/front/...", "internal/tables/...", "engine/cell", "namespace/...", "tasks"), tests: []string{"embedded", "internal/run/sandbox", "localfarm", "worker"}},
+	{pkg: "internal/front/datafile", uses: []string{"internal/tables/...", "internal/front/console", "internal/front/usage", "tasks", "internal/base/text/...", "internal/base/sys/atomicfile"}},
+	{pkg: "internal/front/...", uses: shared("internal/front/console", "tasks")},
+	{pkg: "internal/dev/...", uses: []string{"internal/dev/...", "internal/base/net/hosts", "internal/base/sys/clock"}},
 }
 
 // places is the layout of farm outside internal. The first entry whose pattern matches a package applies.
@@ -65,44 +77,44 @@ var groups = []place{
 var places = []place{
 	{pkg: "api/..."},
 	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/work/waiting", "internal/resources"}},
-	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/waiting", "internal/resources", "internal/text/unicode15"}, tests: []string{"fsm"}},
-	{pkg: "fsm", uses: []string{"scheduler", "internal/chunk", "internal/chunk/chunkdir", "internal/sys/...", "internal/wire", "internal/wire/overlay"}},
-	{pkg: "replica/consensus/...", uses: []string{"replica/consensus/internal/...", "replica/internal/logtypes", "internal/net/...", "internal/sys/..."}, tests: []string{"fsm", "scheduler", "internal/chunk"}},
+	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/waiting", "internal/resources", "internal/base/text/unicode15"}, tests: []string{"fsm"}},
+	{pkg: "fsm", uses: []string{"scheduler", "internal/chunk", "internal/chunk/chunkdir", "internal/base/sys/...", "internal/wire", "internal/run/overlay"}},
+	{pkg: "replica/consensus/...", uses: []string{"replica/consensus/internal/...", "replica/internal/logtypes", "internal/base/net/...", "internal/base/sys/..."}, tests: []string{"fsm", "scheduler", "internal/chunk"}},
 	{pkg: "replica/internal/security", uses: nodePart("store", "peers", "gate")},
 	{pkg: "replica/internal/copies", uses: nodePart("store", "raftstore", "peers", "folder")},
 	{pkg: "replica/internal/membership", uses: nodePart("store", "raftstore", "peers", "security", "folder", "copies")},
 	{pkg: "replica/internal/dispatch", uses: append(nodePart("store", "security", "values", "watch"), "internal/leaderstream")},
 	{pkg: "replica/internal/route", uses: append(nodePart("store", "peers", "security", "gate", "values"), "internal/leaderstream", "internal/leaderstream/relay")},
 	{pkg: "replica/internal/service", uses: append(nodePart("store", "peers", "security", "values", "watch", "dispatch", "route"), "namespace")},
-	{pkg: "replica/...", uses: shared("replica/...", "fsm", "scheduler", "worker", "namespace", "namespace/value"), tests: []string{"tasks", "internal/agent/...", "internal/leaderstream/..."}},
+	{pkg: "replica/...", uses: shared("replica/...", "fsm", "scheduler", "worker", "namespace", "namespace/value"), tests: []string{"tasks", "internal/run/agent/...", "internal/leaderstream/..."}},
 	{pkg: "engine/internal/gosrc"},
 	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo", "engine/typeinfo/packages"}},
-	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/wire/changes", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/sys/watchdog"}, tests: []string{"namespace", "namespace/live", "internal/sys/gcpace"}},
-	{pkg: "namespace/...", uses: []string{"namespace/...", "internal/program/schema", "engine/...", "internal/wire", "internal/wire/changes", "internal/taskopts", "internal/nsimport", "internal/text/celljson", "internal/text/unicode15", "internal/work/argv", "internal/text/plainjson", "internal/text/jsonfields", "internal/text/directjson", "internal/program/userpackage", "internal/work/checkpoint", "internal/work/finding", "internal/tables/records", "internal/work/subtask", "internal/sys/watchdog", "internal/sys/headroom"}},
+	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/wire/changes", "internal/nsimport", "internal/base/text/celljson", "internal/base/text/unicode15", "internal/base/sys/watchdog"}, tests: []string{"namespace", "namespace/live", "internal/base/sys/gcpace"}},
+	{pkg: "namespace/...", uses: []string{"namespace/...", "internal/run/program/schema", "engine/...", "internal/wire", "internal/wire/changes", "internal/taskopts", "internal/nsimport", "internal/base/text/celljson", "internal/base/text/unicode15", "internal/command/argv", "internal/base/text/plainjson", "internal/base/text/jsonfields", "internal/base/text/directjson", "internal/base/userpackage", "internal/run/checkpoint", "internal/work/finding", "internal/tables/records", "internal/run/subtask", "internal/base/sys/watchdog", "internal/base/sys/headroom"}},
 	{pkg: "worker/internal/comparison", tests: []string{"localfarm"}},
-	{pkg: "worker/internal/...", uses: workerPart("worker/internal/...", "internal/program/protocol", "internal/program/schema", "namespace"), tests: []string{"embedded", "tasks", "worker", "internal/program/gobuild"}},
-	{pkg: "worker", uses: workerPart("worker/internal/...", "internal/program/schema", "namespace/...", "engine/cell")},
+	{pkg: "worker/internal/...", uses: workerPart("worker/internal/...", "internal/run/program/protocol", "internal/run/program/schema", "namespace"), tests: []string{"embedded", "tasks", "worker", "internal/run/program/gobuild"}},
+	{pkg: "worker", uses: workerPart("worker/internal/...", "internal/run/program/schema", "namespace/...", "engine/cell")},
 	{pkg: "tasks/taskstest", uses: shared("tasks", "tasks/internal/timeskip", "replica/memnode", "scheduler"), tests: []string{"tasks/...", "replica"}},
-	{pkg: "tasks/...", uses: shared("tasks/...", "internal/tables/records", "namespace/value", "internal/agent/...", "internal/leaderstream", "internal/leaderstream/relay", "internal/program/gobuild", "internal/program/protocol")},
-	{pkg: "localfarm", uses: shared("tasks", "scheduler", "internal/sandbox")},
+	{pkg: "tasks/...", uses: shared("tasks/...", "internal/tables/records", "namespace/value", "internal/run/agent/...", "internal/leaderstream", "internal/leaderstream/relay", "internal/run/program/gobuild", "internal/run/program/protocol")},
+	{pkg: "localfarm", uses: shared("tasks", "scheduler", "internal/run/sandbox")},
 	{pkg: "bench", uses: shared("localfarm", "tasks")},
 	{pkg: "bench/internal/steps", uses: []string{"localfarm", "tasks"}},
 	{pkg: "bench/internal/budget", tests: shared("replica", "worker", "tasks", "fsm", "scheduler")},
-	{pkg: "chaos/sim/...", uses: shared("chaos/sim/...", "replica/apiconv", "replica/leases", "replica/logtime", "fsm", "scheduler", "internal/agent/attempts")},
-	{pkg: "chaos/...", uses: shared("chaos/...", "tasks", "localfarm", "internal/dev/mutate", "internal/dev/released", "internal/dev/untar"), tests: []string{"internal/program/protocol", "namespace", "namespace/live"}},
-	{pkg: "compat", tests: shared("localfarm", "tasks", "tasks/taskstest/conform", "scheduler", "internal/sandbox", "internal/leaderstream/uplink")},
-	{pkg: "compat/oracle", tests: []string{"localfarm", "internal/net/ports"}},
+	{pkg: "chaos/sim/...", uses: shared("chaos/sim/...", "replica/apiconv", "replica/leases", "replica/logtime", "fsm", "scheduler", "internal/run/agent/attempts")},
+	{pkg: "chaos/...", uses: shared("chaos/...", "tasks", "localfarm", "internal/dev/mutate", "internal/dev/released", "internal/dev/untar"), tests: []string{"internal/run/program/protocol", "namespace", "namespace/live"}},
+	{pkg: "compat", tests: shared("localfarm", "tasks", "tasks/taskstest/conform", "scheduler", "internal/run/sandbox", "internal/leaderstream/uplink")},
+	{pkg: "compat/oracle", tests: []string{"localfarm", "internal/base/net/ports"}},
 	{pkg: "coord"},
 	{pkg: "backup", uses: shared("replica", "fsm", "scheduler", "tasks"), tests: []string{"worker", "localfarm"}},
-	{pkg: "dashboard", uses: []string{"tasks", "internal/sys/headroom", "internal/work/straggler", "internal/work/wording", "internal/work/argv", "internal/work/names", "internal/text/present", "internal/taskopts"}, tests: []string{"localfarm"}},
+	{pkg: "dashboard", uses: []string{"tasks", "internal/base/sys/headroom", "internal/work/straggler", "internal/work/wording", "internal/command/argv", "internal/work/names", "internal/base/text/present", "internal/taskopts"}, tests: []string{"localfarm"}},
 	{pkg: "packaging/monitoring", tests: shared("localfarm", "tasks")},
 	{pkg: "packaging/slurm", tests: []string{"localfarm", "tasks"}},
-	{pkg: "embedded", uses: shared("replica", "worker", "tasks"), tests: []string{"internal/sandbox"}},
-	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest", "internal/net/ports"}},
+	{pkg: "embedded", uses: shared("replica", "worker", "tasks"), tests: []string{"internal/run/sandbox"}},
+	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest", "internal/base/net/ports"}},
 	{pkg: "cmd/farm/internal/lineedit"},
 	{pkg: "cmd/...", uses: shared("cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "replica", "replica/monitor", "worker", "namespace", "tasks",
-		"internal/frontend/...", "internal/httpapi", "internal/jupyter", "internal/remote/...", "internal/tables/...",
-		"internal/agent", "internal/leaderstream/...", "internal/program/gobuild", "internal/dev/released"), tests: []string{"tasks/taskstest/...", "internal/sandbox"}},
+		"internal/front/...", "internal/tables/...",
+		"internal/run/agent", "internal/leaderstream/...", "internal/run/program/gobuild", "internal/dev/released"), tests: []string{"tasks/taskstest/...", "internal/run/sandbox"}},
 }
 
 // nodePart returns what a part of a node can import: the named other parts, and the packages that all
@@ -117,7 +129,7 @@ func nodePart(parts ...string) []string {
 
 // workerPart returns what every part of a worker can import, and further patterns.
 func workerPart(more ...string) []string {
-	return append(shared(more...), "internal/agent/...", "internal/leaderstream", "internal/sandbox/...")
+	return append(shared(more...), "internal/run/agent/...", "internal/leaderstream", "internal/run/sandbox/...")
 }
 
 // outside lists the packages that can import each external module. Every module in the
@@ -125,10 +137,10 @@ func workerPart(more ...string) []string {
 var outside = map[string][]string{
 	"github.com/hashicorp/raft":           {"fsm", "replica/...", "chaos/sim", "bench/internal/budget", "scheduler"},
 	"github.com/hashicorp/go-hclog":       {"fsm", "replica/consensus"},
-	"go.etcd.io/bbolt":                    {"fsm", "replica/consensus", "internal/sys/boltfile"},
+	"go.etcd.io/bbolt":                    {"fsm", "replica/consensus", "internal/base/sys/boltfile"},
 	"github.com/hashicorp/raft-boltdb":    {"replica/consensus"},
 	"github.com/hashicorp/go-msgpack":     {"replica/consensus"},
-	"github.com/hashicorp/yamux":          {"internal/remote/tunnel"},
+	"github.com/hashicorp/yamux":          {"internal/front/remote/tunnel"},
 	"github.com/hashicorp/raft-wal":       {"replica/consensus"},
 	"github.com/traefik/yaegi":            {"engine/yaegi/...", "engine/typeinfo/gen/blob", "namespace/value"},
 	"golang.org/x/tools":                  {"engine/...", "namespace/gotest", "compat"},
@@ -138,23 +150,23 @@ var outside = map[string][]string{
 	"google.golang.org/grpc":              {"api", "replica", "replica/internal/...", "replica/memnode", "tasks/...", "worker/...", "internal/...", "localfarm", "chaos/...", "compat", "cmd/..."},
 	"github.com/urfave/cli":               {"cmd/..."},
 	"golang.org/x/net":                    {"replica", "replica/internal/route"},
-	"golang.org/x/term":                   {"internal/frontend/console", "cmd/..."},
-	"golang.org/x/text":                   {"internal/text/unicode15", "internal/text/present", "internal/tables/...", "cmd/..."},
-	"github.com/klauspost/compress":       {"internal/sys/atomicfile", "backup", "compat", "internal/remote", "internal/tables/...", "cmd/..."},
+	"golang.org/x/term":                   {"internal/front/console", "cmd/..."},
+	"golang.org/x/text":                   {"internal/base/text/unicode15", "internal/base/text/present", "internal/tables/...", "cmd/..."},
+	"github.com/klauspost/compress":       {"internal/base/sys/atomicfile", "backup", "compat", "internal/front/remote", "internal/tables/...", "cmd/..."},
 	"github.com/xuri/excelize":            {"internal/tables/tablefile", "compat/oracle"},
-	"github.com/go-zeromq/zmq4":           {"internal/jupyter/...", "internal/httpapi", "chaos", "compat/oracle"},
+	"github.com/go-zeromq/zmq4":           {"internal/front/jupyter/...", "internal/front/httpapi", "chaos", "compat/oracle"},
 	"github.com/parquet-go/parquet-go":    {"internal/tables/tablefile", "compat/oracle"},
 	"github.com/andybalholm/brotli":       {"internal/tables/tablefile"},
 	"github.com/pierrec/lz4":              {"internal/tables/tablefile"},
 	"github.com/bmatcuk/doublestar":       {"internal/tables/glob"},
-	"mvdan.cc/sh":                         {"internal/work/shell", "compat/oracle"},
+	"mvdan.cc/sh":                         {"internal/command/shell", "compat/oracle"},
 	"github.com/BurntSushi/toml":          {"cmd/..."},
 	"github.com/coreos/go-systemd":        {"cmd/...", "replica/consensus/internal/stdlog/before"},
 	"github.com/coreos/pkg":               {"replica/consensus/internal/stdlog"},
 	"filippo.io/age":                      {"backup"},
 	"github.com/prometheus/client_golang": {"replica/monitor"},
 	"github.com/prometheus/client_model":  {"replica/monitor"},
-	"go.opentelemetry.io/otel":            {"replica/monitor", "internal/net/traceparent"},
+	"go.opentelemetry.io/otel":            {"replica/monitor", "internal/base/net/traceparent"},
 	"golang.org/x/sys":                    {"..."},
 	"golang.org/x/sync":                   {"..."},
 }
@@ -175,7 +187,7 @@ var pure = []string{
 var engineFree = []string{"tasks", "tasks/taskstest", "api", "namespace", "engine/cell", "namespace/value", "engine/typeinfo", "scheduler", "fsm"}
 
 // notInTasks lists what package tasks must not link: the code for cells, the sandbox, and the large libraries for data files.
-var notInTasks = []string{"farm/engine/...", "farm/worker/...", "farm/internal/sandbox/...",
+var notInTasks = []string{"farm/engine/...", "farm/worker/...", "farm/internal/run/sandbox/...",
 	"github.com/parquet-go/...", "github.com/klauspost/...", "golang.org/x/text/encoding/htmlindex"}
 
 const engineModule = "github.com/traefik/yaegi"

@@ -63,11 +63,11 @@ var gateChoices = map[string]choice{
 	"farm/examples": {except: []string{
 		"TestExamples", "TestExamplesSurviveTheirLeader", "TestFoldsOfFolders", "TestOperatePages", "TestPagesOnAFarm", "TestStart",
 	}},
-	"farm/examples/billing":         {except: []string{"TestProduction"}},
-	"farm/internal/httpapi":         {only: []string{"TestInterfacesAgree", "TestRoutes"}},
-	"farm/internal/jupyter":         {only: []string{"TestInterrupt", "TestMap", "TestOutputAndErrors"}},
-	"farm/internal/program/gobuild": {only: []string{"TestCheckCall", "TestErrorsNameTheUsersCode", "TestSameSourceGivesSameBytes"}},
-	"farm/internal/sandbox": {except: []string{
+	"farm/examples/billing":             {except: []string{"TestProduction"}},
+	"farm/internal/front/httpapi":       {only: []string{"TestInterfacesAgree", "TestRoutes"}},
+	"farm/internal/front/jupyter":       {only: []string{"TestInterrupt", "TestMap", "TestOutputAndErrors"}},
+	"farm/internal/run/program/gobuild": {only: []string{"TestCheckCall", "TestErrorsNameTheUsersCode", "TestSameSourceGivesSameBytes"}},
+	"farm/internal/run/sandbox": {except: []string{
 		"TestKernelOfRHEL9", "TestOldestKernel", "TestOldKernelWithoutTheSandbox", "TestRulesHoldInThePackagedService",
 	}},
 	"farm/namespace/live":       {only: []string{"TestFailuresChangeNothing", "TestWarmEqualsRestored"}},

@@ -24,7 +24,7 @@ var starters = []string{
 	"farm/localfarm.Start",
 	"farm/replica.Start",
 	"farm/embedded.Open",
-	"farm/internal/program/gobuild.Load",
+	"farm/internal/run/program/gobuild.Load",
 	"golang.org/x/tools/go/packages.Load",
 	"github.com/chromedp/chromedp.NewContext",
 }

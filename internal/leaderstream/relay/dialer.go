@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"farm/internal/base/net/slowlink"
 	"farm/internal/credential"
-	"farm/internal/net/slowlink"
 )
 
 const (

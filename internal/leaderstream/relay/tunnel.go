@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/internal/net/slowlink"
+	"farm/internal/base/net/slowlink"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net"
 
-	"farm/internal/net/slowlink"
+	"farm/internal/base/net/slowlink"
 )
 
 // dialNode returns the function that connects to nodes. Config.Tunnel replaces both TCP and relays.

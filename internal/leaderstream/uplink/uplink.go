@@ -20,11 +20,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/base/net/slowlink"
+	"farm/internal/base/text"
 	"farm/internal/credential"
 	"farm/internal/leaderstream"
 	"farm/internal/leaderstream/relay"
-	"farm/internal/net/slowlink"
-	"farm/internal/text"
 )
 
 // Config configures a Link.

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 
 	"farm/api"
+	"farm/internal/base/net/hosts"
 	"farm/internal/dev/faketime"
-	"farm/internal/net/hosts"
 )
 
 // leader is a node that leads, and names any members.

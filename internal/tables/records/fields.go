@@ -10,8 +10,8 @@ import (
 	"strings"
 	"unicode"
 
-	"farm/internal/text/jsonfields"
-	"farm/internal/text/unicode15"
+	"farm/internal/base/text/jsonfields"
+	"farm/internal/base/text/unicode15"
 )
 
 // Field is a field of a struct, or a parameter.

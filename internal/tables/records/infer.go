@@ -12,7 +12,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"farm/internal/text/jsonfields"
+	"farm/internal/base/text/jsonfields"
 )
 
 const (

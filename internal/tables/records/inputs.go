@@ -8,7 +8,7 @@ import (
 	"math"
 	"strings"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 )
 
 // Inputs converts and checks the inputs of a job that come from a program or a request. It uses the code with which

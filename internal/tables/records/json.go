@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 )
 
 // jsonReader reads JSON values.

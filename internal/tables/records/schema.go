@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/text/jsonfields"
-	"farm/internal/work/jsonfit"
+	"farm/internal/base/text/jsonfields"
+	"farm/internal/base/text/jsonfit"
 )
 
 // Schema describes the JSON that the values of a Go type produce. Files with types take theirs from it.

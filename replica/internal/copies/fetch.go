@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/base/net/slowlink"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/chunk/transfer"
-	"farm/internal/net/slowlink"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"

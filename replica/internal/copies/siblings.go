@@ -3,9 +3,9 @@ package copies
 import (
 	"path/filepath"
 
+	"farm/internal/base/sys/datafolder"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
-	"farm/internal/sys/datafolder"
 	"farm/scheduler"
 )
 

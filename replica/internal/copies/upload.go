@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"farm/api"
+	"farm/internal/base/net/slowlink"
+	"farm/internal/base/sys/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/net/slowlink"
-	"farm/internal/sys/failpoint"
 	"farm/replica/consensus"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/store"

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/sys/failpoint"
+	"farm/internal/base/sys/failpoint"
 	"farm/replica/leases"
 	"farm/scheduler"
 )

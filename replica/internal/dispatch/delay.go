@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/net/pace"
+	"farm/internal/base/net/pace"
 	"farm/replica/leases"
 	"farm/scheduler"
 )

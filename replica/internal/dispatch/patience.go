@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/net/hosts"
-	"farm/internal/net/slowlink"
+	"farm/internal/base/net/hosts"
+	"farm/internal/base/net/slowlink"
 	"farm/replica/internal/background"
 	"farm/replica/internal/logtypes"
 	"farm/replica/internal/store"

@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/base/net/slowlink"
+	"farm/internal/base/sys/failpoint"
 	"farm/internal/leaderstream"
-	"farm/internal/net/slowlink"
-	"farm/internal/sys/failpoint"
 	"farm/internal/work/names"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"farm/fsm"
-	"farm/internal/sys/failpoint"
+	"farm/internal/base/sys/failpoint"
 	"farm/replica/internal/background"
 	"farm/replica/internal/store"
 )

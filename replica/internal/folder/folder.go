@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"farm/internal/sys/durable"
+	"farm/internal/base/sys/durable"
 	"farm/replica/consensus"
 	"farm/replica/internal/security"
 	"farm/scheduler"

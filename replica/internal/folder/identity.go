@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 
 	"farm/fsm"
-	"farm/internal/sys/durable"
+	"farm/internal/base/sys/durable"
 	"farm/scheduler"
 )
 

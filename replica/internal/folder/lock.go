@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/sys/filelock"
-	"farm/internal/sys/owner"
+	"farm/internal/base/sys/filelock"
+	"farm/internal/base/sys/owner"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"farm/fsm"
+	"farm/internal/base/sys/clock"
 	"farm/internal/credential"
-	"farm/internal/sys/clock"
 	"farm/replica/apiconv"
 	"farm/replica/consensus"
 	"farm/replica/internal/errs"

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"farm/fsm"
-	"farm/internal/sys/durable"
+	"farm/internal/base/sys/durable"
 	"farm/replica/internal/security"
 )
 

@@ -9,10 +9,10 @@ import (
 	"slices"
 
 	"farm/fsm"
+	"farm/internal/base/sys/datafolder"
 	"farm/internal/chunk"
 	"farm/internal/chunk/chunkdir"
 	"farm/internal/chunk/transfer"
-	"farm/internal/sys/datafolder"
 )
 
 // verifyChunks reads the chunks that a state has in files, and returns the number of missing files. A node can stop before it

@@ -19,7 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/internal/sys/openfiles"
+	"farm/internal/base/sys/openfiles"
 )
 
 // Limits of strangers, which are connections that have not been admitted.

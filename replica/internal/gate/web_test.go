@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/sys/openfiles"
+	"farm/internal/base/sys/openfiles"
 )
 
 func TestNewWebConnectionReplacesOldest(t *testing.T) { overfillWeb(t, openfiles.Current().Web()) }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/sys/clock"
+	"farm/internal/base/sys/clock"
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/folder"

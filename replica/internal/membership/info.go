@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/sys/clock"
+	"farm/internal/base/sys/clock"
 	"farm/replica/consensus"
 	"farm/scheduler"
 )

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"farm/fsm"
+	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
-	"farm/internal/net/hosts"
 	"farm/replica/consensus"
 	"farm/replica/internal/folder"
 	"farm/replica/internal/peers"

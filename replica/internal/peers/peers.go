@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
-	"farm/internal/net/hosts"
 	"farm/replica/internal/store"
 	"farm/replica/internal/streams"
 )

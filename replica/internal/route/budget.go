@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/base/sys/budget"
 	"farm/internal/chunk/transfer"
-	"farm/internal/sys/budget"
 )
 
 // A short call can ask for a long answer, and a caller can have many streams. So all streams share budgets, of which one

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/text"
+	"farm/internal/base/text"
 )
 
 func TestCodecRefusesWhatWouldGrowTooMuch(t *testing.T) {

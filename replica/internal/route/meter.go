@@ -4,7 +4,7 @@ import (
 	"net"
 	"sync"
 
-	"farm/internal/sys/budget"
+	"farm/internal/base/sys/budget"
 )
 
 // Estimates of the memory that gRPC needs besides the bytes of messages.

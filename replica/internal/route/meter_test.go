@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/net/http2"
 
-	"farm/internal/sys/budget"
+	"farm/internal/base/sys/budget"
 )
 
 // pieceConn reads a buffer in pieces of random sizes, and discards all writes.

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/base/text"
 	"farm/internal/leaderstream"
-	"farm/internal/text"
 	"farm/replica/internal/gate"
 )
 

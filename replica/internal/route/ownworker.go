@@ -7,10 +7,10 @@ import (
 	"google.golang.org/grpc"
 
 	"farm/api"
+	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/leaderstream"
-	"farm/internal/text"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/values"
 	"farm/scheduler"

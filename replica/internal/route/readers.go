@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/sys/budget"
+	"farm/internal/base/sys/budget"
 	"farm/replica/internal/gate"
 	"farm/replica/internal/security"
 )

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/base/net/hosts"
+	"farm/internal/base/sys/openfiles"
 	"farm/internal/leaderstream/relay"
-	"farm/internal/net/hosts"
-	"farm/internal/sys/openfiles"
 	"farm/scheduler"
 )
 

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk/transfer"
-	"farm/internal/sys/headroom"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"

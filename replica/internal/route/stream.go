@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/sys/budget"
+	"farm/internal/base/sys/budget"
 	"farm/replica/internal/background"
 	"farm/replica/internal/streams"
 )

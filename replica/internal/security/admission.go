@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/internal/sys/clock"
+	"farm/internal/base/sys/clock"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/gate"

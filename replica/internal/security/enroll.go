@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
+	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
-	"farm/internal/net/hosts"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/peers"
 	"farm/scheduler"

@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"farm/internal/base/sys/durable"
 	"farm/internal/credential"
-	"farm/internal/sys/durable"
 	"farm/scheduler"
 )
 

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/internal/base/sys/clock"
 	"farm/internal/credential"
-	"farm/internal/sys/clock"
 	"farm/replica/internal/background"
 	"farm/replica/internal/gate"
 	"farm/replica/internal/store"

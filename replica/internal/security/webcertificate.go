@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"farm/internal/base/sys/clock"
 	"farm/internal/credential"
-	"farm/internal/sys/clock"
 )
 
 // webCertificateAge is the time after which the HTTP listener reads or issues its certificate again.

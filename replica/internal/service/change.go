@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"farm/api"
+	"farm/internal/base/sys/failpoint"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/sys/failpoint"
-	"farm/internal/sys/headroom"
 	"farm/namespace"
 	"farm/replica/apiconv"
 	"farm/replica/internal/errs"

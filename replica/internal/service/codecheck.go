@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/base/sys/budget"
 	"farm/internal/chunk"
-	"farm/internal/sys/budget"
 	"farm/internal/work/finding"
 	"farm/replica/internal/errs"
 	"farm/replica/internal/route"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/sys/budget"
+	"farm/internal/base/sys/budget"
 	"farm/replica/internal/background"
 	"farm/replica/internal/dispatch"
 	"farm/replica/internal/route"

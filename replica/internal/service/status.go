@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/net/pace"
+	"farm/internal/base/net/pace"
 	"farm/internal/work/wording"
 	"farm/replica/apiconv"
 	"farm/replica/internal/dispatch"

@@ -2,7 +2,7 @@ package service
 
 import (
 	"farm/api"
-	"farm/internal/net/traceparent"
+	"farm/internal/base/net/traceparent"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"

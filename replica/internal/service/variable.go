@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"farm/api"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk/transfer"
-	"farm/internal/sys/headroom"
 	"farm/namespace"
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"farm/api"
-	"farm/internal/text"
+	"farm/internal/base/text"
 )
 
 // The waiter of a task would crash the node if the end of a job could reach it.

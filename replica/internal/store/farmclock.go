@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"farm/internal/sys/clock"
+	"farm/internal/base/sys/clock"
 	"farm/replica/logtime"
 	"farm/scheduler"
 )

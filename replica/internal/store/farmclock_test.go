@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/sys/clock"
+	"farm/internal/base/sys/clock"
 	"farm/scheduler"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"farm/internal/base/net/slowlink"
 	"farm/internal/chunk/transfer"
-	"farm/internal/net/slowlink"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
 	"farm/replica/internal/logtypes"

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/internal/net/slowlink"
+	"farm/internal/base/net/slowlink"
 	"farm/replica/internal/background"
 )
 

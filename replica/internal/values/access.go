@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"farm/api"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk/transfer"
-	"farm/internal/sys/headroom"
 	"farm/internal/work/feature"
 	"farm/internal/work/names"
 	"farm/namespace"

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"farm/api"
+	"farm/internal/base/sys/failpoint"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/sys/failpoint"
 	"farm/internal/work/wording"
 	"farm/replica/internal/errs"
 	"farm/scheduler"

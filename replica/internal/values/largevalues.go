@@ -8,10 +8,10 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"farm/internal/base/sys/budget"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/sys/budget"
-	"farm/internal/sys/headroom"
 	"farm/namespace"
 	"farm/replica/internal/store"
 	"farm/scheduler"

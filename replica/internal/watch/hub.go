@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"farm/api"
-	"farm/internal/text"
+	"farm/internal/base/text"
 	"farm/replica/internal/store"
 	"farm/scheduler"
 )

@@ -12,8 +12,8 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/bundle"
+	"farm/internal/command/venv"
 	"farm/internal/work/kinds"
-	"farm/internal/work/venv"
 	"farm/tasks/internal/conn"
 )
 

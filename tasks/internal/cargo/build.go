@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"farm/internal/program/gobuild"
+	"farm/internal/run/program/gobuild"
 	"farm/internal/tables/records"
 )
 

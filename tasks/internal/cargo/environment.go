@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/work/argv"
+	"farm/internal/command/argv"
 	"farm/tasks/internal/conn"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"farm/internal/program/gobuild"
+	"farm/internal/run/program/gobuild"
 )
 
 func TestProgramKnowsTheTypeOfItsInputs(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/base/sys/usercache"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
-	"farm/internal/sys/usercache"
 )
 
 // Hashing a large bundle takes seconds. So the user's cache folder keeps its manifest, under a hash of the

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"farm/internal/work/shell"
-	"farm/internal/work/venv"
+	"farm/internal/command/shell"
+	"farm/internal/command/venv"
 )
 
 var errShells = errors.New("only a Command has Shell or Bash, and only one of them")

@@ -14,8 +14,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"farm/internal/base/net/slowlink"
 	"farm/internal/credential"
-	"farm/internal/net/slowlink"
 )
 
 // Dialer opens the connections of a client with its token.

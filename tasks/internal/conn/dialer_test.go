@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"farm/internal/base/net/hosts"
 	"farm/internal/dev/faketime"
-	"farm/internal/net/hosts"
 	"farm/tasks/internal/fake"
 )
 

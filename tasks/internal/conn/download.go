@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"farm/api"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
-	"farm/internal/sys/headroom"
 )
 
 // MaxValueBytes is the greatest size of a value that a client reads into its memory.

@@ -18,10 +18,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/base/net/hosts"
+	"farm/internal/base/net/slowlink"
+	"farm/internal/base/text"
 	"farm/internal/credential"
-	"farm/internal/net/hosts"
-	"farm/internal/net/slowlink"
-	"farm/internal/text"
 )
 
 // session is one stream to a node.

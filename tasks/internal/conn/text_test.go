@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"farm/api"
+	"farm/internal/base/text"
 	"farm/internal/dev/faketime"
-	"farm/internal/text"
 	"farm/internal/work/feature"
 	"farm/tasks/internal/fake"
 )

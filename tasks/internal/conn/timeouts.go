@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"farm/internal/net/slowlink"
+	"farm/internal/base/net/slowlink"
 )
 
 // checkTimeouts ends calls that have timed out and streams that have gone silent.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"farm/api"
-	"farm/internal/net/traceparent"
+	"farm/internal/base/net/traceparent"
 )
 
 // SubmitCall returns the call that submits a task. If ctx has an OpenTelemetry span, the task

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"farm/api"
-	"farm/internal/net/hosts"
+	"farm/internal/base/net/hosts"
 )
 
 // Answer returns the reply to a call, or nil to send none now. A test can also answer later on the stream, in

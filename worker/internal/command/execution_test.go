@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"farm/internal/chunk/bundle"
-	"farm/internal/work/argv"
+	"farm/internal/command/argv"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
 	"farm/worker/internal/workdir"

@@ -7,11 +7,11 @@ import (
 	"context"
 	"sync"
 
-	"farm/internal/agent"
-	"farm/internal/agent/attempts"
-	"farm/internal/sandbox"
+	"farm/internal/command/named"
+	"farm/internal/run/agent"
+	"farm/internal/run/agent/attempts"
+	"farm/internal/run/sandbox"
 	"farm/internal/work/kinds"
-	"farm/internal/work/named"
 	"farm/worker/internal/runner"
 	"farm/worker/internal/workdir"
 )

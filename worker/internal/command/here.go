@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/sandbox"
-	"farm/internal/work/here"
+	"farm/internal/command/here"
+	"farm/internal/run/sandbox"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
 )

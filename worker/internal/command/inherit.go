@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/work/here"
+	"farm/internal/command/here"
 	"farm/internal/work/names"
 )
 

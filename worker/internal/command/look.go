@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/sys/stack"
-	"farm/internal/work/named"
+	"farm/internal/base/sys/stack"
+	"farm/internal/command/named"
 	"farm/worker/internal/outcome"
 )
 

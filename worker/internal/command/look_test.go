@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
 	"farm/internal/dev/faketime"
+	"farm/internal/run/agent/attempts"
 	"farm/worker/internal/outcome"
 )
 

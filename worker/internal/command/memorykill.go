@@ -3,8 +3,8 @@ package command
 import (
 	"syscall"
 
-	"farm/internal/sandbox"
-	"farm/internal/sandbox/confine"
+	"farm/internal/run/sandbox"
+	"farm/internal/run/sandbox/confine"
 	"farm/worker/internal/outcome"
 )
 

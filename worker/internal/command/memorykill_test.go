@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"farm/internal/sandbox"
+	"farm/internal/run/sandbox"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
 )

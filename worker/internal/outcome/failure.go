@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/base/text"
+	"farm/internal/base/text/advice"
 	"farm/internal/resources"
-	"farm/internal/text"
-	"farm/internal/text/advice"
 )
 
 // Causes of failures, as in api.TaskError.Kind.

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/base/text"
 	"farm/internal/leaderstream"
-	"farm/internal/text"
 )
 
 // maxInputError is the maximum size of an error message for one input, in bytes.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent/attempts"
 	"farm/worker/internal/workdir"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
-	"farm/internal/program/protocol"
-	"farm/internal/sandbox"
+	"farm/internal/run/agent/attempts"
+	"farm/internal/run/program/protocol"
+	"farm/internal/run/sandbox"
 	"farm/internal/taskopts"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"

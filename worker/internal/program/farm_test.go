@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"farm/embedded"
-	"farm/internal/sandbox"
+	"farm/internal/run/sandbox"
 	"farm/tasks"
 	"farm/worker"
 )

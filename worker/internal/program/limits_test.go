@@ -3,7 +3,7 @@ package program
 import (
 	"testing"
 
-	"farm/internal/program/protocol"
+	"farm/internal/run/program/protocol"
 	"farm/worker/internal/outcome"
 )
 

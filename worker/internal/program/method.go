@@ -11,10 +11,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
 	"farm/internal/chunk"
-	"farm/internal/program/protocol"
-	"farm/internal/program/schema"
+	"farm/internal/run/agent/attempts"
+	"farm/internal/run/program/protocol"
+	"farm/internal/run/program/schema"
 	"farm/internal/wire/frame"
 	"farm/internal/work/kinds"
 	"farm/worker/internal/outcome"

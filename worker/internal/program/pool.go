@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/program/protocol"
-	"farm/internal/sys/openfiles"
+	"farm/internal/base/sys/openfiles"
+	"farm/internal/run/program/protocol"
 )
 
 // Limits of the processes that wait for a task. The caller of each function in this file must hold the agent's lock.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/program/protocol"
+	"farm/internal/run/program/protocol"
 	"farm/internal/wire"
 	"farm/tasks"
 )

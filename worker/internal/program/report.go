@@ -9,10 +9,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
-	"farm/internal/program/protocol"
-	"farm/internal/sys/headroom"
+	"farm/internal/run/agent/attempts"
+	"farm/internal/run/program/protocol"
 	"farm/worker/internal/outcome"
 )
 

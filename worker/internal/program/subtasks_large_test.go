@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent/attempts"
 )
 
 func TestSubtasksWithLargeSharedFiles(t *testing.T) {

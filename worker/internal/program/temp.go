@@ -6,7 +6,7 @@ import (
 	"io"
 	"os"
 
-	"farm/internal/program/protocol"
+	"farm/internal/run/program/protocol"
 	"farm/internal/wire/frame"
 )
 

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/agent"
-	"farm/internal/agent/attempts"
-	"farm/internal/sandbox"
+	"farm/internal/run/agent"
+	"farm/internal/run/agent/attempts"
+	"farm/internal/run/sandbox"
 	"farm/internal/wire"
 	"farm/worker/internal/subprocess"
 	"farm/worker/internal/workdir"

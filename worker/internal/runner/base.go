@@ -5,10 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/agent"
-	"farm/internal/agent/attempts"
 	"farm/internal/credential"
-	"farm/internal/sandbox"
+	"farm/internal/run/agent"
+	"farm/internal/run/agent/attempts"
+	"farm/internal/run/sandbox"
 	"farm/internal/work/kinds"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/subprocess"

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/sys/headroom"
-	"farm/internal/text/advice"
+	"farm/internal/base/sys/headroom"
+	"farm/internal/base/text/advice"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/workdir"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/sandbox"
+	"farm/internal/run/sandbox"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/workdir"
 )

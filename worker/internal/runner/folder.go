@@ -8,9 +8,9 @@ import (
 	"os"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
-	"farm/internal/text"
-	"farm/internal/text/advice"
+	"farm/internal/base/text"
+	"farm/internal/base/text/advice"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/work/kinds"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/workdir"

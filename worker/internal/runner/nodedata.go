@@ -3,7 +3,7 @@ package runner
 import (
 	"farm/api"
 	"farm/internal/credential"
-	"farm/internal/sandbox"
+	"farm/internal/run/sandbox"
 )
 
 // CheckGranted returns an error if a folder that a task has asked for would open the data of its farm's nodes to it. A

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/agent"
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/work/kinds"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/workdir"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"farm/internal/sandbox"
+	"farm/internal/run/sandbox"
 )
 
 // A machine that ends a worker often signals each of its processes. Code that gets such a signal can end in any way,

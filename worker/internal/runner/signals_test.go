@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/agent"
-	"farm/internal/agent/attempts"
 	"farm/internal/leaderstream"
+	"farm/internal/run/agent"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/work/kinds"
 )
 

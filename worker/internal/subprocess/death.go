@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"farm/internal/sandbox"
-	"farm/internal/text"
+	"farm/internal/base/text"
+	"farm/internal/run/sandbox"
 	"farm/worker/internal/outcome"
 )
 

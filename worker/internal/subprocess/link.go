@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/sys/headroom"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
 	"farm/worker/internal/outcome"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/sandbox/procfs"
+	"farm/internal/run/sandbox/procfs"
 )
 
 // This file divides what a child uses among its attempts. Package procfs reads the figures.

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/api"
-	"farm/internal/agent"
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent"
+	"farm/internal/run/agent/attempts"
 )
 
 const (

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 
-	"farm/internal/agent"
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent"
+	"farm/internal/run/agent/attempts"
+	"farm/internal/run/checkpoint"
 	"farm/internal/wire"
 	"farm/internal/wire/frame"
-	"farm/internal/work/checkpoint"
 )
 
 // maxCheckpointFrame is the greatest size of the body of a child's frame, in bytes.

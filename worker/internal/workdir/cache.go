@@ -20,9 +20,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/api"
+	"farm/internal/base/text/advice"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
-	"farm/internal/text/advice"
 )
 
 const (

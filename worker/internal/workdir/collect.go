@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/agent/attempts"
 	"farm/internal/chunk/bundle"
+	"farm/internal/run/agent/attempts"
 )
 
 // memoryBytes is the greatest size of a bundle that waits in memory for its upload.

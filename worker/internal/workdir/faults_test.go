@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent/attempts"
 )
 
 // marked returns a prepared folder with a mark.

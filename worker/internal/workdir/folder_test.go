@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/agent/attempts"
+	"farm/internal/run/agent/attempts"
 )
 
 // writeMapped changes the first byte of a file through a mapping.

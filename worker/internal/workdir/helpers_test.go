@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
+	"farm/internal/run/agent/attempts"
 )
 
 // tree has the contents of files by name. A name ends with * for an executable, with / for an empty folder, and

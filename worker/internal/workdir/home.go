@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"farm/internal/base/text"
 	"farm/internal/chunk/bundle"
-	"farm/internal/program/protocol"
-	"farm/internal/text"
+	"farm/internal/run/program/protocol"
 )
 
 // maxExample is the greatest length of the name of a file in HOME that a report has, in bytes.

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/api"
+	"farm/internal/base/text/advice"
 	"farm/internal/chunk/bundle"
-	"farm/internal/text/advice"
 )
 
 // Contents lists the files and links that a call finds in its folder.

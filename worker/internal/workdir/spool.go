@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"farm/internal/agent/attempts"
+	"farm/internal/base/sys/openfiles"
 	"farm/internal/chunk/bundle"
-	"farm/internal/sys/openfiles"
+	"farm/internal/run/agent/attempts"
 )
 
 // spoolBytes limits the bundles that wait for their uploads on disk, for each lane. Collect waits for room. A larger

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"farm/internal/agent/attempts"
 	"farm/internal/chunk/bundle"
+	"farm/internal/run/agent/attempts"
 )
 
 // awaitSpools returns when all spools of a lane are removed.

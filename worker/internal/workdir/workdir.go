@@ -28,8 +28,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/api"
-	"farm/internal/agent/attempts"
-	"farm/internal/text/advice"
+	"farm/internal/base/text/advice"
+	"farm/internal/run/agent/attempts"
 )
 
 // Defaults of Config, in bytes.

@@ -10,7 +10,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/credential"
-	"farm/internal/frontend/view"
+	"farm/internal/front/view"
 	"farm/tasks"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
+	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
-	"farm/internal/net/hosts"
 	"farm/localfarm"
 	"farm/tasks"
 )

@@ -15,9 +15,9 @@ import (
 	"farm/backup"
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/frontend/console"
-	"farm/internal/frontend/usage"
-	"farm/internal/frontend/view"
+	"farm/internal/front/console"
+	"farm/internal/front/usage"
+	"farm/internal/front/view"
 )
 
 type actions struct {

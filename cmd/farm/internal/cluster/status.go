@@ -13,8 +13,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/frontend/console"
-	"farm/internal/frontend/view"
+	"farm/internal/front/console"
+	"farm/internal/front/view"
 	"farm/internal/work/label"
 	"farm/internal/work/trouble"
 	"farm/tasks"

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"farm/internal/frontend/console"
-	"farm/internal/frontend/view"
+	"farm/internal/front/console"
+	"farm/internal/front/view"
 	"farm/tasks"
 )
 

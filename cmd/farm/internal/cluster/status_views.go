@@ -11,8 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/frontend/view"
-	"farm/internal/net/hosts"
+	"farm/internal/base/net/hosts"
+	"farm/internal/front/view"
 	"farm/tasks"
 )
 

@@ -3,7 +3,7 @@ package cmdline
 import (
 	"errors"
 
-	"farm/internal/frontend/usage"
+	"farm/internal/front/usage"
 	"farm/tasks"
 )
 

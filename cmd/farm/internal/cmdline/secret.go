@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/internal/credential"
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 	"farm/tasks"
 )
 

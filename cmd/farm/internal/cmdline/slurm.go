@@ -7,8 +7,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/internal/remote"
-	"farm/internal/remote/slurm"
+	"farm/internal/front/remote"
+	"farm/internal/front/remote/slurm"
 )
 
 // Slurm has the values of --slurm and --allocations.

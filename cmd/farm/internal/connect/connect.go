@@ -13,9 +13,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/internal/base/net/hosts"
 	"farm/internal/credential"
-	"farm/internal/frontend/console"
-	"farm/internal/net/hosts"
+	"farm/internal/front/console"
 	"farm/internal/resources/offer"
 	"farm/localfarm"
 	"farm/tasks"

@@ -3,8 +3,8 @@ package connect
 import (
 	"context"
 
-	"farm/internal/frontend/console"
-	"farm/internal/text"
+	"farm/internal/base/text"
+	"farm/internal/front/console"
 	"farm/tasks"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 	"farm/internal/work/kinds"
 	"farm/localfarm"
 )

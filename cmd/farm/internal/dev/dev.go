@@ -15,7 +15,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 	"farm/internal/resources/offer"
 	"farm/localfarm"
 	"farm/tasks"

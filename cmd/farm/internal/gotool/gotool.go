@@ -8,8 +8,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/frontend/console"
-	"farm/internal/program/gobuild"
+	"farm/internal/front/console"
+	"farm/internal/run/program/gobuild"
 )
 
 // Commands returns the commands of this package.

@@ -9,8 +9,8 @@ import (
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/frontend/console"
-	"farm/internal/text"
+	"farm/internal/base/text"
+	"farm/internal/front/console"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )

@@ -14,9 +14,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/internal/command/argv"
 	"farm/internal/tables/glob"
 	"farm/internal/tables/records"
-	"farm/internal/work/argv"
 )
 
 // attachment is a value of --attach.

@@ -13,10 +13,10 @@ import (
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/frontend/console"
-	"farm/internal/tables/datafile"
-	"farm/internal/work/argv"
-	"farm/internal/work/named"
+	"farm/internal/command/argv"
+	"farm/internal/command/named"
+	"farm/internal/front/console"
+	"farm/internal/front/datafile"
 	"farm/internal/work/wording"
 	"farm/tasks"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 )
 
 func TestCancelledInputsDoNotHideFailures(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/frontend/usage"
+	"farm/internal/front/usage"
 	"farm/tasks"
 )
 

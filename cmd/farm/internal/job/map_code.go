@@ -7,11 +7,11 @@ import (
 	"farm/api"
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/tables/datafile"
+	"farm/internal/base/text/jsonfit"
+	"farm/internal/front/datafile"
+	"farm/internal/run/jobcode"
 	"farm/internal/tables/records"
 	"farm/internal/work/finding"
-	"farm/internal/work/jobcode"
-	"farm/internal/work/jsonfit"
 	"farm/internal/work/kinds"
 )
 

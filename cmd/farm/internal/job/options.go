@@ -12,7 +12,7 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/tables/datafile"
+	"farm/internal/front/datafile"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )

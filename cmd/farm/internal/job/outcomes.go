@@ -8,10 +8,10 @@ import (
 	"io"
 	"iter"
 
-	"farm/internal/frontend/console"
-	"farm/internal/frontend/view"
+	"farm/internal/base/text/plainjson"
+	"farm/internal/front/console"
+	"farm/internal/front/view"
 	"farm/internal/tables/records"
-	"farm/internal/text/plainjson"
 	"farm/internal/work/wording"
 	"farm/tasks"
 )

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"farm/cmd/farm/internal/work"
-	"farm/internal/frontend/console"
-	"farm/internal/text"
+	"farm/internal/base/text"
+	"farm/internal/front/console"
 	"farm/tasks"
 )
 

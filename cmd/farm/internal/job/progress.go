@@ -6,7 +6,7 @@ import (
 
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 	"farm/tasks"
 )
 

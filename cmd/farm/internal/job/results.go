@@ -12,11 +12,11 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/frontend/console"
-	"farm/internal/tables/datafile"
+	"farm/internal/front/console"
+	"farm/internal/front/datafile"
+	"farm/internal/run/jobcode"
 	"farm/internal/tables/records"
 	"farm/internal/tables/tablefile"
-	"farm/internal/work/jobcode"
 	"farm/tasks"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 	"farm/tasks"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/work/argv"
-	"farm/internal/work/here"
-	"farm/internal/work/shell"
+	"farm/internal/command/argv"
+	"farm/internal/command/here"
+	"farm/internal/command/shell"
 	"farm/tasks"
 )
 

@@ -12,10 +12,10 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/frontend/console"
+	"farm/internal/base/text"
+	"farm/internal/command/argv"
+	"farm/internal/front/console"
 	"farm/internal/tables/records"
-	"farm/internal/text"
-	"farm/internal/work/argv"
 	"farm/tasks"
 )
 

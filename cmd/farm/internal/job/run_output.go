@@ -7,10 +7,10 @@ import (
 	"io"
 	"strings"
 
-	"farm/internal/tables/datafile"
+	"farm/internal/base/text"
+	"farm/internal/command/argv"
+	"farm/internal/front/datafile"
 	"farm/internal/tables/records"
-	"farm/internal/text"
-	"farm/internal/work/argv"
 	"farm/tasks"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/remote"
-	"farm/internal/remote/slurm"
+	"farm/internal/front/remote"
+	"farm/internal/front/remote/slurm"
 	"farm/internal/work/label"
 	"farm/tasks"
 )

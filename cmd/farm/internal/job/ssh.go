@@ -12,7 +12,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/remote"
+	"farm/internal/front/remote"
 	"farm/internal/work/kinds"
 	"farm/internal/work/waiting"
 	"farm/tasks"

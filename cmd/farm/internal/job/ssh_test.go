@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/remote"
+	"farm/internal/front/remote"
 	"farm/tasks"
 )
 

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 )
 
 // These are numbers of columns.

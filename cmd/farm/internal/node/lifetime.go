@@ -11,10 +11,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/agent"
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 	"farm/internal/leaderstream"
 	"farm/internal/leaderstream/uplink"
+	"farm/internal/run/agent"
 	"farm/tasks"
 	"farm/worker"
 )

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 )
 
 // stalledPipe accepts nothing until open is closed.

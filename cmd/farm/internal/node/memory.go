@@ -8,8 +8,8 @@ import (
 	"runtime/metrics"
 	"strings"
 
+	"farm/internal/base/sys/headroom"
 	"farm/internal/resources/offer"
-	"farm/internal/sys/headroom"
 )
 
 // leastHeapLimit prevents constant collections in a node that has been granted very little memory.

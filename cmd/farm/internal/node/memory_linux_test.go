@@ -5,7 +5,7 @@ import (
 	"runtime/debug"
 	"testing"
 
-	"farm/internal/sys/headroom"
+	"farm/internal/base/sys/headroom"
 )
 
 func TestSoftLimitsRefuseNothing(t *testing.T) {

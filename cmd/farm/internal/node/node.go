@@ -17,9 +17,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/frontend/console"
+	"farm/internal/base/sys/gcpace"
+	"farm/internal/front/console"
 	"farm/internal/resources/offer"
-	"farm/internal/sys/gcpace"
 	"farm/replica"
 )
 

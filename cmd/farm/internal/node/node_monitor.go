@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 	"farm/replica"
 )
 

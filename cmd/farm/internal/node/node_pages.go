@@ -10,7 +10,7 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/dashboard"
-	"farm/internal/httpapi"
+	"farm/internal/front/httpapi"
 )
 
 // pageOptions are the settings of the dashboard that a node serves.

@@ -9,9 +9,9 @@ import (
 	"os/signal"
 	"syscall"
 
+	"farm/internal/base/sys/platform"
+	"farm/internal/base/sys/timerslack"
 	"farm/internal/credential"
-	"farm/internal/sys/platform"
-	"farm/internal/sys/timerslack"
 )
 
 // OwnProcess is the key of a context value that main sets. It permits a command to change its process.

@@ -14,7 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/sys/pipefile"
+	"farm/internal/base/sys/pipefile"
 	"farm/internal/tables/records"
 )
 

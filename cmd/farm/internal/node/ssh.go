@@ -14,9 +14,9 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/credential"
-	"farm/internal/frontend/console"
-	"farm/internal/remote"
-	"farm/internal/remote/tunnel"
+	"farm/internal/front/console"
+	"farm/internal/front/remote"
+	"farm/internal/front/remote/tunnel"
 )
 
 // sshOptions are the settings of "farm worker --ssh" and "farm worker --slurm", and of the workers that they start.

@@ -11,9 +11,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/frontend/usage"
-	"farm/internal/frontend/view"
-	"farm/internal/sys/atomicfile"
+	"farm/internal/base/sys/atomicfile"
+	"farm/internal/front/usage"
+	"farm/internal/front/view"
 	"farm/internal/tables/records"
 	"farm/namespace"
 	"farm/tasks"

@@ -8,8 +8,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/frontend/view"
-	"farm/internal/tables/datafile"
+	"farm/internal/front/datafile"
+	"farm/internal/front/view"
 	"farm/internal/tables/records"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/frontend/console"
-	"farm/internal/tables/datafile"
+	"farm/internal/front/console"
+	"farm/internal/front/datafile"
 	"farm/internal/tables/records"
 )
 

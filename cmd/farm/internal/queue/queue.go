@@ -9,8 +9,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/frontend/console"
-	"farm/internal/frontend/view"
+	"farm/internal/front/console"
+	"farm/internal/front/view"
 	"farm/tasks"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/frontend/console"
-	"farm/internal/frontend/view"
+	"farm/internal/front/console"
+	"farm/internal/front/view"
 	"farm/tasks"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"farm/bench"
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/frontend/console"
-	"farm/internal/sys/gcpace"
+	"farm/internal/base/sys/gcpace"
+	"farm/internal/front/console"
 )
 
 type actions struct {

@@ -10,8 +10,8 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
-	"farm/internal/frontend/assist"
-	"farm/internal/frontend/console"
+	"farm/internal/front/assist"
+	"farm/internal/front/console"
 	"farm/tasks"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/frontend/view"
+	"farm/internal/front/view"
 	"farm/internal/taskopts"
 	"farm/tasks"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/frontend/view"
+	"farm/internal/front/view"
 	"farm/internal/taskopts"
 	"farm/internal/work/names"
 	"farm/tasks"

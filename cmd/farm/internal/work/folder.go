@@ -14,8 +14,8 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/frontend/console"
-	"farm/internal/program/gobuild"
+	"farm/internal/front/console"
+	"farm/internal/run/program/gobuild"
 	"farm/internal/work/kinds"
 	"farm/tasks"
 )

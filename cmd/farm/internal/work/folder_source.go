@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"farm/cmd/farm/internal/cmdline"
-	"farm/internal/frontend/console"
-	"farm/internal/program/gobuild"
+	"farm/internal/front/console"
+	"farm/internal/run/program/gobuild"
 	"farm/namespace"
 	"farm/tasks"
 )

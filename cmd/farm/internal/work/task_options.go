@@ -12,9 +12,9 @@ import (
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
-	"farm/internal/frontend/console"
-	"farm/internal/program/gobuild"
-	"farm/internal/tables/datafile"
+	"farm/internal/front/console"
+	"farm/internal/front/datafile"
+	"farm/internal/run/program/gobuild"
 	"farm/internal/tables/records"
 	"farm/internal/taskopts"
 	"farm/internal/work/kinds"

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"sync"
 
-	"farm/internal/frontend/console"
-	"farm/internal/work/here"
-	"farm/internal/work/shell"
+	"farm/internal/command/here"
+	"farm/internal/command/shell"
+	"farm/internal/front/console"
 )
 
 // Surroundings describes where a command runs.

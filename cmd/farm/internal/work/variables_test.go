@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 )
 
 func TestWarnOfVariables(t *testing.T) {

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/frontend/console"
-	"farm/internal/work/argv"
-	"farm/internal/work/shell"
-	"farm/internal/work/venv"
+	"farm/internal/command/argv"
+	"farm/internal/command/shell"
+	"farm/internal/command/venv"
+	"farm/internal/front/console"
 )
 
 // WarnOfEnvironment tells the user if the PATH of this process finds an interpreter of the command in a virtual environment,

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"farm/internal/frontend/console"
+	"farm/internal/front/console"
 )
 
 func TestWarningOfActiveEnvironment(t *testing.T) {

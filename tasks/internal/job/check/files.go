@@ -8,9 +8,9 @@ import (
 	"path"
 	"path/filepath"
 
+	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/chunk/bundle"
-	"farm/internal/text"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 )

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 
 	"farm/api"
+	"farm/internal/command/shell"
 	"farm/internal/work/kinds"
-	"farm/internal/work/shell"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"
 	"farm/tasks/internal/job/record"

@@ -8,8 +8,8 @@ import (
 	"fmt"
 
 	"farm/api"
+	"farm/internal/command/here"
 	"farm/internal/work/feature"
-	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/tasks/internal/cargo"

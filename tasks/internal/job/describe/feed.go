@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 	"farm/tasks/internal/conn"
 )
 

@@ -3,7 +3,7 @@ package read
 import (
 	"context"
 
-	"farm/internal/text"
+	"farm/internal/base/text"
 	"farm/tasks/internal/job/record"
 )
 

@@ -8,7 +8,7 @@ import (
 	"fmt"
 
 	"farm/api"
-	"farm/internal/text/plainjson"
+	"farm/internal/base/text/plainjson"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"

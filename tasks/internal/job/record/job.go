@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/text"
+	"farm/internal/base/text"
 	"farm/internal/work/feature"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/base/sys/budget"
+	"farm/internal/base/sys/headroom"
 	"farm/internal/chunk"
-	"farm/internal/sys/budget"
-	"farm/internal/sys/headroom"
 	"farm/internal/wire/bulk"
 	"farm/tasks/internal/conn"
 )

@@ -7,8 +7,8 @@ import (
 	"fmt"
 
 	"farm/api"
+	"farm/internal/base/text"
 	"farm/internal/taskopts/batches"
-	"farm/internal/text"
 	"farm/internal/work/feature"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/describe"

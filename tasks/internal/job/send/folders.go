@@ -10,7 +10,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/bundle"
-	"farm/internal/work/argv"
+	"farm/internal/command/argv"
 	"farm/tasks/internal/conn"
 )
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/sys/usercache"
+	"farm/internal/base/sys/usercache"
 )
 
 // Some tools need their output folder, and others create it and refuse an existing one. After the first job, ResultOptions.OutDir

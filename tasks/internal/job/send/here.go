@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/work/here"
+	"farm/internal/command/here"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
 )

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/command/named"
 	"farm/internal/taskopts"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
-	"farm/internal/work/named"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/check"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"farm/api"
-	"farm/internal/net/pace"
+	"farm/internal/base/net/pace"
 	"farm/internal/taskopts/batches"
 	"farm/internal/work/feature"
 	"farm/tasks/internal/conn"

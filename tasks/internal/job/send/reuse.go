@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"hash/maphash"
-	"iter"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -13,12 +12,12 @@ import (
 	"sync/atomic"
 
 	"farm/api"
-	"farm/internal/text"
-	"farm/internal/work/argv"
+	"farm/internal/base/text"
+	"farm/internal/command/argv"
+	"farm/internal/command/here"
+	"farm/internal/command/named"
 	"farm/internal/work/feature"
-	"farm/internal/work/here"
 	"farm/internal/work/kinds"
-	"farm/internal/work/named"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/read"
 	"farm/tasks/internal/job/record"
@@ -246,7 +245,7 @@ type inputTask struct {
 }
 
 // lastTasks yields the task of each input that the job has received. An error is the last element.
-func (j *Job) lastTasks(ctx context.Context) iter.Seq2[inputTask, error] {
+func (j *Job) lastTasks(ctx context.Context) func(func(inputTask, error) bool) {
 	return func(yield func(inputTask, error) bool) {
 		pages := j.farm.Pages(j.plan.ID)
 		for _, r := range j.received {

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"farm/api"
-	"farm/internal/work/named"
+	"farm/internal/command/named"
 	"farm/tasks/internal/conn"
 	"farm/tasks/internal/job/record"
 )

@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"farm/api"
-	"farm/internal/text"
+	"farm/internal/base/text"
+	"farm/internal/command/here"
 	"farm/internal/work/feature"
-	"farm/internal/work/here"
 	"farm/internal/work/kinds"
 	"farm/internal/work/label"
 	"farm/tasks/internal/conn"

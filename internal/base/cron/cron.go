@@ -1,0 +1,275 @@
+// Package cron parses cron specifications and computes their times. The time zones come from
+// package zones, so it works on machines without a database.
+//
+// A specification has five fields: minute, hour, day of month, month and day of week.
+// Alternatively it is @yearly, @monthly, @weekly, @daily, @hourly or "@every D". A field
+// contains *, numbers, ranges (1-5), steps (*/15, 8-18/2), or a list of these. Months and
+// days of the week also have names (jan, mon). If both day of month and day of week are
+// restricted, one match is enough.
+//
+// When daylight saving time begins or ends, specifications behave as in cron. If the minute
+// or the hour begins with *, the specification means an interval: it continues during the
+// hour that clocks show twice, and has no times in the hour that clocks skip. Any other
+// specification means times of day, and each occurs once a day: the first time if clocks
+// show it twice, and at the moment of the change if clocks skip it.
+package cron
+
+import (
+	"errors"
+	"fmt"
+	"math/bits"
+	"strconv"
+	"strings"
+	"time"
+
+	"farm/internal/base/zones"
+)
+
+// MinEvery is the shortest D of "@every D".
+const MinEvery = time.Second
+
+// Errors.
+var (
+	// ErrSpec is returned if a text is not a specification, or never matches.
+	ErrSpec = errors.New("not a cron specification")
+	// ErrZone is returned if no time zone has the given name.
+	ErrZone = errors.New("not a time zone")
+)
+
+// Spec is a parsed specification. It is safe for concurrent use.
+type Spec struct {
+	minute, hour, day, month, weekday uint64 // bit n is set if value n matches
+	anyDay                            bool   // a match of day of month or day of week is enough
+	interval                          bool   // an interval, not times of day; see the package comment
+	every                             time.Duration
+}
+
+// macros maps names to specifications.
+var macros = map[string]string{
+	"@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *", "@monthly": "0 0 1 * *", "@weekly": "0 0 * * 0",
+	"@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@hourly": "0 * * * *",
+}
+
+// Parse parses a specification. It returns ErrSpec if that is not possible.
+func Parse(text string) (*Spec, error) {
+	text = strings.ToLower(strings.TrimSpace(text))
+	if d, ok := strings.CutPrefix(text, "@every "); ok {
+		every, err := time.ParseDuration(strings.TrimSpace(d))
+		if err != nil || every < MinEvery || every%time.Second != 0 {
+			return nil, fmt.Errorf("%w: %q: @every needs a duration in whole seconds, such as 90s", ErrSpec, text)
+		}
+		return &Spec{every: every}, nil
+	}
+	fields := strings.Fields(text)
+	if m, ok := macros[text]; ok {
+		fields = strings.Fields(m)
+	}
+	if len(fields) != 5 {
+		return nil, fmt.Errorf("%w: %q must have five fields: minute, hour, day of month, month and day of week", ErrSpec, text)
+	}
+	s := &Spec{}
+	for i, f := range []struct {
+		to       *uint64
+		what     string
+		min, max int
+		names    string
+	}{
+		{&s.minute, "minute", 0, 59, ""},
+		{&s.hour, "hour", 0, 23, ""},
+		{&s.day, "day of month", 1, 31, ""},
+		{&s.month, "month", 1, 12, "jan feb mar apr may jun jul aug sep oct nov dec"},
+		{&s.weekday, "day of week", 0, 7, "sun mon tue wed thu fri sat"},
+	} {
+		set, err := parseField(fields[i], f.min, f.max, strings.Fields(f.names))
+		if err != nil {
+			return nil, fmt.Errorf("%w: %q: %s: %w", ErrSpec, text, f.what, err)
+		}
+		*f.to = set
+	}
+	s.weekday |= s.weekday >> 7 // 7 is Sunday as well
+	s.anyDay = !unrestricted(fields[2]) && !unrestricted(fields[4])
+	s.interval = unrestricted(fields[0]) || unrestricted(fields[1]) || s.hour == 1<<24-1
+	if s.Next(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
+		return nil, fmt.Errorf("%w: %q never matches a date", ErrSpec, text)
+	}
+	return s, nil
+}
+
+func unrestricted(field string) bool { return field[0] == '*' || field[0] == '?' }
+
+// parseField parses a list of values, ranges and steps.
+func parseField(text string, low, high int, names []string) (set uint64, err error) {
+	for part := range strings.SplitSeq(text, ",") {
+		span, stepText, stepped := strings.Cut(part, "/")
+		from, to := low, high
+		if span != "*" && span != "?" {
+			first, last, ranged := strings.Cut(span, "-")
+			if from, err = parseValue(first, low, high, names); err != nil {
+				return 0, err
+			}
+			switch {
+			case ranged:
+				if to, err = parseValue(last, low, high, names); err != nil {
+					return 0, err
+				}
+			case !stepped:
+				to = from
+			}
+		}
+		step := 1
+		if stepped {
+			if step, err = strconv.Atoi(stepText); err != nil || step < 1 {
+				return 0, fmt.Errorf("step %q must be a positive number", stepText)
+			}
+		}
+		if from > to {
+			return 0, fmt.Errorf("range %q ends before it begins", span)
+		}
+		for v := from; v <= to; v += step {
+			set |= 1 << v
+		}
+	}
+	return set, nil
+}
+
+func parseValue(text string, low, high int, names []string) (int, error) {
+	for i, n := range names {
+		if n == text {
+			return low + i, nil
+		}
+	}
+	v, err := strconv.Atoi(text)
+	if err != nil || v < low || v > high {
+		return 0, fmt.Errorf("%q is not one of %d to %d", text, low, high)
+	}
+	return v, nil
+}
+
+// Zone returns the time zone with the given name, such as "Europe/Berlin". The zone of an
+// empty name is UTC. It returns ErrZone if the name is unknown.
+func Zone(name string) (*time.Location, error) {
+	if name == "Local" { // depends on the machine
+		return nil, fmt.Errorf("%w: %q", ErrZone, name)
+	}
+	loc, err := zones.Load(name)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %q", ErrZone, name)
+	}
+	return loc, nil
+}
+
+// CheckNewZone returns ErrZone for a name about which nodes can disagree. Zone accepts such names, because
+// stored schedules can have them.
+func CheckNewZone(name string) error {
+	if !zones.Portable(name) {
+		return fmt.Errorf("%w: %q depends on the machine; use a name such as Europe/Berlin", ErrZone, name)
+	}
+	return nil
+}
+
+// maxDays limits the search for the next time. February 29 can be 8 years away.
+const maxDays = 9 * 366
+
+// Next returns the first matching time after t, in the time zone of t, or the zero time if
+// there is none within nine years. The times of "@every D" are multiples of D since 1970.
+func (s *Spec) Next(t time.Time) time.Time {
+	if s.every > 0 {
+		n := t.UnixNano()
+		return time.Unix(0, n-n%int64(s.every)+int64(s.every)).In(t.Location())
+	}
+	year, month, day := t.Date()
+	for i := range maxDays {
+		d := time.Date(year, month, day+i, 0, 0, 0, 0, time.UTC)
+		if !s.matchesDay(d) {
+			continue
+		}
+		if at := s.firstOnDay(d.Unix(), t); at != 0 {
+			return time.Unix(at, 0).In(t.Location())
+		}
+	}
+	return time.Time{}
+}
+
+// matchesDay reports whether a day matches.
+func (s *Spec) matchesDay(d time.Time) bool {
+	day, week := s.day>>d.Day()&1 == 1, s.weekday>>d.Weekday()&1 == 1
+	if s.month>>d.Month()&1 == 0 {
+		return false
+	}
+	if s.anyDay {
+		return day || week
+	}
+	return day && week
+}
+
+const secondsPerDay = 24 * 3600
+
+// firstOnDay returns the first matching time on a day after t, or 0. day is the start of
+// the day on the clocks of the time zone, in seconds.
+func (s *Spec) firstOnDay(day int64, t time.Time) (best int64) {
+	z := zone{loc: t.Location()}
+	z.before, z.after = z.offset(day-secondsPerDay), z.offset(day+2*secondsPerDay)
+	for hours := s.hour; hours != 0; hours &= hours - 1 {
+		for minutes := s.minute; minutes != 0; minutes &= minutes - 1 {
+			wall := day + int64(bits.TrailingZeros64(hours))*3600 + int64(bits.TrailingZeros64(minutes))*60
+			for _, at := range z.instants(wall, s.interval) {
+				if at > t.Unix() && (best == 0 || at < best) {
+					best = at
+				}
+			}
+			if best != 0 && z.before == z.after { // without a change of the offset, times are in order
+				return best
+			}
+		}
+	}
+	return best
+}
+
+// zone is a time zone around one day, with the offsets in seconds before and after the day.
+type zone struct {
+	loc           *time.Location
+	before, after int64
+	buf           [2]int64
+}
+
+func (z *zone) offset(at int64) int64 {
+	_, o := time.Unix(at, 0).In(z.loc).Zone()
+	return int64(o)
+}
+
+// instants returns the moments at which clocks show the time wall. If all is true, a time
+// that clocks show twice has two moments, and a time that they skip has none. Otherwise the
+// result has exactly one moment.
+func (z *zone) instants(wall int64, all bool) []int64 {
+	early, late := wall-z.before, wall-z.after
+	if z.before == z.after {
+		z.buf[0] = early
+		return z.buf[:1]
+	}
+	out := z.buf[:0]
+	if z.offset(early) == z.before {
+		out = append(out, early)
+	}
+	if z.offset(late) == z.after {
+		out = append(out, late)
+	}
+	switch {
+	case len(out) == 0 && !all:
+		out = append(out, z.transition(late, early))
+	case len(out) == 2 && !all:
+		out = out[:1]
+	}
+	return out
+}
+
+// transition returns the moment between lo and hi at which the offset changes to after.
+func (z *zone) transition(lo, hi int64) int64 {
+	for hi-lo > 1 {
+		if mid := lo + (hi-lo)/2; z.offset(mid) == z.after {
+			hi = mid
+		} else {
+			lo = mid
+		}
+	}
+	return hi
+}

@@ -1,0 +1,49 @@
+package json
+
+import (
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"farm/internal/base/text/unicode15"
+)
+
+// tagMark separates the key that RuntimeTag adds from the declared tag.
+const tagMark = ` farm:"declared" `
+
+// RuntimeTag returns the tag that a field of a cell's struct has in its run-time type. Go 1.27
+// gives a meaning to names and options in json tags that Go 1.26 ignores. For such a tag,
+// RuntimeTag puts a json key without them in front, which hides the declared one.
+func RuntimeTag(declared string) string {
+	tag := reflect.StructTag(declared).Get("json")
+	parts := strings.Split(tag, ",")
+	if strings.ContainsFunc(parts[0], invalidInName) {
+		parts[0] = ""
+	}
+	for i, option := range parts[1:] {
+		if !slices.Contains([]string{"omitempty", "omitzero", "string"}, option) {
+			parts[1+i] = ""
+		}
+	}
+	if strings.Join(parts, ",") == tag {
+		return declared
+	}
+	options := slices.DeleteFunc(parts[1:], func(option string) bool { return option == "" })
+	return "json:" + strconv.Quote(parts[0]+","+strings.Join(options, ",")) + tagMark + declared
+}
+
+// DeclaredTag is the inverse of RuntimeTag.
+func DeclaredTag(tag reflect.StructTag) string {
+	if _, declared, ok := strings.Cut(string(tag), tagMark); ok && RuntimeTag(declared) == string(tag) {
+		return declared
+	}
+	return string(tag)
+}
+
+// invalidInName reports whether Go 1.26 ignores a name in a json tag that contains r.
+func invalidInName(r rune) bool {
+	letterOrDigit := unicode15.Has(r) && (unicode.IsLetter(r) || unicode.IsDigit(r))
+	return !letterOrDigit && !strings.ContainsRune("!#$%&()*+-./:;<=>?@[]^_{|}~ ", r)
+}

@@ -1,0 +1,136 @@
+// Package directjson converts between JSON and variables of the usual types, with one look at the type for many values.
+//
+// It is a shortcut for the inputs and results of a batch, and has no rules of its own. It never reports an error: for
+// an unusual type, text or value it gives up, and the caller uses package value.
+package directjson
+
+import (
+	"encoding"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/base/userpackage"
+)
+
+const (
+	// maxTypes limits the types that one type mentions, with repetitions. It also excludes recursive types.
+	maxTypes = 256
+	// maxFields is the number of fields of a struct. Each has a bit in a uint64.
+	maxFields = 64
+	// maxDepth limits the interfaces around a value. It also ends cycles.
+	maxDepth = 16
+)
+
+// codec converts the values of one type.
+type codec struct {
+	kind   reflect.Kind // Int, Uint and Float64 stand for all sizes
+	bits   int          // of a number
+	key    *codec       // of a map
+	elem   *codec       // of a slice, array, map or pointer
+	fields []field
+
+	refers bool // a value can have a slice, map or pointer
+	lossy  bool // JSON can lack something: a type, a time zone, an empty field, or that two references share memory
+}
+
+type field struct {
+	key       string // name in quotation marks
+	omitEmpty bool
+	codec     *codec
+}
+
+var timeCodec = &codec{kind: reflect.Struct, lossy: true}
+
+// codecOf returns the codec of a type that consists of booleans, numbers, texts, times, slices, arrays, maps, pointers,
+// structs and any. It returns nil for other types, and if methods, embedded or private fields, or other options than
+// omitempty can affect the JSON.
+func codecOf(t reflect.Type) *codec {
+	b := builder{}
+	return b.codec(t)
+}
+
+// hasNil reports whether null stands for a value of the type.
+func (c *codec) hasNil() bool {
+	return c.kind == reflect.Slice || c.kind == reflect.Map || c.kind == reflect.Pointer || c.kind == reflect.Interface
+}
+
+type builder struct{ types int }
+
+func (b *builder) codec(t reflect.Type) *codec {
+	b.types++
+	switch k := t.Kind(); {
+	case t == reflect.TypeFor[time.Time]():
+		return timeCodec
+	case t == reflect.TypeFor[any]():
+		return &codec{kind: k, lossy: true}
+	case b.types > maxTypes || t.Size() > MaxBytes || t.Size() == 0 || hasOwnJSON(t):
+		return nil
+	case k == reflect.Bool, k == reflect.String:
+		return &codec{kind: k}
+	case reflect.Int <= k && k <= reflect.Int64:
+		return &codec{kind: reflect.Int, bits: t.Bits()}
+	case reflect.Uint <= k && k <= reflect.Uint64:
+		return &codec{kind: reflect.Uint, bits: t.Bits()}
+	case k == reflect.Float32, k == reflect.Float64:
+		return &codec{kind: reflect.Float64, bits: t.Bits()}
+	case k == reflect.Slice, k == reflect.Array, k == reflect.Map, k == reflect.Pointer:
+		return b.containerCodec(t)
+	case k == reflect.Struct && t.NumField() <= maxFields:
+		return b.structCodec(t)
+	}
+	return nil
+}
+
+func (b *builder) containerCodec(t reflect.Type) *codec {
+	c := &codec{kind: t.Kind(), elem: b.codec(t.Elem())}
+	if c.elem == nil || t.Elem().Kind() == reflect.Uint8 { // bytes can be base64
+		return nil
+	}
+	if c.kind == reflect.Map {
+		c.key = b.codec(t.Key())
+		if c.key == nil || c.key.kind != reflect.String && c.key.kind != reflect.Int {
+			return nil
+		}
+	}
+	c.refers = c.kind != reflect.Array || c.elem.refers
+	c.lossy = c.elem.lossy || c.elem.refers
+	return c
+}
+
+func (b *builder) structCodec(t reflect.Type) *codec {
+	c := &codec{kind: reflect.Struct}
+	for f := range t.Fields() {
+		name, omitEmpty := strings.CutSuffix(f.Tag.Get("json"), ",omitempty")
+		if name == "" {
+			name = f.Name
+		}
+		x := field{`"` + name + `"`, omitEmpty, b.codec(f.Type)}
+		taken := slices.ContainsFunc(c.fields, func(other field) bool { return strings.EqualFold(other.key, x.key) })
+		if x.codec == nil || taken || f.Anonymous || !f.IsExported() || strings.Trim(name, nameCharacters) != "" {
+			return nil
+		}
+		c.fields = append(c.fields, x)
+		c.lossy = c.lossy || x.codec.lossy || omitEmpty || c.refers && x.codec.refers
+		c.refers = c.refers || x.codec.refers
+	}
+	return c
+}
+
+const nameCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_"
+
+// hasOwnJSON reports whether a type belongs to a library, or has a method that affects its JSON.
+func hasOwnJSON(t reflect.Type) bool {
+	if t.PkgPath() == "" {
+		return false
+	}
+	if pkg, _ := userpackage.InCell(t.PkgPath(), ""); pkg != "main" {
+		return true
+	}
+	return slices.ContainsFunc([]reflect.Type{
+		reflect.TypeFor[json.Marshaler](), reflect.TypeFor[json.Unmarshaler](),
+		reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[encoding.TextUnmarshaler](), reflect.TypeFor[error](),
+	}, reflect.PointerTo(t).Implements)
+}

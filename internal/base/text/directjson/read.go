@@ -1,0 +1,322 @@
+package directjson
+
+import (
+	"bytes"
+	"encoding/json"
+	"reflect"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"farm/internal/base/text/plainjson"
+)
+
+// Arguments are the variables for the parameters of a function.
+type Arguments struct {
+	vars   []reflect.Value
+	codecs []*codec
+}
+
+// NewArguments returns nil unless there are variables, and each has a codec.
+func NewArguments(vars []reflect.Value) *Arguments {
+	if len(vars) == 0 {
+		return nil
+	}
+	a := &Arguments{vars: vars}
+	for _, v := range vars {
+		c := codecOf(v.Type())
+		if c == nil {
+			return nil
+		}
+		a.codecs = append(a.codecs, c)
+	}
+	return a
+}
+
+// Set sets a single variable from a value, or several from an array. It never writes to memory to which they have
+// referred. If it reports false, they can have any values. a can be nil.
+func (a *Arguments) Set(input []byte) bool {
+	if a == nil {
+		return false
+	}
+	r := reader{rest: input}
+	if len(a.vars) == 1 {
+		return r.value(a.codecs[0], a.vars[0]) && len(r.rest) == 0
+	}
+	before := "["
+	for i, v := range a.vars {
+		if !r.take(before) || !r.value(a.codecs[i], v) {
+			return false
+		}
+		before = ","
+	}
+	return r.take("]") && len(r.rest) == 0
+}
+
+type reader struct {
+	rest  []byte
+	depth int // interfaces around the current value
+}
+
+func (r *reader) skipSpaces() {
+	for len(r.rest) > 0 && r.rest[0] == ' ' {
+		r.rest = r.rest[1:]
+	}
+}
+
+// take reads a token if it is the next one.
+func (r *reader) take(token string) bool {
+	r.skipSpaces()
+	if len(r.rest) < len(token) || string(r.rest[:len(token)]) != token {
+		return false
+	}
+	r.rest = r.rest[len(token):]
+	return true
+}
+
+func (r *reader) value(c *codec, v reflect.Value) bool {
+	if c.hasNil() && r.take("null") {
+		v.SetZero()
+		return true
+	}
+	if c == timeCodec {
+		return r.time(v)
+	}
+	switch c.kind {
+	case reflect.Bool:
+		v.SetBool(r.take("true"))
+		return v.Bool() || r.take("false")
+	case reflect.String:
+		s, ok := r.text()
+		v.SetString(s)
+		return ok
+	case reflect.Array:
+		return r.array(c.elem, v)
+	case reflect.Map:
+		return r.entries(c, v)
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		return r.value(c.elem, v.Elem())
+	case reflect.Interface:
+		return r.heldValue(v)
+	case reflect.Slice:
+		return r.list(c.elem, v)
+	case reflect.Struct:
+		return r.object(c.fields, v)
+	default:
+		return r.number(c, v)
+	}
+}
+
+func (r *reader) number(c *codec, v reflect.Value) bool {
+	text := r.peekNumber()
+	r.rest = r.rest[len(text):]
+	if !plainjson.Valid(text) {
+		return false
+	}
+	switch c.kind {
+	case reflect.Int:
+		n, err := strconv.Atoi(string(text)) // much faster than ParseInt
+		v.SetInt(int64(n))
+		return err == nil && v.Int() == int64(n)
+	case reflect.Uint:
+		n, err := strconv.ParseUint(string(text), 10, c.bits)
+		v.SetUint(n)
+		return err == nil
+	default:
+		f, err := strconv.ParseFloat(string(text), c.bits)
+		v.SetFloat(f)
+		return err == nil
+	}
+}
+
+func (r *reader) peekNumber() []byte {
+	r.skipSpaces()
+	size := 0
+	for size < len(r.rest) && isInNumber(r.rest[size]) {
+		size++
+	}
+	return r.rest[:size]
+}
+
+func isInNumber(c byte) bool {
+	return '0' <= c && c <= '9' || c == '-' || c == '.' || c == 'e' || c == 'E' || c == '+'
+}
+
+// text reads a string that is valid Unicode.
+func (r *reader) text() (string, bool) {
+	quoted := r.rest
+	if !r.take(`"`) {
+		return "", false
+	}
+	escapes := false
+	for i := 0; i < len(r.rest) && r.rest[i] >= ' '; i++ {
+		switch r.rest[i] {
+		case '\\':
+			escapes = true
+			i++
+		case '"':
+			text := r.rest[:i]
+			r.rest = r.rest[i+1:]
+			if escapes {
+				return unquote(quoted[:len(quoted)-len(r.rest)])
+			}
+			return string(text), utf8.Valid(text)
+		}
+	}
+	return "", false
+}
+
+func unquote(quoted []byte) (string, bool) {
+	var s string
+	err := json.Unmarshal(quoted, &s)
+	return s, err == nil && !strings.ContainsRune(s, utf8.RuneError)
+}
+
+// time reads a time in UTC. Package value has its own instances of other zones.
+func (r *reader) time(v reflect.Value) bool {
+	r.skipSpaces()
+	quoted := r.rest
+	s, ok := r.text()
+	t, _ := reflect.TypeAssert[*time.Time](v.Addr())
+	return ok && strings.HasSuffix(s, "Z") && t.UnmarshalJSON(quoted[:len(quoted)-len(r.rest)]) == nil
+}
+
+// heldType is a type that an interface can get from JSON.
+type heldType struct {
+	typ   reflect.Type
+	codec *codec
+}
+
+func heldTypeFor[T any]() heldType {
+	return heldType{reflect.TypeFor[T](), codecOf(reflect.TypeFor[T]())}
+}
+
+var (
+	heldNumber = heldTypeFor[float64]()
+	// heldByStart has the other types by the first byte of their JSON.
+	heldByStart = map[byte]heldType{
+		't': heldTypeFor[bool](), 'f': heldTypeFor[bool](), '"': heldTypeFor[string](),
+		'[': heldTypeFor[[]any](), '{': heldTypeFor[map[string]any](),
+	}
+)
+
+// floatDigits is the length up to which a float64 holds every integer.
+const floatDigits = 15
+
+// heldValue reads the value for an interface.
+func (r *reader) heldValue(v reflect.Value) bool {
+	number := r.peekNumber()
+	if len(r.rest) == 0 || r.depth == maxDepth || len(number) > floatDigits && !bytes.ContainsRune(number, '.') {
+		return false
+	}
+	t, ok := heldByStart[r.rest[0]]
+	if !ok {
+		t = heldNumber
+	}
+	held := reflect.New(t.typ).Elem()
+	r.depth++
+	ok = r.value(t.codec, held)
+	r.depth--
+	v.Set(held)
+	return ok
+}
+
+func (r *reader) array(elem *codec, v reflect.Value) bool {
+	before := "["
+	for i := range v.Len() {
+		if !r.take(before) || !r.value(elem, v.Index(i)) {
+			return false
+		}
+		before = ","
+	}
+	return r.take("]")
+}
+
+// entries reads an object into a map.
+func (r *reader) entries(c *codec, v reflect.Value) bool {
+	if !r.take("{") {
+		return false
+	}
+	v.Set(reflect.MakeMap(v.Type()))
+	key := reflect.New(v.Type().Key()).Elem()
+	elem := reflect.New(v.Type().Elem()).Elem()
+	for !r.take("}") {
+		if v.Len() > 0 && !r.take(",") {
+			return false
+		}
+		if !r.mapKey(c.key, key) || !r.take(":") || !r.value(c.elem, elem) {
+			return false
+		}
+		v.SetMapIndex(key, elem)
+	}
+	return true
+}
+
+func (r *reader) mapKey(c *codec, v reflect.Value) bool {
+	if c.kind == reflect.String {
+		return r.value(c, v)
+	}
+	text, ok := r.text()
+	n, err := strconv.ParseInt(text, 10, c.bits)
+	v.SetInt(n)
+	return ok && err == nil
+}
+
+// firstElements is the number of elements for which a slice gets room at once.
+const firstElements = 4
+
+func (r *reader) list(elem *codec, v reflect.Value) bool {
+	if !r.take("[") {
+		return false
+	}
+	if r.take("]") {
+		v.Set(reflect.MakeSlice(v.Type(), 0, 0))
+		return true
+	}
+	v.SetZero()
+	v.Grow(firstElements)
+	for i := 0; i == 0 || r.take(","); i++ {
+		v.Grow(1)
+		v.SetLen(i + 1)
+		if !r.value(elem, v.Index(i)) {
+			return false
+		}
+	}
+	v.SetCap(v.Len())
+	return r.take("]")
+}
+
+// object reads an object that has each field at most once, and nothing else.
+func (r *reader) object(fields []field, v reflect.Value) bool {
+	var seen uint64
+	if !r.take("{") {
+		return false
+	}
+	v.SetZero()
+	for !r.take("}") {
+		if seen != 0 && !r.take(",") {
+			return false
+		}
+		i := 0
+		for i < len(fields) && (seen&(1<<i) != 0 || !r.key(fields[i].key)) {
+			i++
+		}
+		if i == len(fields) || !r.take(":") || !r.value(fields[i].codec, v.Field(i)) {
+			return false
+		}
+		seen |= 1 << i
+	}
+	return true
+}
+
+// key is like take, but ignores the case of letters.
+func (r *reader) key(key string) bool {
+	r.skipSpaces()
+	if len(r.rest) < len(key) || !bytes.EqualFold(r.rest[:len(key)], []byte(key)) {
+		return false
+	}
+	r.rest = r.rest[len(key):]
+	return true
+}

@@ -1,0 +1,213 @@
+// Package jsonfields decides which fields of a struct encoding/json writes and reads, and under which names. It works
+// with any description of types: that of reflect, that of go/types, and that of stored values.
+//
+// It never looks at methods. A type with MarshalJSON has no fields in this sense, and callers must check that first.
+package jsonfields
+
+import (
+	"go/token"
+	"reflect"
+	"slices"
+	"strings"
+	"unicode"
+
+	"farm/internal/base/text/unicode15"
+)
+
+// Kind is as much of a type's kind as the rules need.
+type Kind byte
+
+// The kinds.
+const (
+	Other   Kind = iota
+	Scalar       // a bool, a string, or a number that is not complex
+	Pointer      // a pointer type without a name
+	Struct
+)
+
+// Shape describes a type. T identifies types.
+type Shape[T comparable] struct {
+	Kind   Kind
+	Elem   T // of a Pointer
+	Fields []Declared[T]
+}
+
+// Declared is a field as its struct declares it.
+type Declared[T comparable] struct {
+	Name, Tag string
+	Embedded  bool
+	Type      T
+}
+
+// Fate says what JSON does with a field.
+type Fate byte
+
+// The fates.
+const (
+	Shown      Fate = iota
+	Skipped         // it has the tag `json:"-"`
+	Unexported      // it has no such tag, but its name hides it
+	Shadowed        // another field takes its name
+	Clashing        // it has the same right to its name as another field, so JSON has neither
+)
+
+// Field is a field of a struct, or of a struct that this embeds.
+type Field[T comparable] struct {
+	Declared[T]
+	Key   string // the name in JSON; the name in Go for a field that is Skipped or Unexported
+	Path  []int  // indexes of fields, outermost first, through embedded structs and pointers to them
+	Fate  Fate
+	Rival []int // if it is Shadowed or Clashing: the path of the other field
+
+	Tagged    bool // the tag gives the key
+	OmitEmpty bool
+	OmitZero  bool
+	Quoted    bool // the tag option "string" applies
+}
+
+// IsLost reports whether JSON lacks the field although its declaration does not ask for that.
+func (f Field[T]) IsLost() bool { return f.Fate != Shown && f.Fate != Skipped && f.Name != "_" }
+
+// Of returns the fields that the JSON of a struct has, in their order.
+func Of[T comparable](t T, shape func(T) Shape[T]) []Field[T] {
+	return slices.DeleteFunc(All(t, shape), func(f Field[T]) bool { return f.Fate != Shown })
+}
+
+// All is like Of, but also returns the fields that JSON lacks. It lists the fields of a struct that is embedded in
+// several places only for the first two places, so that the result is never much larger than the declarations.
+func All[T comparable](t T, shape func(T) Shape[T]) []Field[T] {
+	var all []Field[T]
+	first, isRepeated := map[T]*embedding[T]{}, map[T]bool{}
+	for queue := []*embedding[T]{{typ: t}}; len(queue) > 0; queue = queue[1:] { // outer structs come first
+		e := queue[0]
+		original := first[e.typ]
+		switch {
+		case original == nil:
+			first[e.typ] = e
+		case isRepeated[e.typ], e.isInside(e.typ):
+			continue
+		default:
+			isRepeated[e.typ] = true
+		}
+		for i, d := range shape(e.typ).Fields {
+			f, inner, promotes := Read(d, shape)
+			f.Path = append(slices.Clone(e.path), i)
+			switch {
+			case !promotes:
+				all = append(all, f)
+			case original == nil:
+				queue = append(queue, &embedding[T]{typ: inner, path: f.Path, outer: e})
+			case len(shape(inner).Fields) > 0 && inner != e.typ && !e.isInside(inner):
+				// encoding/json follows only the first way to a struct.
+				f.Fate, f.Rival = Shadowed, append(slices.Clone(original.path), i)
+				all = append(all, f)
+			}
+		}
+	}
+	settleKeys(all)
+	slices.SortFunc(all, func(a, b Field[T]) int { return slices.Compare(a.Path, b.Path) })
+	return all
+}
+
+// embedding is a struct whose fields count as those of the outermost struct.
+type embedding[T comparable] struct {
+	typ   T
+	path  []int
+	outer *embedding[T]
+}
+
+// isInside reports whether a struct around the embedding has the given type.
+func (e *embedding[T]) isInside(t T) bool {
+	for at := e.outer; at != nil; at = at.outer {
+		if at.typ == t {
+			return true
+		}
+	}
+	return false
+}
+
+// Read applies the tag of a field, without regard to other fields. promotes reports whether the fields of the struct
+// inner take its place.
+func Read[T comparable](d Declared[T], shape func(T) Shape[T]) (f Field[T], inner T, promotes bool) {
+	f, inner = Field[T]{Declared: d, Key: d.Name}, d.Type
+	target := shape(inner)
+	if target.Kind == Pointer {
+		inner = target.Elem
+		target = shape(inner)
+	}
+	embedsStruct := d.Embedded && target.Kind == Struct
+	tag := reflect.StructTag(d.Tag)
+	switch {
+	case IsSkipped(tag):
+		f.Fate = Skipped
+		return f, inner, false
+	case !token.IsExported(d.Name) && !embedsStruct:
+		f.Fate = Unexported
+		return f, inner, false
+	}
+	key, rest, _ := strings.Cut(tag.Get("json"), ",")
+	if IsValidKey(key) {
+		f.Key, f.Tagged = key, true
+	}
+	options := strings.Split(rest, ",")
+	f.OmitEmpty, f.OmitZero = slices.Contains(options, "omitempty"), slices.Contains(options, "omitzero")
+	f.Quoted = slices.Contains(options, "string") && target.Kind == Scalar
+	return f, inner, embedsStruct && !f.Tagged
+}
+
+// IsSkipped reports whether a tag keeps its field out of JSON.
+func IsSkipped(tag reflect.StructTag) bool { return tag.Get("json") == "-" }
+
+// IsValidKey reports whether encoding/json accepts a name in a tag.
+func IsValidKey(key string) bool {
+	return key != "" && !strings.ContainsFunc(key, func(c rune) bool {
+		isAlphanumeric := (unicode.IsLetter(c) || unicode.IsDigit(c)) && unicode15.Has(c)
+		return !isAlphanumeric && !strings.ContainsRune("!#$%&()*+-./:;<=>?@[]^_{|}~ ", c)
+	})
+}
+
+// settleKeys decides between fields with the same key. The outermost field wins, and among those the one with a tag.
+func settleKeys[T comparable](all []Field[T]) {
+	rank := func(f *Field[T]) int {
+		if f.Tagged {
+			return 2 * len(f.Path)
+		}
+		return 2*len(f.Path) + 1
+	}
+	var contenders []*Field[T]
+	best := map[string]*Field[T]{}
+	for i := range all {
+		f := &all[i]
+		if f.Fate != Shown {
+			continue
+		}
+		contenders = append(contenders, f)
+		if other := best[f.Key]; other == nil || rank(f) < rank(other) {
+			best[f.Key] = f
+		}
+	}
+	for _, f := range contenders {
+		switch winner := best[f.Key]; {
+		case f == winner:
+		case rank(f) == rank(winner):
+			f.Fate, f.Rival = Clashing, winner.Path
+			if winner.Fate == Shown {
+				winner.Fate, winner.Rival = Clashing, f.Path
+			}
+		default:
+			f.Fate, f.Rival = Shadowed, winner.Path
+		}
+	}
+}
+
+// Find returns the field that encoding/json fills from a key, or nil. The fields must be Shown.
+func Find[T comparable](fields []Field[T], key string) *Field[T] {
+	i := slices.IndexFunc(fields, func(f Field[T]) bool { return f.Key == key })
+	if i < 0 {
+		i = slices.IndexFunc(fields, func(f Field[T]) bool { return strings.EqualFold(f.Key, key) })
+	}
+	if i < 0 {
+		return nil
+	}
+	return &fields[i]
+}

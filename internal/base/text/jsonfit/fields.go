@@ -1,0 +1,85 @@
+// Package jsonfit tells from Go types what JSON does to their values: which fields of a result it omits, and whether
+// the results of one function reach the parameters of another.
+package jsonfit
+
+import (
+	"go/types"
+	"reflect"
+
+	"farm/internal/base/text/jsonfields"
+)
+
+// field is a field of a struct, or of a struct that it embeds.
+type field struct {
+	*types.Var
+	name   string // in JSON
+	quoted bool   // the tag option "string" applies
+}
+
+// fieldsOf returns the fields that the JSON of a struct has, those that their names or tags hide, and those that
+// hide each other because they have the same name.
+func fieldsOf(s *types.Struct) (shown, hidden, clashing []field) {
+	for _, x := range jsonfields.OfChecked(s) {
+		f := field{Var: jsonfields.Vars(s, x.Path)[len(x.Path)-1], name: x.Key, quoted: x.Quoted}
+		switch x.Fate {
+		case jsonfields.Shown:
+			shown = append(shown, f)
+		case jsonfields.Clashing:
+			clashing = append(clashing, f)
+		default:
+			hidden = append(hidden, f)
+		}
+	}
+	return shown, hidden, clashing
+}
+
+// maxPointers limits the pointers that target follows, because a pointer type can point to itself.
+const maxPointers = 8
+
+// target returns the type behind all pointers.
+func target(t types.Type) types.Type {
+	for range maxPointers {
+		p, isPointer := t.Underlying().(*types.Pointer)
+		if !isPointer {
+			break
+		}
+		t = p.Elem()
+	}
+	return types.Unalias(t)
+}
+
+// method looks for the method that writes or reads the JSON of a type. verb is "Marshal" or "Unmarshal". If the method
+// belongs to an embedded field, it also returns that field and the first other one, which JSON then omits.
+func method(t types.Type, verb string) (found bool, embedded, omitted *types.Var) {
+	for _, name := range []string{verb + "JSON", verb + "Text"} {
+		m, path, _ := types.LookupFieldOrMethod(t, true, nil, name)
+		if _, isMethod := m.(*types.Func); !isMethod {
+			continue
+		}
+		for _, i := range path[:len(path)-1] {
+			s := target(t).Underlying().(*types.Struct)
+			for k := range s.NumFields() {
+				if k != i && s.Field(k).Exported() && !jsonfields.IsSkipped(reflect.StructTag(s.Tag(k))) {
+					return true, s.Field(i), s.Field(k)
+				}
+			}
+			t = s.Field(i).Type()
+		}
+		return true, nil, nil
+	}
+	return false, nil, nil
+}
+
+// text returns a type as the user's package writes it.
+func text(t types.Type) string {
+	return types.TypeString(t, func(p *types.Package) string {
+		if p.Name() == "main" {
+			return ""
+		}
+		return p.Name()
+	})
+}
+
+// id returns a type with import paths. The types of two signatures come from different runs of the type checker, so
+// only their texts can be equal.
+func id(t types.Type) string { return types.TypeString(types.Unalias(t), nil) }

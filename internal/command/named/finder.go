@@ -1,0 +1,367 @@
+package named
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"farm/api"
+	"farm/internal/command/shell"
+	"farm/internal/work/feature"
+)
+
+const (
+	// MaxNames is the greatest number of names of one task.
+	MaxNames = 200
+	// maxDoubts is the number of doubts that a Finder keeps.
+	maxDoubts = 3
+)
+
+// Job describes what the commands of a job have in common.
+type Job struct {
+	ID     string
+	Line   string   // the command line as a script, with its placeholders
+	Env    []string // the variables that the client gives to the commands, as NAME=VALUE; later ones win
+	Here   bool     // the commands run in the current folder; otherwise only absolute paths count
+	Reuse  bool     // the job asks for earlier results
+	Shared []string // with Here: paths of the files that the user has declared for all inputs
+	// OldFarm means that the farm lacks feature.NamedFiles, and compares only the states at the submissions.
+	OldFarm bool
+	Visit   *Visit // can be nil
+}
+
+// Finder finds the named files of the commands of a job. Only Doubts, ChangedMeanwhile and SharedData are safe for concurrent use.
+type Finder struct {
+	job       Job
+	host      string
+	variables map[string]string
+	programs  programFinder
+	common    map[string]*commonName // by path
+	journal   *journal
+	uses      map[string]use // by path; see NoteUses
+
+	mu     sync.Mutex
+	doubts []string
+	sights map[string]firstSight // by path; only with Job.Reuse
+}
+
+// commonName is a name that all inputs have. The client looks into it only once.
+type commonName struct {
+	scope    api.NamedFile_Scope
+	declared bool
+	appended bool
+
+	collectors []string // see Finder.collectors
+	size       int64    // of a regular file before the job; Collectors sets it
+	isCompared bool     // contentChanged has accepted its change
+
+	looked    bool   // lookOnce has set the other fields
+	content   uint64 // as in api.NamedFile
+	isEmpty   bool   // it is a pattern without matches, which the commands may create
+	isTooWide bool   // the content lacks its files
+}
+
+// NewFinder returns the Finder for a job.
+func NewFinder(job Job) *Finder {
+	f := &Finder{job: job, host: hostName(), variables: variablesOf(job), programs: programFinder{}, common: map[string]*commonName{}, journal: readJournal(job)}
+	f.uses, f.sights = map[string]use{}, map[string]firstSight{}
+	for _, file := range f.list(shell.ReadWords(job.Line, f.variables), nil).files {
+		f.common[file.Path] = &commonName{scope: file.Scope, declared: file.Declared, appended: file.Appended}
+	}
+	return f
+}
+
+// privateFolder stands for a folder that each run has for itself. The paths below it do not count.
+const privateFolder = "/dev/null"
+
+// variablesOf returns the variables of the commands, as far as they can be parts of names.
+func variablesOf(job Job) map[string]string {
+	v := map[string]string{"PWD": ".", "HOME": privateFolder, "TMPDIR": privateFolder, "PATH": os.Getenv("PATH"),
+		"FARM_CPUS": "1", "FARM_MEMORY": "1", "OMP_NUM_THREADS": "1"}
+	if folder, err := os.Getwd(); err == nil && job.Here {
+		v["PWD"] = folder
+	}
+	for _, text := range job.Env {
+		name, value, _ := strings.Cut(text, "=")
+		v[name] = value
+	}
+	return v
+}
+
+// lookOnce sets the content of a common name, unless it has one.
+func (f *Finder) lookOnce(ctx context.Context, path string, c *commonName) (err error) {
+	switch {
+	case c.looked, c.scope == api.NamedFile_ENTRY:
+	case c.declared:
+		c.content, err = view{}.state(ctx, path, c.scope, maxDeclaredEntries)
+	case c.scope == api.NamedFile_PATTERN:
+		matched := view{files: map[string]uint64{}}
+		c.content, err = matched.state(ctx, path, c.scope, maxCommonEntries)
+		c.isEmpty = len(matched.files) == 0
+		if err == nil {
+			f.job.Visit.followFiles(path, matched.files)
+		}
+	case containsCurrentFolder(path):
+		c.isTooWide = true
+	default:
+		var explained bool
+		c.content, explained, err = f.journal.begin(ctx, path)
+		if explained {
+			f.doubtWriter(path, f.journal.earlierJob())
+		}
+	}
+	c.looked = true
+	if errors.Is(err, errTooLarge) {
+		c.content, c.isTooWide, err = 0, true, nil
+	}
+	if c.isTooWide {
+		f.doubtFolder(path)
+	}
+	return err
+}
+
+// containsCurrentFolder reports whether a path is the current folder or one above it, in which something always changes.
+func containsCurrentFolder(path string) bool {
+	info, err := os.Stat(path)
+	if err != nil || !info.IsDir() {
+		return false
+	}
+	folder, err := os.Getwd()
+	for ; err == nil && folder != filepath.Dir(folder); folder = filepath.Dir(folder) {
+		if outer, err := os.Stat(folder); err == nil && os.SameFile(outer, info) {
+			return true
+		}
+	}
+	return false
+}
+
+// list returns the declared files, and then the names in the words of a line.
+func (f *Finder) list(words shell.Words, declared []string) *nameList {
+	list := newNameList(f.job.Here)
+	for _, path := range slices.Concat(f.job.Shared, declared) {
+		if file := list.add(filepath.ToSlash(path), api.NamedFile_TREE); file != nil {
+			file.Declared = true
+		}
+	}
+	for i, w := range words.Known {
+		list.addWord(w)
+		if i > 0 && words.Known[i-1].Text == "-m" && isModule(w.Text) {
+			list.addModule(w)
+		}
+		for _, program := range f.programsOf(w, words.SearchPaths) {
+			list.add(program, api.NamedFile_ENTRY)
+		}
+	}
+	return list
+}
+
+// programsOf returns the files in the search paths that a word can mean. Any argument can be a program, as after nice.
+func (f *Finder) programsOf(w shell.Word, searchPaths []string) (files []string) {
+	mayBeProgram := w.Use == shell.Command || w.Use == shell.Argument
+	if !mayBeProgram || strings.Contains(w.Text, "/") {
+		return nil
+	}
+	for _, searchPath := range append([]string{f.variables["PATH"]}, searchPaths...) {
+		files = append(files, f.programs.find(w.Text, searchPath)...)
+	}
+	return files
+}
+
+// Describe adds the named files of one input to its submission. line is its command line as a script, and declared has
+// the paths of its declared files. The only error is the cause of ctx.
+func (f *Finder) Describe(ctx context.Context, s *api.Submit, line string, declared []string) error {
+	words := shell.ReadWords(line, f.variables)
+	f.doubtWords(words)
+	list := f.list(words, declared)
+	f.addOwnFolders(list, words, s.Work.Input)
+	files := list.files
+	for _, file := range files {
+		if err := f.look(ctx, file); err != nil {
+			return err
+		}
+	}
+	if f.job.Reuse {
+		f.noteSights(files)
+	}
+	files = shorten(files)
+	if len(files) == 0 && !f.job.Here {
+		return nil
+	}
+	w := s.Work
+	w.Declared = digest(files, f.job.OldFarm)
+	if f.job.OldFarm {
+		f.doubt("does not notice deleted outputs, because the farm is below feature level %d", feature.NamedFiles.Level())
+		return nil
+	}
+	w.Named, w.Host, s.ReuseJob = files, f.host, f.journal.earlierJob()
+	if f.job.Here {
+		w.Purpose = purpose(w.Input, words)
+	}
+	return nil
+}
+
+// addOwnFolders lets all files count in the folders that only this input enters, as with "cd {} && make". The folders above
+// the input itself, as with "cd {//}", belong to other inputs too.
+func (f *Finder) addOwnFolders(list *nameList, words shell.Words, input []byte) {
+	for _, w := range words.Known {
+		if w.Use != shell.Entered || filepath.Base(w.Text) == ".." {
+			continue
+		}
+		for _, from := range w.Folders {
+			folder := tidy(shell.Join(from, w.Text))
+			if f.common[folder] == nil && !leadsInto(input, folder) {
+				list.add(folder, api.NamedFile_TREE)
+			}
+		}
+	}
+}
+
+// leadsInto reports whether a text in the JSON of an input is a path below a folder.
+func leadsInto(input []byte, folder string) bool {
+	d := json.NewDecoder(bytes.NewReader(input))
+	for {
+		token, err := d.Token()
+		if err != nil {
+			return false
+		}
+		if text, ok := token.(string); ok && strings.HasPrefix(tidy(text), folder+"/") {
+			return true
+		}
+	}
+}
+
+// look sets the present state of a name, and narrows its scope to what the worker must look at.
+func (f *Finder) look(ctx context.Context, file *api.NamedFile) (err error) {
+	c := f.common[file.Path]
+	file.Common = c != nil
+	if file.Common {
+		if err := f.lookOnce(ctx, file.Path, c); err != nil {
+			return err
+		}
+	}
+	isWhole := file.Scope == api.NamedFile_TREE
+	switch {
+	case file.Common && c.scope == file.Scope && !c.isEmpty:
+		file.Scope, file.Content = api.NamedFile_ENTRY, c.content
+		isWhole = isWhole && !c.isTooWide
+	case !file.Declared && file.Scope == api.NamedFile_TREE && containsCurrentFolder(file.Path):
+		file.Scope, isWhole = api.NamedFile_ENTRY, false
+		f.doubtFolder(file.Path)
+	}
+	seen := view{files: map[string]uint64{}}
+	file.State, err = seen.state(ctx, file.Path, file.Scope, limitOf(file))
+	if errors.Is(err, errTooLarge) {
+		f.doubtFolder(file.Path)
+		file.Scope = api.NamedFile_ENTRY
+		file.State, err = view{}.state(ctx, file.Path, file.Scope, 1)
+		return err
+	}
+	if isWhole {
+		f.job.Visit.Follow(file.Path)
+	} else {
+		f.job.Visit.followFiles(file.Path, seen.files)
+	}
+	return err
+}
+
+// shorten returns at most MaxNames files. The present states of the others become the content of the last one, so that the
+// input runs again if they ever change, even during its own run.
+func shorten(files []*api.NamedFile) []*api.NamedFile {
+	if len(files) <= MaxNames {
+		return files
+	}
+	sum := sha256.New()
+	_, _ = sum.Write(digest(files[MaxNames-1:], true)) // a hash has no errors
+	last := files[MaxNames-1]
+	last.Content, last.Common = short(sum), false
+	return files[:MaxNames]
+}
+
+// digest returns a hash of the names and their contents, and if wanted of their states.
+func digest(files []*api.NamedFile, withStates bool) []byte {
+	sum := sha256.New()
+	for _, file := range files {
+		_, _ = fmt.Fprintf(sum, "%q %d %d\n", file.Path, file.Scope, file.Content) // a hash has no errors
+		if withStates {
+			_, _ = fmt.Fprintln(sum, file.State)
+		}
+	}
+	return sum.Sum(nil)
+}
+
+// purpose returns a hash of an input and of the programs and paths in its line. Runs with the same hash may write the same files
+// without naming them, so only the last of them counts. A wrong guess makes an input run again.
+func purpose(input []byte, words shell.Words) []byte {
+	sum := sha256.New()
+	_, _ = fmt.Fprintf(sum, "%q", input) // a hash has no errors
+	for _, w := range words.Known {
+		if w.Use != shell.Argument || looksLikePath(w.Text) {
+			_, _ = fmt.Fprintf(sum, " %q", w.Text)
+		}
+	}
+	return sum.Sum(nil)
+}
+
+// doubtWords notes the words whose files the client cannot know.
+func (f *Finder) doubtWords(words shell.Words) {
+	for _, source := range words.Unknown {
+		if !f.job.Here { // otherwise the Visit finds the changed files
+			f.doubt("cannot follow %.200q, whose value only a run can tell", source)
+		}
+	}
+	for _, w := range words.Known {
+		if isSearched(w) && len(f.programsOf(w, words.SearchPaths)) == 0 {
+			f.doubt("cannot follow the program %.200q, which is not in your PATH", w.Text)
+		}
+	}
+}
+
+// doubtFolder notes a folder or pattern that is too wide to follow, unless the Visit looks there.
+func (f *Finder) doubtFolder(path string) {
+	if !f.job.Here || !f.job.Visit.covers(path) {
+		f.doubt("does not look into %.200q, which has too many files or contains your folder", path)
+	}
+}
+
+// doubtWriter notes a named folder that has changed during a job, and can hold inputs.
+func (f *Finder) doubtWriter(path, job string) {
+	if !f.job.Visit.holdsOnlyOutputs(path) {
+		f.doubt("takes the changes in %.200q during job %s for its outputs; declare an input folder with --file", path, job)
+	}
+}
+
+func (f *Finder) doubt(format string, args ...any) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.doubts) == maxDoubts {
+		return
+	}
+	if text := "farm " + fmt.Sprintf(format, args...); !slices.Contains(f.doubts, text) {
+		f.doubts = append(f.doubts, text)
+	}
+}
+
+// Doubts returns a sentence for each of the first few names whose changes can go unnoticed.
+func (f *Finder) Doubts() []string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.doubts)
+}
+
+// HasFolders reports whether Finish has anything to record.
+func (f *Finder) HasFolders() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(f.journal.next.Folders)), isFolder)
+}
+
+// Finish records the folders that all inputs name, after the client has stopped waiting for results. complete means that no
+// input can run again.
+func (f *Finder) Finish(ctx context.Context, complete bool) { f.journal.end(ctx, complete) }

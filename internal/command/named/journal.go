@@ -1,0 +1,105 @@
+package named
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"farm/api"
+	"farm/internal/base/sys/usercache"
+)
+
+// In "tool -o out {}", later inputs change the folder after the end of the earlier ones. So the client records the folder at the
+// end of the job. If the next job with the same command finds it in that state, the folder has the content of the earlier
+// tasks, but only for the tasks of that job. Without the record, the inputs run again.
+
+// maxJournals is the number of commands that the user's cache folder has a journal for.
+const maxJournals = 256
+
+// journal has the common folders of the present job, and of the last job with the same command.
+type journal struct {
+	key          string // name of its file
+	last, next   jobRecord
+	explainsSome bool // the last job has changed a folder, which has not changed since
+}
+
+type jobRecord struct {
+	Job      string
+	Complete bool // no input can run again
+	Folders  map[string]folderRecord
+}
+
+// folderRecord has states of a folder. They are 0 if it does not exist.
+type folderRecord struct {
+	Content    uint64 // the state that the job's tasks have recorded
+	Start, End uint64
+}
+
+func journalCache() usercache.Folder { return usercache.Folder{Name: "journals", Files: maxJournals} }
+
+func readJournal(job Job) *journal {
+	folder, _ := os.Getwd() // without it, the states still tell the folders apart
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %t", filepath.Clean(folder), job.Line, job.Here))
+	j := &journal{key: hex.EncodeToString(sum[:]), next: jobRecord{Job: job.ID, Folders: map[string]folderRecord{}}}
+	if job.OldFarm || json.Unmarshal(journalCache().Read(j.key), &j.last) != nil {
+		j.last = jobRecord{}
+	}
+	return j
+}
+
+func folderState(ctx context.Context, path string) (uint64, error) {
+	if !isFolder(path) {
+		return 0, nil
+	}
+	return view{datesFolders: true}.state(ctx, path, api.NamedFile_TREE, maxCommonEntries)
+}
+
+// begin returns the content of a common name, which need not be a folder. explained means that the content is an earlier one.
+func (j *journal) begin(ctx context.Context, path string) (content uint64, explained bool, err error) {
+	state, err := folderState(ctx, path)
+	if err != nil {
+		return 0, false, err
+	}
+	content = state
+	if last, found := j.last.Folders[path]; found && last.End == state {
+		content = last.Content
+	}
+	j.next.Folders[path] = folderRecord{Content: content, Start: state}
+	j.explainsSome = j.explainsSome || content != state
+	return content, content != state, nil
+}
+
+// earlierJob returns the only job whose results the contents are valid for, or "" if they are valid for all.
+func (j *journal) earlierJob() string {
+	if j.explainsSome {
+		return j.last.Job
+	}
+	return ""
+}
+
+// changedByOthers reports whether a folder has changed since the record of the present job, and the job cannot have done that.
+func (j *journal) changedByOthers(path string) bool {
+	last, found := j.last.Folders[path]
+	if !found || j.last.Job != j.next.Job || last.End == j.next.Folders[path].Start {
+		return false
+	}
+	return j.last.Complete || last.Start == last.End
+}
+
+// end stores the record of the present job.
+func (j *journal) end(ctx context.Context, complete bool) {
+	record := jobRecord{Job: j.next.Job, Complete: complete, Folders: map[string]folderRecord{}}
+	for path, folder := range j.next.Folders {
+		var err error
+		if folder.End, err = folderState(ctx, path); err == nil && folder.End != 0 {
+			record.Folders[path] = folder
+		}
+	}
+	if data, err := json.Marshal(record); err == nil && len(record.Folders) > 0 {
+		journalCache().Write(j.key, data)
+	}
+}

@@ -1,0 +1,153 @@
+package named
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"os"
+	"path"
+
+	"farm/api"
+	"farm/internal/base/sys/stack"
+	"farm/internal/command/shell"
+)
+
+// maxWatches is the number of files that one run watches.
+const maxWatches = 1024
+
+// Run follows the named files of one attempt. A nil Run has none.
+type Run struct {
+	names   []*api.NamedFile
+	view    view
+	remote  bool // the client is on another machine
+	before  []sight
+	watcher *Watcher
+	watches map[string]*watch // by path
+}
+
+// sight is a name as a worker has seen it.
+type sight struct {
+	state    uint64
+	files    map[string]uint64 // as in view
+	tooLarge bool
+}
+
+// Begin looks at the named files of a command that is about to start. folder is empty unless the command runs in the folder of
+// its client. hides reports the files that the command cannot see. The only error is the cause of ctx.
+func (w *Watcher) Begin(ctx context.Context, work *api.Work, folder string, hides func(path string) bool) (r *Run, err error) {
+	if len(work.Named) == 0 || len(work.Named) > MaxNames {
+		return nil, nil
+	}
+	r = &Run{names: work.Named, view: view{folder: folder, hides: hides}, remote: work.Host != hostName(), watcher: w, watches: map[string]*watch{}}
+	if r.before, err = r.look(ctx); err != nil {
+		return nil, err
+	}
+	for _, s := range r.before {
+		for file := range s.files {
+			if len(r.watches) == maxWatches || r.watches[file] != nil {
+				continue
+			}
+			if x := w.add(file); x != nil {
+				r.watches[file] = x
+			}
+		}
+	}
+	return r, nil
+}
+
+func hostName() string {
+	name, _ := os.Hostname() // without a name, all machines count as one
+	return name
+}
+
+// look returns the sight of each name. It does not wait beyond the end of ctx for a file server that hangs.
+func (r *Run) look(ctx context.Context) ([]sight, error) {
+	done := make(chan []sight, 1)
+	go func() {
+		stack.Grow()
+		sights := make([]sight, len(r.names))
+		for i, name := range r.names {
+			v := r.view
+			v.files = map[string]uint64{}
+			state, err := v.state(ctx, name.Path, name.Scope, limitOf(name))
+			sights[i] = sight{state, v.files, errors.Is(err, errTooLarge)}
+		}
+		done <- sights
+	}()
+	select {
+	case sights := <-done:
+		return sights, context.Cause(ctx)
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+// End returns the state in which the command has left the files. The only error is the cause of ctx.
+func (r *Run) End(ctx context.Context) (*api.LeftFiles, error) {
+	if r == nil {
+		return nil, nil
+	}
+	r.Close()
+	after, err := r.look(ctx)
+	if err != nil {
+		return nil, err
+	}
+	left := &api.LeftFiles{}
+	for i, name := range r.names {
+		before, state := r.before[i], after[i].state
+		written := state != before.state
+		isOtherFile := r.remote && path.IsAbs(name.Path) && before.state != name.State
+		switch {
+		case isOtherFile && !written:
+			state, left.Unfollowed = name.State, cmp.Or(left.Unfollowed, name.Path)
+		case after[i].tooLarge, written && r.isUnsteady(name, before, after[i]):
+			left.Unsteady = cmp.Or(left.Unsteady, name.Path)
+		}
+		if r.hasChangedCommonFile(name, before, after[i]) {
+			left.ChangedCommon = cmp.Or(left.ChangedCommon, name.Path)
+		}
+		left.States, left.Written = append(left.States, state), append(left.Written, written)
+	}
+	return left, nil
+}
+
+// hasChangedCommonFile reports whether a name is a regular file of all inputs, and has changed since the client has seen it.
+// The results that the job has reused belong to the earlier state.
+func (r *Run) hasChangedCommonFile(name *api.NamedFile, before, after sight) bool {
+	isFile := name.Scope == api.NamedFile_ENTRY && len(before.files)+len(after.files) > 0
+	changedEarlier := !r.remote && before.state != name.State
+	return name.Common && !name.Appended && isFile && (changedEarlier || after.state != before.state)
+}
+
+// isUnsteady reports whether the effect of a run may depend on what a name was before its change.
+func (r *Run) isUnsteady(name *api.NamedFile, before, after sight) bool {
+	_, wasFile := before.files[shell.Join(r.view.folder, name.Path)]
+	wasDeclaredFile := name.Declared && wasFile
+	appendsAlone := name.Appended && !name.Common
+	if appendsAlone || before.tooLarge || wasDeclaredFile {
+		return true
+	}
+	isMadeByJob := name.Common && wasFile && name.State == short(sha256.New()) // the client has found no file
+	if name.Appended || isMadeByJob {                                          // it collects the outputs of all inputs, so another run would add to it twice
+		return false
+	}
+	for file, old := range before.files {
+		state, remains := after.files[file]
+		mayBeRead := name.Declared
+		if x := r.watches[file]; x != nil {
+			mayBeRead = x.read
+		}
+		if !remains || (state != old && mayBeRead) {
+			return true
+		}
+	}
+	return false
+}
+
+// Close ends the watches of the run. It can be called again.
+func (r *Run) Close() {
+	if r != nil {
+		r.watcher.remove(r.watches)
+	}
+}

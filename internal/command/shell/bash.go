@@ -1,0 +1,193 @@
+package shell
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"unicode"
+
+	"farm/internal/command/argv"
+)
+
+// BashLine returns the command line with which bash runs a script as it is, and stops at the first failure.
+func BashLine(script string) []string { return []string{"bash", "-e", "-o", "pipefail", "-c", script} }
+
+// strictSubstitutions makes $(…) stop at a failure too. Versions before 4.4 lack the option.
+const strictSubstitutions = "shopt -s inherit_errexit 2>&- || :; "
+
+// Bash is the argv.Language of bash. Values are further arguments, which the script reads through variables, so bash never
+// parses one. Only a function that may run in another shell has its values as quoted text. The zero value is ready, and it is safe for concurrent use.
+type Bash struct {
+	last atomic.Pointer[compiled] // the inputs of a job usually have the same script
+}
+
+// compiled is a script in which the places of the values are known.
+type compiled struct {
+	texts   []string
+	guarded []string // the same after guardPipes
+	places  []place
+}
+
+// mark stands for a value while a script is parsed, before and after the number of the value. It is a character for private use.
+const mark = "\uE000"
+
+func compile(texts []string) (*compiled, error) {
+	var script strings.Builder
+	for i, text := range texts {
+		if strings.Contains(text, mark) {
+			return nil, errors.New("farm reserves the character U+E000 in a command for bash: write $'\\uE000'")
+		}
+		if i > 0 {
+			script.WriteString(mark + strconv.Itoa(i-1) + mark)
+		}
+		script.WriteString(text)
+	}
+	file, err := parse(script.String())
+	if err != nil {
+		return nil, fmt.Errorf("the command is not valid for bash: %w; correct it, or put it into a script", err)
+	}
+	c := &compiled{texts: texts, places: locate(file, texts, portableParts(script.String(), file))}
+	for i, text := range strings.Split(guardPipes(script.String(), file), mark) {
+		if i%2 == 0 {
+			c.guarded = append(c.guarded, text)
+		}
+	}
+	if strings.Contains(script.String(), "$(") {
+		c.guarded[0] = strictSubstitutions + c.guarded[0]
+	}
+	return c, nil
+}
+
+// check returns the compiled script, or an error if a value might not stay text in it.
+func (b *Bash) check(texts []string, values []argv.Value) (c *compiled, err error) {
+	c = b.last.Load()
+	if c == nil || !slices.Equal(c.texts, texts) {
+		if c, err = compile(texts); err != nil {
+			return nil, err
+		}
+		b.last.Store(c)
+	}
+	for i, v := range values {
+		if err := c.places[i].check(v); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// Args implements argv.Language.
+func (b *Bash) Args(texts []string, values []argv.Value) ([]string, error) {
+	c, err := b.check(texts, values)
+	if err != nil {
+		return nil, err
+	}
+	var passed []string
+	var start strings.Builder
+	body := c.join(c.guarded, values, func(value string, p place) string {
+		if p.portable && !strings.ContainsFunc(value, unicode.IsControl) { // bash drops or misreads these in some places
+			return p.quoting.constant(value)
+		}
+		passed = append(passed, value)
+		n := strconv.Itoa(len(passed))
+		if p.portable {
+			start.WriteString("export ")
+		}
+		start.WriteString("farm_" + n + "=${" + n + "}; ")
+		return p.quoting.reference("${farm_" + n + "}")
+	})
+	if len(passed) == 0 {
+		return BashLine(body), nil
+	}
+	return slices.Concat(BashLine(start.String()+"set --; "+body), []string{"bash"}, passed), nil
+}
+
+// Preview implements argv.Language.
+func (b *Bash) Preview(texts []string, values []argv.Value) (string, error) {
+	c, err := b.check(texts, values)
+	if err != nil {
+		return "", err
+	}
+	return c.join(texts, values, func(value string, p place) string { return p.quoting.literal(value) }), nil
+}
+
+func (c *compiled) join(texts []string, values []argv.Value, write func(value string, p place) string) string {
+	var b strings.Builder
+	for i, v := range values {
+		b.WriteString(texts[i])
+		parts := v.Texts
+		if !c.places[i].inList {
+			parts = []string{strings.Join(parts, " ")}
+		}
+		for j, part := range parts {
+			if j > 0 {
+				b.WriteByte(' ')
+			}
+			b.WriteString(write(part, c.places[i]))
+		}
+	}
+	return b.String() + texts[len(values)]
+}
+
+// quoting is the way in which bash reads the text around a value.
+type quoting uint8
+
+const (
+	unquoted quoting = iota
+	inSingle
+	inDollarSingle // $'…'
+	inDouble
+	inDocument
+	inArithmetic
+)
+
+// reference returns the text that inserts a variable, and neither splits it nor takes it as a pattern.
+func (q quoting) reference(variable string) string {
+	if q == inDouble || q == inDocument || q == inArithmetic {
+		return variable
+	}
+	return q.outside(`"` + variable + `"`)
+}
+
+// literal returns the text that bash reads as the value.
+func (q quoting) literal(value string) string {
+	inner := strings.ReplaceAll(value, "'", `'\''`)
+	switch q {
+	case inSingle:
+		return inner
+	case inDocument:
+		return strings.NewReplacer(`\`, `\\`, "$", `\$`, "`", "\\`").Replace(value)
+	case inArithmetic:
+		return value
+	default:
+		return q.outside("'" + inner + "'")
+	}
+}
+
+// constant is like literal, but the value never joins the text around it to a name, or to the end of a here-document.
+func (q quoting) constant(value string) string {
+	switch q {
+	case inDocument:
+		return "$(printf %s " + unquoted.literal(value) + ")"
+	case inArithmetic:
+		return "${0:+}" + value
+	default:
+		return q.outside(unquoted.literal(value))
+	}
+}
+
+// outside returns text that closes the quotes before a word, and opens them again after it.
+func (q quoting) outside(word string) string {
+	switch q {
+	case inSingle:
+		return "'" + word + "'"
+	case inDollarSingle:
+		return "'" + word + "$'"
+	case inDouble:
+		return `"` + word + `"`
+	default:
+		return word
+	}
+}

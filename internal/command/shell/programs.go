@@ -1,0 +1,74 @@
+package shell
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+
+	"farm/internal/command/argv"
+)
+
+// Program is a place in which a script starts or sources a file.
+type Program struct {
+	Name     string
+	from, to uint
+}
+
+// starters are programs that start a later argument.
+var starters = []string{"command", "env", "exec", "ionice", "mpiexec", "mpirun", "nice", "nohup", "setsid", "stdbuf", "taskset", "time", "timeout", "xargs"}
+
+// Programs returns the programs of a script, which can have placeholders. It leaves out a relative path that the script may
+// create, because it has named the file before, or that follows a change of the folder.
+func Programs(script string) (programs []Program) {
+	named := map[string]bool{}
+	moved := false
+	for node := range syntax.Preorder(parseTemplate(script)) {
+		switch n := node.(type) {
+		case *syntax.Redirect:
+			named[path.Clean(constant(n.Word))] = true
+		case *syntax.CallExpr:
+			args := constants(n.Args)
+			i := programIn(args)
+			if i < 0 {
+				continue
+			}
+			if name := args[i]; !IsRelative(name) || !moved && !named[path.Clean(name)] {
+				programs = append(programs, Program{name, n.Args[i].Pos().Offset(), n.Args[i].End().Offset()})
+			}
+			moved = moved || args[i] == "cd" || args[i] == "pushd"
+			for _, arg := range args[i+1:] {
+				named[path.Clean(arg)] = true
+			}
+		}
+	}
+	return programs
+}
+
+// IsRelative reports whether the name of a program is a path from the current folder.
+func IsRelative(name string) bool { return strings.Contains(name, "/") && !path.IsAbs(name) }
+
+// programIn returns the index of the program in a command, or -1.
+func programIn(args []string) int {
+	for i, arg := range args {
+		option := i > 0 && (arg == "" || strings.IndexByte("-0123456789", arg[0]) >= 0 || strings.Contains(arg, "="))
+		switch {
+		case option, slices.Contains(starters, path.Base(arg)) && !IsRelative(arg), arg == ".", arg == "source":
+		case arg == "":
+			return -1
+		default:
+			return i
+		}
+	}
+	return -1
+}
+
+// Rename returns a script in which some of its Programs have the names that are now in their field Name.
+func Rename(script string, programs []Program) string {
+	var edits []edit
+	for _, p := range programs {
+		edits = append(edits, edit{p.from, p.to, argv.Quote([]string{p.Name})})
+	}
+	return apply(script, edits)
+}

@@ -1,0 +1,102 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"farm/internal/base/sys/budget"
+)
+
+// A request reserves its share before using it. One token gets at most half of each budget, so neither its slow
+// nor its large requests hold up other tokens. A body costs no memory from a budget until it has arrived, see body.go.
+
+// The budgets of a node.
+const (
+	// MaxRequestMemory is the memory for the large requests that a node decodes and hands to the farm.
+	MaxRequestMemory = 384 << 20
+	// MaxSmallRequestMemory is the memory for the requests that need at most smallRequest, so that they never wait
+	// behind a large one.
+	MaxSmallRequestMemory = 128 << 20
+	// MaxTransfers is the number of archives that a node receives at the same time, and the number that it sends.
+	MaxTransfers = 8
+	// MaxReaders is the number of variables and pages of results that a node holds for answers at the same time.
+	MaxReaders = 8
+	// MaxLookups is the number of tasks and of pages of lists that it holds for answers at the same time.
+	MaxLookups = 32
+	// MaxResultMemory is the memory for the results of tasks that are on their way.
+	MaxResultMemory = 384 << 20
+	// MaxBudgetWait is the time for which a request waits for its turn.
+	MaxBudgetWait = 30 * time.Second
+
+	// A budget of memory is at most the node's memory divided by memoryParts, or by smallMemoryParts for small requests.
+	memoryParts, smallMemoryParts = 4, 16
+
+	smallRequest = 2 << 20
+	// memoryPerResultByte is the number of copies of a result between its chunks and the answer.
+	memoryPerResultByte = 5
+)
+
+// budgets are shared by all requests.
+type budgets struct {
+	memory, smallMemory, uploads, downloads, readers, lookups, results, values *room
+}
+
+func newBudgets() *budgets {
+	part := budget.PartOfMemory(memoryParts)
+	return &budgets{
+		memory:      newRoom(min(MaxRequestMemory, part), "memory for large requests"),
+		smallMemory: newRoom(min(MaxSmallRequestMemory, budget.PartOfMemory(smallMemoryParts)), "memory for small requests"),
+		uploads:     newRoom(MaxTransfers, "room to receive archives"),
+		downloads:   newRoom(MaxTransfers, "room to send archives"),
+		readers:     newRoom(MaxReaders, "room to read variables and results"),
+		lookups:     newRoom(MaxLookups, "room to read tasks and lists"),
+		results:     newRoom(min(MaxResultMemory, part), "memory for the results of tasks"),
+		values:      newRoom(part, "memory for variables and pages of results"),
+	}
+}
+
+// room is a budget with a name for errors.
+type room struct {
+	what   string
+	budget *budget.Budget[tokenKey]
+}
+
+func newRoom(size int64, what string) *room { return &room{what, budget.New[tokenKey](size)} }
+
+// take waits until a token can have an amount, which is at most its whole share. release can be called repeatedly.
+func (r *room) take(ctx context.Context, token tokenKey, amount int64) (release func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, MaxBudgetWait)
+	defer cancel()
+	release, err = r.budget.Take(ctx, token, amount)
+	switch {
+	case errors.Is(err, budget.ErrShareUsed):
+		return nil, refuse(http.StatusServiceUnavailable, "other requests of this token use its share of the node's %s; try again, or use another node", r.what)
+	case err != nil:
+		return nil, refuse(http.StatusServiceUnavailable, "other requests use the node's %s; try again, or use another node", r.what)
+	}
+	return release, nil
+}
+
+// reserveResult waits for the memory that the result of a task needs until the request ends.
+func (c *call) reserveResult(size int64) error { return c.reserveAnswer(c.budgets.results, size) }
+
+// reserveValue is reserveResult for a variable, or for a result in a page.
+func (c *call) reserveValue(size int64) error { return c.reserveAnswer(c.budgets.values, size) }
+
+func (c *call) reserveAnswer(b *room, size int64) error {
+	if size <= directBytes {
+		return nil
+	}
+	c.dropResult()
+	release, err := b.take(c.r.Context(), c.token, size*memoryPerResultByte)
+	c.releaseResult = release
+	return err
+}
+
+func (c *call) dropResult() {
+	if c.releaseResult != nil {
+		c.releaseResult()
+	}
+}

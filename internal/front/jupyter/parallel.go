@@ -1,0 +1,205 @@
+package jupyter
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"farm/internal/front/assist"
+	"farm/internal/front/console"
+	"farm/namespace"
+	"farm/tasks"
+)
+
+// label returns the text before the output of a target.
+func (r *run) label(target string) string {
+	if isEngineOf(r.name, target) {
+		target = strings.TrimPrefix(target, r.name+engineMark)
+	}
+	return "[" + target + "]"
+}
+
+// forEach calls do for all targets at once. It returns one error that has each different failure once.
+func (r *run) forEach(targets []string, do func(i int) error) error {
+	errs := make([]error, len(targets))
+	var all sync.WaitGroup
+	for i := range targets {
+		all.Go(func() { errs[i] = do(i) })
+	}
+	all.Wait()
+	var texts []string
+	labels, failed := map[string][]string{}, 0
+	for i, err := range errs {
+		if err != nil {
+			e := describe(err)
+			text := strings.TrimRight(cmp.Or(e.text, e.Error()), "\n")
+			if labels[text] == nil {
+				texts = append(texts, text)
+			}
+			labels[text], failed = append(labels[text], r.label(targets[i])), failed+1
+		}
+	}
+	if failed == 0 {
+		return nil
+	}
+	e := &cellError{kind: describe(cmp.Or(errs...)).kind, message: fmt.Sprintf("failed in %d of %d namespaces", failed, len(targets))}
+	for _, text := range texts {
+		e.text += strings.Join(labels[text], " ") + "\n" + text + "\n"
+	}
+	e.text += "The cell " + e.message + "."
+	return e
+}
+
+// parallel runs %%px. It shows the output of each namespace when that and all earlier ones have finished.
+func (r *run) parallel(s step) error {
+	targets, choice, err := r.findTargets(r.work, r.conn, s.args)
+	if err != nil {
+		return err
+	}
+	if strings.TrimSpace(s.code) == "" {
+		return r.noteChoice(choice)
+	}
+	if err := r.noteChange(s, targets, choice); err != nil {
+		return err
+	}
+	bar := r.out.progressBar()
+	defer bar.remove()
+	var finished atomic.Int64
+	turns := make([]chan struct{}, len(targets))
+	for i := range turns {
+		turns[i] = make(chan struct{})
+	}
+	return r.forEach(targets, func(i int) error {
+		defer close(turns[i])
+		info, err := r.runTask(targets[i], assist.New(r.conn, targets[i]).Rasterize(r.work, s.code), ignoreEvent)
+		if done := finished.Add(1); done < int64(len(targets)) {
+			bar.set(done, int64(len(targets)), "")
+		}
+		if i > 0 {
+			<-turns[i-1]
+		}
+		if info != nil {
+			r.showLabelled(r.label(targets[i]), info)
+		}
+		return r.explain(err, targets[i], s.code)
+	})
+}
+
+// showLabelled shows the output and the value of a task after the label of its namespace.
+func (r *run) showLabelled(label string, info *tasks.Info) {
+	console.Prefixed(r.io.Out, label+" ", info.Stdout)
+	console.Prefixed(r.io.Err, label+" ", info.Stderr)
+	if info.StdoutCut || info.StderrCut {
+		r.io.Message("%s printed more than farm keeps", label)
+	}
+	data := valueBundle(info)
+	if data == nil {
+		return
+	}
+	text, _ := data["text/plain"].(string)
+	if len(data) == 1 {
+		console.Prefixed(r.io.Out, label+" ", text)
+		return
+	}
+	fmt.Fprintln(r.io.Out, label)
+	r.out.display(data)
+}
+
+// scatter runs %scatter. The parts have the type of the list, so the targets must know that type.
+func (r *run) scatter(s step) error {
+	name := s.args[0]
+	targets, choice, err := r.findTargets(r.work, r.conn, s.args[1:])
+	if err != nil {
+		return err
+	}
+	scope, err := r.scope(r.name)
+	if err != nil {
+		return err
+	}
+	element, err := scope.element(name)
+	if err != nil {
+		return err
+	}
+	if err := r.fetch(scope, name); err != nil {
+		return err
+	}
+	parts, err := scope.split(name, len(targets))
+	if err != nil {
+		return err
+	}
+	listType := "[]" + scope.source(element)
+	if err := r.forEach(targets, func(i int) error { return r.checkDeclared(targets[i], name, choice, scope.source(element), parts[i]) }); err != nil {
+		return err
+	}
+	if err := r.noteChange(s, targets, choice); err != nil {
+		return err
+	}
+	if err := r.forEach(targets, func(i int) error { return r.storeParts(targets[i], name, listType, parts[i:i+1]) }); err != nil {
+		return err
+	}
+	if err := r.removeOldParts(targets, name); err != nil {
+		return err
+	}
+	return r.changeNotes(r.wait, func(n *notes) { n.Scattered[name] = choice })
+}
+
+// checkDeclared returns an error if a target lacks a type or an import that its part of a list needs.
+func (r *run) checkDeclared(target, list, choice, element string, part []byte) error {
+	scope, err := r.scopeAfter(target, "var _ "+element)
+	if _, ok := errors.AsType[*namespace.CompileError](err); ok {
+		return fmt.Errorf("the elements of %s have the type %s, which is unknown here; first declare or import it in a cell that begins with \"%%%%px %s\"", list, element, choice)
+	}
+	if err == nil {
+		_, err = scope.join("[]"+element, [][]byte{part})
+	}
+	return err
+}
+
+// gatherTargets returns the namespaces of a %gather.
+func (r *run) gatherTargets(s step) ([]string, error) {
+	if len(s.args) == 1 {
+		return r.findParts(s.args[0])
+	}
+	targets, choice, err := r.findTargets(r.work, r.conn, s.args[1:])
+	if err != nil {
+		return nil, err
+	}
+	return targets, r.noteChoice(choice)
+}
+
+// gather runs %gather.
+func (r *run) gather(s step) error {
+	name := s.args[0]
+	targets, err := r.gatherTargets(s)
+	if err != nil {
+		return err
+	}
+	listTypes, parts := make([]string, len(targets)), make([][]byte, len(targets))
+	if err := r.forEach(targets, func(i int) error {
+		scope, err := r.scope(targets[i])
+		if err != nil {
+			return err
+		}
+		element, err := scope.element(name)
+		if err != nil {
+			return err
+		}
+		listTypes[i] = "[]" + scope.source(element)
+		if err := r.fetch(scope, name); err != nil {
+			return err
+		}
+		whole, err := scope.split(name, 1)
+		copy(parts[i:], whole)
+		return err
+	}); err != nil {
+		return err
+	}
+	if different := slices.Compact(listTypes); len(different) > 1 {
+		return fmt.Errorf("%s has the type %s in one namespace, and %s in another", name, different[0], different[1])
+	}
+	return r.storeParts(r.name, name, listTypes[0], parts)
+}

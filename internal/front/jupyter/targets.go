@@ -1,0 +1,175 @@
+package jupyter
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"farm/internal/front/usage"
+	"farm/tasks"
+)
+
+const (
+	// maxTargets is the greatest number of namespaces of %%px, %scatter and %gather.
+	maxTargets = 256
+	// defaultTargets is their number until the user chooses.
+	defaultTargets = "4"
+	// engineMark stands between the notebook's namespace and a number in the name of a numbered namespace.
+	// ipyparallel calls such a namespace an engine.
+	engineMark = ".px"
+)
+
+// isEngineOf reports whether name is one of the numbered namespaces of a notebook's namespace.
+func isEngineOf(notebook, name string) bool {
+	number, ok := strings.CutPrefix(name, notebook+engineMark)
+	_, err := strconv.ParseUint(number, 10, 16)
+	return ok && err == nil
+}
+
+// enginesOf returns the numbered namespaces of a notebook's namespace that exist.
+func enginesOf(ctx context.Context, conn *tasks.Client, notebook string) ([]string, error) {
+	found, err := conn.Namespaces(ctx, notebook+engineMark+"*")
+	var engines []string
+	for _, ns := range found {
+		if isEngineOf(notebook, ns.Name) {
+			engines = append(engines, ns.Name)
+		}
+	}
+	return engines, err
+}
+
+// findTargets returns the namespaces of a magic, and the choice that selects them. args has their number or
+// selection, or is empty.
+func (n *notebook) findTargets(ctx context.Context, conn *tasks.Client, args []string) (targets []string, choice string, err error) {
+	choice = strings.Join(args, "")
+	if choice == "" {
+		noted, err := readNotes(ctx, conn.Namespace(n.name+notesMark))
+		if err != nil {
+			return nil, "", err
+		}
+		choice = cmp.Or(noted.Targets, defaultTargets)
+	}
+	selection := choice
+	if count, err := strconv.Atoi(choice); err == nil {
+		if count < 1 || count > maxTargets {
+			return nil, "", usage.Errorf("the number of namespaces must be 1 to %d", maxTargets)
+		}
+		selection = fmt.Sprintf("%s%s{0..%d}", n.name, engineMark, count-1)
+	}
+	selected, err := conn.Select(ctx, selection)
+	if err != nil {
+		return nil, choice, err
+	}
+	targets = selected.Names()
+	if len(targets) > maxTargets {
+		return nil, "", fmt.Errorf("%w: %s selects %d namespaces, the limit in a notebook is %d", tasks.ErrLimit, selection, len(targets), maxTargets)
+	}
+	return targets, choice, nil
+}
+
+// noteChange notes that %%px or %scatter is about to change the targets of a choice.
+func (r *run) noteChange(s step, targets []string, choice string) error {
+	info, err := r.show(r.work)
+	if err != nil {
+		return err
+	}
+	return r.changeNotes(r.work, func(n *notes) {
+		n.keepVersionsOf(info)
+		n.Targets, n.Remote, n.RemoteAt = choice, s.magic.name, info.Version
+		for _, target := range targets {
+			if !isEngineOf(r.name, target) && !slices.Contains(n.Named, target) {
+				n.Named = append(n.Named, target)
+			}
+		}
+		if s.magic.name == "%scatter" {
+			n.Scattered[s.args[0]] = ""
+		} else {
+			maps.DeleteFunc(n.Scattered, func(_, to string) bool { return to != choice })
+		}
+	})
+}
+
+// noteChoice makes a choice apply to later magics.
+func (r *run) noteChoice(choice string) error {
+	return r.changeNotes(r.work, func(n *notes) { n.Targets = choice })
+}
+
+// holdersBeside returns the candidates that have a variable and are not among the targets.
+func (r *run) holdersBeside(targets, candidates []string, name string) ([]string, error) {
+	var holders []string
+	for _, candidate := range candidates {
+		if slices.Contains(targets, candidate) {
+			continue
+		}
+		info, err := r.conn.Namespace(candidate).Show(r.work)
+		if errors.Is(err, tasks.ErrNotFound) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(info.Variables, func(v tasks.VariableInfo) bool { return v.Name == name }) {
+			holders = append(holders, candidate)
+		}
+	}
+	return holders, nil
+}
+
+// removeOldParts removes a list from the numbered namespaces beyond the targets. A list that a function
+// needs becomes empty instead.
+func (r *run) removeOldParts(targets []string, name string) error {
+	if !isEngineOf(r.name, targets[0]) {
+		return nil
+	}
+	engines, err := enginesOf(r.work, r.conn, r.name)
+	if err != nil {
+		return err
+	}
+	holders, err := r.holdersBeside(targets, engines, name)
+	if err != nil {
+		return err
+	}
+	return r.forEach(holders, func(i int) error {
+		in := r.conn.Namespace(holders[i])
+		err := in.Delete(r.wait, name)
+		if err != nil && in.SetJSON(r.wait, name, []byte("[]")) == nil {
+			return nil
+		}
+		return err
+	})
+}
+
+// findParts returns the namespaces that have the parts of a list, for a %gather without TARGETS. It
+// returns an error if the parts could be in others too.
+func (r *run) findParts(name string) ([]string, error) {
+	n, err := r.notes(r.work)
+	if err != nil {
+		return nil, err
+	}
+	to, scattered := n.Scattered[name]
+	if scattered && to == "" {
+		return nil, fmt.Errorf("the last %%scatter of %s has not finished; repeat it, or give %%gather its TARGETS", name)
+	}
+	targets, choice, err := r.findTargets(r.work, r.conn, []string{to})
+	if err != nil || scattered {
+		return targets, err
+	}
+	candidates := n.Named
+	if isEngineOf(r.name, targets[0]) {
+		if candidates, err = enginesOf(r.work, r.conn, r.name); err != nil {
+			return nil, err
+		}
+	}
+	others, err := r.holdersBeside(targets, candidates, name)
+	if err != nil || len(others) == 0 {
+		return targets, err
+	}
+	for i, other := range others {
+		others[i] = r.label(other)
+	}
+	return nil, fmt.Errorf("the last choice of namespaces is %s, but %s also exists in %s; name the ones with its parts, as in \"%%gather %[2]s %[1]s\"", choice, name, strings.Join(others, " "))
+}

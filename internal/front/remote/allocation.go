@@ -1,0 +1,67 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"os/exec"
+	"sync/atomic"
+	"time"
+
+	"farm/internal/front/remote/slurm"
+	"farm/internal/front/remote/tunnel"
+)
+
+// allocation is a job of Slurm with its one worker.
+type allocation struct {
+	*slurm.Allocation
+	submitted time.Time
+	excludes  bool // it avoids some nodes
+	withdraw  context.CancelFunc
+	ready     atomic.Bool // its worker has connected
+	overdue   atomic.Bool // its worker was not ready in time
+
+	// Only the allocator uses these fields.
+	joined    bool // the farm lists its worker
+	dismissed bool // its machine is broken
+
+	// serve sets these fields.
+	err     error
+	yield   slurm.Yield
+	revoked bool // a preemption or a cancellation has ended it
+}
+
+// worker returns the name of the worker of a granted allocation.
+func (a *allocation) worker() string { return a.Node() + "-" + a.ID() }
+
+// serve waits for the grant until ctx ends, runs the worker until that ends, and releases the allocation.
+func (f *Fleet) serve(ctx context.Context, a *allocation) {
+	defer func() {
+		if err := a.Release(); err != nil {
+			f.notify(Notice{Level: slog.LevelWarn, Text: err.Error()})
+		}
+	}()
+	a.err = a.Await(ctx)
+	if a.err != nil {
+		return
+	}
+	h := &host{Fleet: f, name: a.Node(), settle: func() {}, overdue: func() bool { return false }, allocation: a}
+	h.hello = tunnel.Hello{Key: rand.Text(), Token: f.token.text, Args: f.workerArgs(a.worker()), Allocation: a.ID()}
+	limits, err := a.Limits(f.draining)
+	if err != nil && f.draining.Err() == nil {
+		h.tell(slog.LevelWarn, "its worker may not know the end and the memory of allocation %s: %v", a.ID(), err)
+	}
+	h.process = func(ctx context.Context) *exec.Cmd { return a.Step(ctx, limits, f.binary.command()) }
+	ended, yield := make(chan struct{}), make(chan slurm.Yield)
+	go func() { yield <- slurm.Watch(f.draining, f.nodes.client, a.worker(), limits, ended) }()
+	last, err := h.session()
+	h.overdue()
+	close(ended)
+	a.err, a.yield = err, <-yield
+	a.revoked = a.Revoked()
+	if last.Kind == tunnel.Failed {
+		a.err = errors.New(cmp.Or(last.Text, "its worker has failed"))
+	}
+}

@@ -1,0 +1,153 @@
+package remote
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"strings"
+	"sync"
+
+	"github.com/klauspost/compress/gzip"
+
+	"farm/internal/front/remote/tunnel"
+)
+
+// binary is the executable of this process. Its file stays open, so an upgrade of farm does not change it.
+type binary struct {
+	file   *os.File
+	size   int64
+	name   string // on hosts; it contains a hash of the content
+	glibc  glibc  // the version that it needs
+	packed func() []byte
+}
+
+func openBinary(path string) (*binary, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	hash := sha256.New()
+	size, err := io.Copy(hash, file)
+	if err != nil {
+		_ = file.Close()
+		return nil, err
+	}
+	b := &binary{file: file, size: size, name: fmt.Sprintf("farm-%x", hash.Sum(nil)[:12]), glibc: neededGlibc(file)}
+	b.packed = sync.OnceValue(b.pack)
+	return b, nil
+}
+
+// pack returns the compressed binary, or nil after an error.
+func (b *binary) pack() []byte {
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	_, err := io.Copy(w, io.NewSectionReader(b.file, 0, b.size))
+	if errors.Join(err, w.Close()) != nil {
+		return nil
+	}
+	return packed.Bytes()
+}
+
+// contentFor returns the step that installs the binary on a host, and the bytes that follow it. It waits for their compression
+// until ctx ends.
+func (b *binary) contentFor(ctx context.Context, g greeting) (step string, content *io.SectionReader) {
+	if g.hasGzip {
+		done := make(chan []byte, 1)
+		go func() { done <- b.packed() }()
+		select {
+		case <-ctx.Done():
+		case packed := <-done:
+			if packed != nil {
+				return stepUnpack, io.NewSectionReader(bytes.NewReader(packed), 0, int64(len(packed)))
+			}
+		}
+	}
+	return stepInstall, io.NewSectionReader(b.file, 0, b.size)
+}
+
+// greetingWord begins the line in which a host describes itself. The user's shell can print others before it.
+const greetingWord = "farm-host"
+
+// markWord begins the answer to stepMark.
+const markWord = "farm-folder"
+
+// The lines with which the client answers a greeting.
+const (
+	stepMark    = "mark"    // the host gives its folder the next word as a mark, unless it has one, and answers with the mark
+	stepLook    = "look"    // the host greets again
+	stepInstall = "install" // the binary follows
+	stepUnpack  = "unpack"  // the binary follows, compressed with gzip
+	stepAttach  = "attach"  // the input of tunnel.Attach follows
+)
+
+// script is the program for the sh of a host. The user's shell reads it first, and may be csh or fish, so it becomes one line,
+// and has no single quote, backslash or exclamation mark. It writes nothing before the greeting, because the disk may hang.
+//
+// Hosts can share their folder. So the mark is a symbolic link, whose creation is atomic on NFS; ls makes NFS forget that the
+// binary was missing; and ln is better than mv, because another host may already run the binary.
+const script = `d="${XDG_CACHE_HOME:-$HOME/.cache}/farm/bin"; f="$d/{name}";
+whole() { [ -x "$1" ] && [ $(wc -c <"$1") -eq {size} ]; };
+clean() { rm -f "$t"; };
+fail() { echo "cannot keep a program in $d; XDG_CACHE_HOME on that host selects another folder" >&2; exit 1; };
+greet() { state=missing; whole "$f" && state=present; tool=none; command -v gzip >/dev/null && tool=gzip;
+echo; echo ` + greetingWord + ` $state $(uname -s) $(uname -m) $tool $(command -p getconf GNU_LIBC_VERSION 2>/dev/null); };
+greet; copy=;
+while [ -z "$copy" ]; do read -r step word || exit; case $step in
+` + stepAttach + `) exec "$f" worker --` + tunnel.AttachFlag + `;;
+` + stepMark + `) (umask 077; mkdir -p "$d") || fail; ln -s "$word" "$d.mark" 2>/dev/null; echo ` + markWord + ` $(readlink "$d.mark" 2>/dev/null);;
+` + stepLook + `) ls "$d" >/dev/null 2>&1; greet;;
+` + stepInstall + `) copy=cat;;
+` + stepUnpack + `) copy="gzip -dc";;
+*) exit 1;; esac; done;
+umask 077; t=; trap clean EXIT; trap exit HUP PIPE TERM;
+mkdir -p "$d" && t=$(mktemp "$d/part.XXXXXX") && $copy >"$t" && chmod 700 "$t" && whole "$t" &&
+{ ln "$t" "$f" 2>/dev/null || whole "$f" || mv -f "$t" "$f"; } && exit;
+fail`
+
+// command returns the command line for a host. Nothing in it comes from the user.
+func (b *binary) command() string {
+	return "exec sh -c '" + strings.NewReplacer("\n", " ", "{name}", b.name, "{size}", fmt.Sprint(b.size)).Replace(script) + "'"
+}
+
+// greeting is what a host says about itself.
+type greeting struct {
+	hasBinary bool
+	platform  string // as in "linux/amd64"
+	hasGzip   bool
+	glibc     glibc
+}
+
+// architectures has the names of Go for the answers of "uname -m" that differ from them.
+var architectures = map[string]string{"x86_64": "amd64", "aarch64": "arm64"}
+
+func parseGreeting(line string) (g greeting, ok bool) {
+	words := strings.Fields(line)
+	if len(words) < 5 || words[0] != greetingWord {
+		return g, false
+	}
+	arch, renamed := architectures[words[3]]
+	if !renamed {
+		arch = words[3]
+	}
+	g = greeting{hasBinary: words[1] == "present", platform: strings.ToLower(words[2]) + "/" + arch, hasGzip: words[4] == "gzip"}
+	if library := words[5:]; len(library) == 2 && library[0] == "glibc" {
+		g.glibc = parseGlibc(library[1])
+	}
+	return g, true
+}
+
+// check returns an error if a host cannot run the binary.
+func (b *binary) check(g greeting) error {
+	if own := runtime.GOOS + "/" + runtime.GOARCH; g.platform != own {
+		return fmt.Errorf("it is a %.40s machine, but this farm binary is for %s", g.platform, own)
+	}
+	if g.glibc != nil && g.glibc.before(b.glibc) {
+		return fmt.Errorf("it has glibc %v, but this farm binary needs %v; %s builds one that needs none", g.glibc, b.glibc, staticBuild)
+	}
+	return nil
+}

@@ -1,0 +1,268 @@
+package attempts
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"farm/api"
+	"farm/internal/base/sys/headroom"
+	"farm/internal/chunk"
+	"farm/internal/chunk/transfer"
+	"farm/internal/wire/changes"
+)
+
+// LargeItem is the item of a large variable as a list of chunks. Its content never changes, so its versions share the
+// chunks that a patch does not touch. An item from the farm has only its beginning until an attempt needs more.
+type LargeItem struct {
+	manifest  chunk.Manifest
+	beginning []byte
+	chunks    atomic.Pointer[[]chunk.Chunk] // nil before SetChunks
+	inherited []bool                        // for each chunk: whether the base of the patch had it; nil without a patch
+
+	// After SplitItem or SetChunks, chunks share buffers, in which a replaced chunk keeps using memory.
+	separate bool // each chunk has its own memory
+	replaced int  // bytes of all replaced chunks
+}
+
+const (
+	// beginningBytes is the size of the part of a variable's item that has its header and its types.
+	beginningBytes = 64 << 10
+	// wasteShare divides the size of an item to give the most memory that its replaced chunks can keep.
+	wasteShare = 4
+)
+
+// IsLarge reports whether a worker with chunks keeps an item as a LargeItem.
+func IsLarge(key string, size int) bool {
+	return size >= chunk.LargeBytes && strings.HasPrefix(key, "v/")
+}
+
+// StoredItem returns an item whose chunks are in the farm. first is its first chunk.
+func StoredItem(m chunk.Manifest, first []byte) *LargeItem {
+	return &LargeItem{manifest: m, beginning: bytes.Clone(first[:min(len(first), beginningBytes)])}
+}
+
+// SplitItem returns an item that shares the memory of its bytes.
+func SplitItem(item []byte) *LargeItem {
+	_, chunks := transfer.Split(item)
+	return itemOf(chunks)
+}
+
+func itemOf(chunks []chunk.Chunk) *LargeItem {
+	m := chunk.Manifest{Chunks: make([]chunk.Hash, len(chunks))}
+	for i, c := range chunks {
+		m.Chunks[i] = c.Hash
+		m.Size += uint64(len(c.Bytes))
+	}
+	x := StoredItem(m, chunks[0].Bytes)
+	x.chunks.Store(&chunks)
+	return x
+}
+
+// Size returns the bytes of the whole item.
+func (x *LargeItem) Size() int { return int(x.manifest.Size) }
+
+// Equal reports whether two items have the same chunks, or are both nil.
+func (x *LargeItem) Equal(other *LargeItem) bool {
+	return x == other || (x != nil && other != nil && slices.Equal(x.manifest.Chunks, other.manifest.Chunks))
+}
+
+// Chunks returns the chunks of the item, or nil if it needs a Download.
+func (x *LargeItem) Chunks() []chunk.Chunk {
+	if chunks := x.chunks.Load(); chunks != nil {
+		return *chunks
+	}
+	return nil
+}
+
+// SetChunks keeps the result of Download in the item.
+func (x *LargeItem) SetChunks(chunks []chunk.Chunk) { x.chunks.Store(&chunks) }
+
+// Download returns the chunks of the item from the farm. get is like ChunkStore.Get of package agent.
+func (x *LargeItem) Download(get func([]chunk.Hash, func(chunk.Hash, []byte)) error) ([]chunk.Chunk, error) {
+	found := make(map[chunk.Hash][]byte, len(x.manifest.Chunks))
+	for _, h := range x.manifest.Chunks {
+		found[h] = nil
+	}
+	if err := get(slices.Collect(maps.Keys(found)), func(h chunk.Hash, b []byte) { found[h] = b }); err != nil {
+		return nil, err
+	}
+	chunks, size := make([]chunk.Chunk, len(x.manifest.Chunks)), 0
+	for i, h := range x.manifest.Chunks {
+		if len(found[h]) == 0 {
+			return nil, fmt.Errorf("%w: chunk %x is missing", chunk.ErrMismatch, h[:6])
+		}
+		chunks[i] = chunk.Chunk{Hash: h, Bytes: found[h]}
+		size += len(found[h])
+	}
+	if size != x.Size() {
+		return nil, fmt.Errorf("%w: the value has %d bytes, but its chunks have %d", chunk.ErrMismatch, x.Size(), size)
+	}
+	return chunks, nil
+}
+
+// PatchBytes estimates the memory for the chunks that a patch touches, without its new bytes.
+func (x *LargeItem) PatchBytes(edits changes.Patch) int64 {
+	return int64(min(len(edits)*chunk.MaxBytes, x.Size()))
+}
+
+// Patch returns the patched item, with the same chunks as chunk.Split would give it. It returns nil if the
+// patch does not fit, or if x is nil or needs a Download.
+func (x *LargeItem) Patch(edits changes.Patch) *LargeItem {
+	if x == nil || x.Chunks() == nil || !edits.Fits(x.Size()) {
+		return nil
+	}
+	out := cutter{chunks: make([]chunk.Chunk, 0, len(x.manifest.Chunks)+1)}
+	from, done := 0, 0 // offsets in x: of the chunk, and of the first byte that is neither written nor replaced
+	for _, c := range x.Chunks() {
+		to := from + len(c.Bytes)
+		touched := done > from
+		for ; len(edits) > 0 && (edits[0].From < to || to == x.Size()); edits = edits[1:] {
+			out.write(c.Bytes[done-from : edits[0].From-from])
+			out.write(edits[0].Bytes)
+			done, touched = edits[0].To, true
+		}
+		if !touched {
+			out.reuse(c)
+		} else if done < to {
+			out.write(c.Bytes[done-from:])
+		}
+		from, done = to, max(done, to)
+	}
+	out.finish()
+	replaced, separate := x.replaced+x.Size()-out.reused, x.separate
+	if !separate && replaced > x.Size()/wasteShare && headroom.Check(int64(x.Size())) == nil { // without room, a later patch tries again
+		separate = true
+		for i := range out.chunks {
+			out.chunks[i].Bytes = bytes.Clone(out.chunks[i].Bytes)
+		}
+	}
+	next := itemOf(out.chunks)
+	next.inherited, next.replaced, next.separate = out.old, replaced, separate
+	return next
+}
+
+// cutter cuts a stream of new bytes and old chunks into chunks. The end of a chunk depends only on its own bytes,
+// because items are smaller than chunk.FineBytes. So an old chunk stays valid if a chunk ends before it.
+type cutter struct {
+	chunks  []chunk.Chunk
+	old     []bool // for each chunk
+	pending []byte // follows the chunks
+	reused  int    // bytes of the old chunks among them
+}
+
+func (c *cutter) write(b []byte) {
+	if c.pending == nil {
+		c.pending = make([]byte, 0, chunk.MaxBytes+1)
+	}
+	c.pending = append(c.pending, b...)
+	if len(c.pending) > 4*chunk.MaxBytes {
+		c.cut()
+	}
+}
+
+// cut makes chunks of the pending bytes, except for the last chunk, which further bytes could prolong.
+func (c *cutter) cut() {
+	rest := c.pending
+	for b := range chunk.Cut(c.pending) {
+		if len(b) < len(rest) {
+			c.add(b)
+			rest = rest[len(b):]
+		}
+	}
+	c.pending = append(c.pending[:0], rest...)
+}
+
+func (c *cutter) add(b []byte) {
+	c.chunks = append(c.chunks, chunk.New(bytes.Clone(b)))
+	c.old = append(c.old, false)
+}
+
+// reuse adds an old chunk, if possible without reading it.
+func (c *cutter) reuse(old chunk.Chunk) {
+	if len(c.pending) > 0 {
+		c.write(old.Bytes[:1]) // this byte stays alone if a chunk ends before it
+		c.cut()
+		if len(c.pending) > 1 {
+			c.write(old.Bytes[1:])
+			return
+		}
+		c.pending = c.pending[:0]
+	}
+	c.chunks = append(c.chunks, old)
+	c.old = append(c.old, true)
+	c.reused += len(old.Bytes)
+}
+
+func (c *cutter) finish() {
+	for b := range chunk.Cut(c.pending) {
+		c.add(b)
+	}
+}
+
+// PutLarge adds a large item to the delta.
+func (d *ItemDelta) PutLarge(key string, x *LargeItem) {
+	if d.Put == nil {
+		d.Put = map[string][]byte{}
+	}
+	if d.Large == nil {
+		d.Large = map[string]*LargeItem{}
+	}
+	d.Put[key], d.Large[key] = x.beginning, x
+}
+
+// splitLarge turns the large variables of the delta into lists of chunks.
+func (d *ItemDelta) splitLarge() {
+	for key, item := range d.Put {
+		if IsLarge(key, len(item)) {
+			d.PutLarge(key, SplitItem(item))
+		}
+	}
+}
+
+// SetChanges puts the changes of a namespace into a report, with the chunks of their large items. It modifies the
+// maps of the delta. smallBytes is as in CachedNamespace.
+func (r *Report) SetChanges(d ItemDelta, smallBytes int64) {
+	d.splitLarge()
+	r.Changes, r.Put, r.Delete = d, nil, d.Delete
+	for key, item := range d.Put {
+		it := &api.Item{Key: key, Value: item}
+		if x := d.Large[key]; x != nil {
+			it.Value, it.Parts = nil, transfer.EncodeManifest(&x.manifest)
+			r.addChunksOf(x)
+		}
+		r.Put = append(r.Put, it)
+	}
+	slices.SortFunc(r.Put, func(a, b *api.Item) int { return strings.Compare(a.Key, b.Key) })
+	r.Chunks = append(r.Chunks, ChunkItems(r.Put, smallBytes)...)
+}
+
+func (r *Report) addChunksOf(x *LargeItem) {
+	for i, c := range x.Chunks() {
+		if x.inherited != nil && x.inherited[i] {
+			r.inherited = append(r.inherited, c)
+		} else {
+			r.Chunks = append(r.Chunks, c)
+		}
+	}
+}
+
+// ChunkItems replaces the values that are too large for a report with manifests, and returns their chunks.
+// smallBytes is as in CachedNamespace.
+func ChunkItems(items []*api.Item, smallBytes int64) (chunks []chunk.Chunk) {
+	sizes := make([]int, len(items))
+	for i, it := range items {
+		sizes[i] = len(it.Value)
+	}
+	for i, large := range chunk.SelectChunked(sizes, uint64(max(smallBytes, 0))) {
+		if large {
+			m, parts := transfer.Split(items[i].Value)
+			items[i].Value, items[i].Parts = nil, transfer.EncodeManifest(&m)
+			chunks = append(chunks, parts...)
+		}
+	}
+	return chunks
+}

@@ -1,0 +1,130 @@
+package agent
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"farm/api"
+	"farm/internal/base/text"
+	"farm/internal/run/agent/attempts"
+	"farm/internal/work/kinds"
+)
+
+// Dispatch does what has become possible since the last call. Above all, it starts attempts while
+// there are free slots. An executor calls it when it has freed a slot or can start attempts again. The
+// caller must hold the lock.
+func (g *Agent) Dispatch() {
+	g.tracker.Evict(g.cfg.CacheBytes)
+	g.startAttempts()
+	g.signalUploads()
+	g.signalDrain()
+	g.hastenTick()
+}
+
+// full reports whether all slots are occupied.
+func (g *Agent) full() bool { return g.running+g.withheld >= g.cfg.Slots }
+
+// startAttempts fills the free slots. The attempts of an executor that is not ready keep their places,
+// and do not delay those of other executors. An attempt whose resources are not free claims them and a
+// slot, so that later attempts pass it only if they cannot delay it.
+func (g *Agent) startAttempts() {
+	passed, unready := make([]*attempts.Attempt, 0, 4), make([]kinds.Name, 0, 4) // small enough for the stack
+	claims := make([]*attempts.Attempt, 0, 4)
+	for g.running+g.withheld+len(claims) < g.cfg.Slots && len(unready) < len(g.executors) {
+		a := g.tracker.Next()
+		if a == nil {
+			break
+		}
+		kind := kinds.Of(a.Assign.Kind, a.Work.GetHandler()).Name
+		switch e := g.executors[kind]; {
+		case g.outlasts(a):
+			g.tracker.Decline(a)
+		case a.Work == nil:
+			g.refuse(a, "the worker cannot decode the task")
+		case e == nil: // the leader sends attempts only to workers that have their capabilities
+			g.refuse(a, fmt.Sprintf("this worker does not run tasks of the kind %.64q", kind))
+		case slices.Contains(unready, kind):
+			passed = append(passed, a)
+		case !g.bookings.fits(a):
+			passed, claims = append(passed, a), append(claims, a)
+			g.bookings.sum.Add(requestOf(a))
+		case !g.start(e, a):
+			passed, unready = append(passed, a), append(unready, kind)
+		}
+	}
+	g.blocked = len(claims) > 0
+	for _, a := range claims {
+		g.bookings.sum.Remove(requestOf(a))
+	}
+	for _, a := range slices.Backward(passed) {
+		g.tracker.Requeue(a)
+	}
+}
+
+// start starts an attempt. It returns false if the executor is not ready.
+func (g *Agent) start(e Executor, a *attempts.Attempt) bool {
+	x := e.Prepare(a)
+	if x == nil {
+		return false
+	}
+	g.running++
+	g.bookings.book(a)
+	g.tracker.Start(a, x, time.Now())
+	x.Start(a)
+	return true
+}
+
+// refuse lets the task of an attempt fail for good, without running it.
+func (g *Agent) refuse(a *attempts.Attempt, why string) {
+	g.endUnstarted(a, api.Ending_PERMANENT, "internal", why)
+}
+
+// endUnstarted reports an error for an attempt that has not run.
+func (g *Agent) endUnstarted(a *attempts.Attempt, ending api.Ending, cause, why string) {
+	now := time.Now()
+	g.tracker.Start(a, nil, now) // it ends before anything can stop it
+	g.tracker.Finish(a, attempts.Report{Complete: &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base,
+		Ending: ending, Cause: cause + ": " + why, Outcome: &api.Outcome{Error: text.TaskError(cause, why, nil)}}}, now)
+}
+
+// Finish frees the slot and the resources of an attempt, and reports its end unless it was discarded. The
+// caller must hold the lock, and then call Dispatch.
+func (g *Agent) Finish(a *attempts.Attempt, r attempts.Report) {
+	g.running--
+	g.bookings.release(a)
+	g.tracker.Finish(a, r, time.Now())
+}
+
+// Return is like Finish, but gives the attempt back to the leader, which costs no retry.
+func (g *Agent) Return(a *attempts.Attempt) {
+	if a.State == attempts.Running {
+		g.tracker.Return(a)
+	}
+	g.Finish(a, attempts.Report{})
+}
+
+// Unstart is like Finish, but lets the attempt wait for a slot again, because its execution did not
+// begin. The attempt must not have been discarded.
+func (g *Agent) Unstart(a *attempts.Attempt) {
+	g.running--
+	g.bookings.release(a)
+	g.tracker.Unstart(a, time.Now())
+}
+
+// ReturnWaiting gives all attempts that have not started back to the leader. The caller must hold the
+// lock.
+func (g *Agent) ReturnWaiting() { g.tracker.ReturnWaiting(time.Time{}) }
+
+// Withhold takes n slots out of use, because something still runs in them although its attempt has
+// ended. A negative n gives slots back. The caller must hold the lock, and then call Dispatch.
+func (g *Agent) Withhold(n int) {
+	g.withheld += n
+	g.resized = true
+	g.sendSlots()
+}
+
+func (g *Agent) sendSlots() {
+	n := uint32(max(g.cfg.Slots-g.withheld, 0))
+	g.outbox.Add(func(m *api.FromWorker) { m.Resize = &api.Slots{Slots: n} })
+}

@@ -1,0 +1,21 @@
+package gobuild
+
+import (
+	"context"
+	"fmt"
+
+	"farm/internal/base/text/jsonfit"
+)
+
+// CheckFoldFits is jsonfit.CheckFold for two functions of the package. Other checks report a function whose type is unknown.
+func (p *Package) CheckFoldFits(ctx context.Context, call, fold string) (warning string, err error) {
+	results, _ := p.Signature(ctx, call)
+	parameters, _ := p.declaredSignature(ctx, fold)
+	if results == nil || parameters == nil {
+		return "", ctx.Err()
+	}
+	if jsonfit.TakesContext(parameters) {
+		return "", fmt.Errorf("the fold %s runs as a cell, which gets no context.Context: remove that parameter", fold)
+	}
+	return jsonfit.CheckFold(jsonfit.Function{Name: call, Signature: results}, jsonfit.Function{Name: fold, Signature: parameters})
+}

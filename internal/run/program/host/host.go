@@ -1,0 +1,143 @@
+// Package host is farm's part of a compiled program. It reads the requests of the worker, calls the user's
+// functions, and encodes their results. Package farm is its face for users.
+//
+// This package and all that it imports are compiled into programs (see package runtimesrc), so they can only use the
+// standard library. In a process that no worker has started, it does nothing.
+package host
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"farm/internal/run/program/protocol"
+	"farm/internal/wire"
+	"farm/internal/wire/frame"
+)
+
+// exitProtocol is the exit code of a process that has lost its worker, or that cannot serve a request. Unless that is
+// its first one, every worker repeats it in a new process.
+const exitProtocol = 121
+
+var (
+	worker  *connection // nil if no worker has started this process
+	setting protocol.Setting
+	current atomic.Pointer[Task] // nil between calls
+)
+
+// init runs before the packages that import package farm. So their variables can depend on the task of main.
+func init() {
+	var ok bool
+	if setting, ok = protocol.ParseSetting(os.Getenv(protocol.Variable)); !ok {
+		return
+	}
+	_ = os.Unsetenv(protocol.Variable)
+	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // systemd and Slurm can signal all processes of a worker
+	debug.SetMaxStack(setting.StackBytes)
+	worker = &connection{in: bufio.NewReaderSize(os.NewFile(protocol.RequestFD, "requests"), frame.ReadAhead), out: os.NewFile(protocol.ResponseFD, "responses")}
+	if setting.Main {
+		worker.ready()
+		current.Store(&Task{Request: worker.nextRequest()})
+		return
+	}
+	beforeInit = takeSnapshot()
+}
+
+// Serve answers requests until the worker ends the process. It returns if the function main has to run instead.
+// All init functions of the program must have run.
+func Serve(hasMain bool) {
+	switch {
+	case hasMain && (worker == nil || setting.Main):
+		return
+	case worker == nil:
+		fmt.Fprintln(os.Stderr, "only a worker of farm can run this program")
+		os.Exit(1)
+	case setting.Main:
+		worker.send(protocol.FrameResponse, (&protocol.Response{Refusal: "the program has no function main: name the function to call"}).Append)
+		os.Exit(1)
+	}
+	go serveCalls() // the caller is locked to its thread, which would slow down each switch of goroutines
+	select {}
+}
+
+// connection is the end of the pipes in the program.
+type connection struct {
+	callMu sync.Mutex // held from a frame until its reply, and while a call ends
+	in     *bufio.Reader
+
+	sendMu       sync.Mutex // guards the following fields, and the order of frames
+	out          *os.File
+	buf          []byte
+	lastProgress time.Time
+}
+
+// lost ends the process after an error of a pipe.
+func lost(err error) {
+	if !errors.Is(err, io.EOF) {
+		fmt.Fprintln(os.Stderr, "the program has lost its connection to the worker:", err)
+	}
+	os.Exit(exitProtocol)
+}
+
+func (c *connection) ready() {
+	c.send(protocol.FrameReady, func(b []byte) []byte { return wire.AppendBool(wire.AppendUint(b, protocol.Version), true) })
+}
+
+func (c *connection) read(want byte) []byte {
+	t, body, err := frame.Read(c.in, frame.MaxBytes)
+	if err == nil && t != want {
+		err = frame.ErrInvalid
+	}
+	if err != nil {
+		lost(err)
+	}
+	return body
+}
+
+func (c *connection) nextRequest() *protocol.Request {
+	r, err := protocol.ReadRequest(c.read(protocol.FrameRequest))
+	if err != nil {
+		lost(err)
+	}
+	return r
+}
+
+func (c *connection) send(t byte, body func([]byte) []byte) {
+	c.sendMu.Lock()
+	defer c.sendMu.Unlock()
+	c.sendLocked(t, body)
+}
+
+func (c *connection) sendLocked(t byte, body func([]byte) []byte) {
+	b, err := frame.End(body(frame.Start(c.buf[:0], t)))
+	c.buf = b
+	if cap(b) > frame.MaxKeptBuffer {
+		c.buf = nil
+	}
+	if err == nil {
+		_, err = c.out.Write(b)
+	}
+	if err != nil {
+		lost(err)
+	}
+}
+
+// call sends a frame, and returns the reply. The caller must hold callMu.
+func (c *connection) call(t byte, body func([]byte) []byte) ([]byte, error) {
+	c.send(t, body)
+	r := wire.NewReader(c.read(protocol.FrameReply))
+	if message := r.String(); message != "" {
+		return nil, errors.New(message)
+	}
+	return r.Bytes(), nil
+}
+
+func emptyBody(b []byte) []byte { return b }

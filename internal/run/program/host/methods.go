@@ -1,0 +1,198 @@
+package host
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"farm/internal/run/program/protocol"
+	"farm/namespace/value"
+)
+
+const (
+	// methodGrace is the time that the goroutines of a method have to end after it has returned.
+	methodGrace = time.Second
+	// maxResultWithJSON is the greatest size of an encoded result that also gets JSON, in bytes.
+	maxResultWithJSON = 128 << 10
+)
+
+var (
+	methods  = map[string]any{}           // by names such as Shard.Assign; the first parameter points to the receiver
+	ownTypes []reflect.Type               // that the interfaces in a receiver can hold
+	globals  = map[string]reflect.Value{} // the first pointers in the package-level variables, by their names
+	watched  = map[string]reflect.Value{} // the package-level variables of all packages of the user, by their names
+	// answerMethod is nil in a program without methods, so that the linker leaves out their runtime.
+	answerMethod func(*server, *protocol.Request, *protocol.Response)
+)
+
+// RegisterMethod makes a method of the user's package available. Only init functions can call it.
+func RegisterMethod(name string, method any) {
+	notePackage("(*"+strings.Replace(name, ".", ").", 1), method)
+	methods[name], answerMethod = method, (*server).callMethod
+}
+
+// RegisterType makes the type T of the user's package known, given a []*T. Only init functions can call it.
+func RegisterType(sample any) { ownTypes = append(ownTypes, reflect.TypeOf(sample).Elem().Elem()) }
+
+// RegisterVariable notes a package-level variable, and its pointer if it has one. The name is qualified, as in plans.Pro, if
+// the variable belongs to another package than the methods. Only init functions can call it.
+func RegisterVariable(name string, address any) {
+	v := reflect.ValueOf(address).Elem()
+	watched[name] = v
+	if v.Kind() == reflect.Interface {
+		v = v.Elem()
+	}
+	if v.Kind() == reflect.Pointer && !v.IsNil() {
+		globals[name] = v.Elem().Addr()
+	}
+}
+
+// callMethod answers a request with a namespace.
+func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
+	s.enterFolder(req)
+	c, err := s.prepareMethod(req)
+	if err != nil {
+		resp.Refusal = clip(err.Error())
+		return
+	}
+	if c.values == 0 {
+		resp.Type = protocol.NoValue
+	}
+	task := &Task{Request: req}
+	current.Store(task)
+	var r protocol.Result
+	if err := c.setMethodArgs(req); err != nil {
+		r.Error = clip(fmt.Sprintf("the arguments do not fit %s: %v", req.Call, err))
+	} else {
+		r = c.invoke()
+	}
+	quiet := s.goroutines.awaitEnd()
+	switch {
+	case r.Error != "":
+	case !quiet:
+		r = protocol.Result{Error: "a goroutine still runs after the method has returned, and could change its fields: wait for it in the method"}
+	default:
+		if err := s.state.store(); err != nil {
+			r = protocol.Result{Error: clip(err.Error())}
+		}
+	}
+	s.state.failed = r.Error != ""
+	dirty := s.checkFolder(task, true)
+	resp.Results, resp.Tidy = []protocol.Result{r}, !dirty
+	resp.Spent = !quiet || s.leftBehind(dirty, true)
+}
+
+// prepareMethod gives the receiver the state of the namespace, and returns the caller of the method.
+func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
+	method := reflect.ValueOf(methods[req.Call])
+	if !method.IsValid() {
+		return nil, fmt.Errorf("%.100s is not a method of the program: call an exported method of a struct without type parameters", req.Call)
+	}
+	if s.state == nil {
+		if s.state, err = newState(method.Type().In(0).Elem(), req.Method.ValueBytes); err != nil {
+			return nil, err
+		}
+		s.state.noteGlobals(isQuiet())
+	}
+	if c, err = callerOf(method, []reflect.Value{s.state.Pointer}, req); err != nil {
+		return nil, err
+	}
+	if c.values > 1 {
+		return nil, fmt.Errorf("%s returns %d values, but a method can return one value and an error: return a struct", req.Call, c.values)
+	}
+	c.options.Strict = true // a misspelled key would otherwise store a zero for good
+	if req.Method.Exact {
+		c.encodeResult = encodeExactly
+	}
+	return c, s.state.load(req.Method.Current)
+}
+
+// isQuiet reports whether all other goroutines belong to Go or to this package.
+func isQuiet() bool {
+	stacks, complete := allStacks()
+	isForeign := func(stack string) bool {
+		if strings.HasPrefix(stack, "goroutine 1 ") { // it has started the runtime
+			return false
+		}
+		creators := []string{"runtime.", "os/signal.", reflect.TypeFor[server]().PkgPath() + "."}
+		return !slices.ContainsFunc(creators, func(creator string) bool { return strings.Contains(stack, "\ncreated by "+creator) })
+	}
+	return complete && !slices.ContainsFunc(stacks[1:], isForeign) // the first stack is the caller's
+}
+
+// awaitEnd reports whether the goroutines with the user's code end within methodGrace.
+func (g *goroutines) awaitEnd() bool {
+	const step = 5 * time.Millisecond
+	g.update(true)
+	for waited := time.Duration(0); g.lingering && waited < methodGrace; waited += step {
+		time.Sleep(step)
+		g.update(true)
+	}
+	return !g.lingering
+}
+
+// setMethodArgs sets the parameters of a method from its input, or from its encoded arguments.
+func (c *caller) setMethodArgs(req *protocol.Request) error {
+	if len(req.Inputs) > 0 && len(c.args) > 0 {
+		return c.setArgs(req.Inputs[0])
+	}
+	fixed, given := len(c.args), len(req.Inputs)+len(req.Method.Arguments)
+	variadic := c.function.Type().IsVariadic()
+	if variadic {
+		fixed--
+	}
+	if given < fixed || (given > fixed && !variadic) {
+		return fmt.Errorf("it takes %d, and the call has %d", fixed, given)
+	}
+	for i, encoded := range req.Method.Arguments {
+		to := c.args[min(i, fixed)]
+		if i >= fixed {
+			to.Set(reflect.Append(to, reflect.Zero(to.Type().Elem())))
+			to = to.Index(i - fixed)
+		}
+		if err := value.Exact.Decode(value.Codec{}, encoded, 0, value.Root{Value: to}); err != nil {
+			return fmt.Errorf("argument %d: %w", i+1, err)
+		}
+	}
+	return nil
+}
+
+// encodeExactly encodes the result for a caller in Go. A small result also gets JSON, for people.
+func encodeExactly(v reflect.Value) protocol.Result {
+	encoded, err := value.Exact.Encode(v)
+	if e, ok := errors.AsType[*value.UnserializableError](err); ok {
+		e.Variable = "result"
+	}
+	switch {
+	case err != nil:
+		return protocol.Result{Error: clip(withoutCellAdvice(err).Error())}
+	case len(encoded) > protocol.MaxResult:
+		return protocol.Result{Error: fmt.Sprintf("the result has %d bytes, the limit is %d: keep it in a field", len(encoded), protocol.MaxResult)}
+	case len(encoded) > maxResultWithJSON:
+		return protocol.Result{Encoded: encoded, Missing: "a large result of a method has no JSON: read it in Go with Info.Decode"}
+	}
+	r := encode(v, false)
+	r.Encoded = encoded
+	return r
+}
+
+// Send passes a message to the worker, and returns the ID of its task.
+func (t *Task) Send(namespace, function string, args []any) (string, error) {
+	message, err := t.encodeMessage(namespace, function, args)
+	if err != nil {
+		return "", err
+	}
+	id, err := t.call(protocol.FrameSend, message)
+	return string(id), err
+}
+
+// Namespace returns the namespace of the running method, or "".
+func Namespace() string {
+	if t := current.Load(); t != nil && t.Method != nil {
+		return t.Method.Namespace
+	}
+	return ""
+}

@@ -1,0 +1,174 @@
+package host
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"time"
+	"unicode/utf8"
+
+	"farm/internal/command/argv"
+	"farm/internal/run/checkpoint"
+	"farm/internal/run/program/protocol"
+	"farm/internal/wire"
+)
+
+// progressInterval is the minimum time between two reports of progress.
+const progressInterval = 50 * time.Millisecond
+
+// Task is the task of the running call, or of the function main.
+type Task struct {
+	*protocol.Request
+
+	// The connection's callMu guards these fields.
+	input     int  // index of the present input in the task
+	submitted bool // the call for this input has submitted a task
+	// abandon is set if the present call runs beside goroutines of earlier ones. It does not return.
+	abandon func()
+}
+
+// errNoTask is the error for a process that no worker has started, and for a goroutine that outlasts its call.
+var errNoTask = errors.New("no task is running")
+
+// Current returns the running task. It returns an empty task if no worker has started the process. It panics between
+// calls, because an answer would be wrong for the later tasks of the process. function names the caller.
+func Current(function string) *Task {
+	if t := current.Load(); t != nil {
+		return t
+	}
+	if worker == nil {
+		return &Task{Request: &protocol.Request{}}
+	}
+	panic("farm." + function + ": no task is running; one process serves many tasks, so use it in the called function, not in init or the value of a package-level variable")
+}
+
+// Progress reports progress, unless no task is running. It omits reports that follow the last one within
+// progressInterval, except the final one.
+func Progress(done, total int) {
+	if worker == nil {
+		return
+	}
+	worker.sendMu.Lock()
+	defer worker.sendMu.Unlock()
+	now := time.Now()
+	if current.Load() == nil || now.Sub(worker.lastProgress) < progressInterval && done != total {
+		return
+	}
+	worker.lastProgress = now
+	worker.sendLocked(protocol.FrameProgress, func(b []byte) []byte { return wire.AppendInt(wire.AppendInt(b, int64(done)), int64(total)) })
+}
+
+// Result stores the result of an earlier task in v.
+func (t *Task) Result(id string, v any) error {
+	d, known := t.After[id]
+	switch {
+	case !known:
+		return fmt.Errorf("this task does not run after task %s", id)
+	case d.Missing != "":
+		return fmt.Errorf("task %s has no result: %s", id, d.Missing)
+	}
+	decode := json.Unmarshal
+	if d.Type == argv.OutputType {
+		decode = argv.UnmarshalOutput
+	}
+	if err := decode(d.JSON, v); err != nil {
+		return fmt.Errorf("the result of task %s: %w", id, err)
+	}
+	warnOfUnfilled(v)
+	return nil
+}
+
+// call sends data for the present input to the worker, and returns the reply.
+func (t *Task) call(frameType byte, data []byte) ([]byte, error) {
+	if worker == nil {
+		return nil, errNoTask
+	}
+	worker.callMu.Lock()
+	defer worker.callMu.Unlock()
+	switch {
+	case current.Load() != t:
+		return nil, errNoTask
+	case t.abandon != nil && len(data) > 0 && goroutineID() != servingGoroutine: // the data may be that of another input
+		t.abandon()
+	case frameType == protocol.FrameSubmit, frameType == protocol.FrameSend:
+		t.submitted = true
+	case t.submitted && len(data) > 0:
+		return nil, errors.New("the code has submitted a task, which a later attempt would not repeat: submit after the last checkpoint")
+	}
+	return worker.call(frameType, func(b []byte) []byte { return wire.AppendBytes(wire.AppendUint(b, uint64(t.input)), data) })
+}
+
+// SaveCheckpoint stores v as the checkpoint of the present input. Without a worker, it only checks v.
+func (t *Task) SaveCheckpoint(v any) error {
+	if t.Method != nil {
+		return errors.New("a later attempt would lack the changes of the fields: divide the work of a method into several calls")
+	}
+	data, err := checkpoint.Encode(v)
+	if err == nil && worker != nil {
+		_, err = t.call(protocol.FrameCheckpoint, data)
+	}
+	return withoutCellAdvice(err)
+}
+
+// LoadCheckpoint loads the checkpoint of the present input, and reports whether there is one.
+func (t *Task) LoadCheckpoint(v any) (bool, error) {
+	if err := checkpoint.CheckTarget(v); err != nil || worker == nil {
+		return false, err
+	}
+	data, err := t.call(protocol.FrameCheckpoint, nil)
+	if err != nil || len(data) == 0 {
+		return false, err
+	}
+	err = checkpoint.Decode(data, v)
+	return err == nil, err
+}
+
+// Submit passes the description of a task to the worker, and returns the ID of the task. The worker ends the attempt
+// if the task is invalid.
+func (t *Task) Submit(description any) (string, error) {
+	data, err := encodeTask(description)
+	if err != nil && worker != nil {
+		data, err = json.Marshal(protocol.Unsendable{Reason: err.Error()})
+	}
+	if err != nil {
+		return "", err
+	}
+	id, err := t.call(protocol.FrameSubmit, data)
+	return string(id), err
+}
+
+// IgnoresOptions reports whether the worker would ignore the farm.Options in the description of a task.
+func IgnoresOptions() bool { return worker != nil && !setting.ReadsOptions }
+
+// encodeTask returns the JSON for the description of a task, or an error if that would not be exact.
+func encodeTask(description any) ([]byte, error) {
+	if text, found := invalidText(reflect.ValueOf(description)); found {
+		return nil, fmt.Errorf("the text %.40q is not valid UTF-8", text)
+	}
+	return json.Marshal(description)
+}
+
+// invalidText returns a string in the description of a task that JSON would change.
+func invalidText(v reflect.Value) (text string, found bool) {
+	switch v.Kind() {
+	case reflect.String:
+		return v.String(), !utf8.ValidString(v.String())
+	case reflect.Struct:
+		for i := 0; i < v.NumField() && !found; i++ {
+			text, found = invalidText(v.Field(i))
+		}
+	case reflect.Slice:
+		for i := 0; i < v.Len() && !found && v.Type().Elem().Kind() == reflect.String; i++ {
+			text, found = invalidText(v.Index(i))
+		}
+	case reflect.Map:
+		for entry := v.MapRange(); !found && entry.Next(); {
+			text, found = invalidText(entry.Key())
+			if !found {
+				text, found = invalidText(entry.Value())
+			}
+		}
+	}
+	return text, found
+}
