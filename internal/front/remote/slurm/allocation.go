@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -61,9 +60,7 @@ type Allocation struct {
 // Submit asks for an allocation on any node but the avoided ones. It does not wait for Slurm.
 func Submit(o Options, avoided []string) (*Allocation, error) {
 	a := &Allocation{granted: make(chan struct{}), exited: make(chan struct{})}
-	// An option that lacks its value takes --no-bell instead of the command.
-	args := slices.Concat([]string{"--job-name=farm", "--nodes=1"}, o.excluding(avoided), []string{"--no-bell", "/bin/sh", "-c", holder, claimSeconds})
-	a.salloc = command(context.Background(), "salloc", args...)
+	a.salloc = salloc(o.excluding(avoided), "/bin/sh", "-c", holder, claimSeconds)
 	output, err := a.salloc.StdoutPipe()
 	if err != nil {
 		return nil, err
@@ -154,13 +151,6 @@ func (a *Allocation) Await(ctx context.Context) error {
 	return errors.New(strings.Join(a.words, "; "))
 }
 
-// Step returns the process that runs a line for sh with all resources of the allocation, until ctx ends. Without
-// --unbuffered, srun would hold back output that is no whole line.
-func (a *Allocation) Step(ctx context.Context, limits Limits, line string) *exec.Cmd {
-	options := []string{"--jobid=" + a.ID(), "--job-name=farm", "--nodes=1", "--ntasks=1", "--unbuffered", "--quiet", "--cpu-bind=none", "--mpi=none", "--export=ALL"}
-	return command(ctx, "srun", slices.Concat(options, []string{"/usr/bin/env"}, limits.variables(), []string{"/bin/sh", "-c", line})...)
-}
-
 // Release ends the allocation, whether it is pending or running. It fails if Slurm may still have the job.
 func (a *Allocation) Release() error {
 	_ = a.input.Close()
@@ -182,32 +172,3 @@ func (a *Allocation) Release() error {
 	}
 	return nil
 }
-
-// command returns a process in a session of its own, which Ctrl-C does not reach.
-func command(ctx context.Context, program string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Env = slices.DeleteFunc(os.Environ(), isWithheld)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = time.Second
-	return cmd
-}
-
-// isWithheld reports whether Slurm must not get an entry of the environment. That holds for tokens, which Slurm could record,
-// for the description of an allocation in which farm itself runs, and for the defaults of the user's other commands.
-func isWithheld(entry string) bool {
-	name, value, _ := strings.Cut(entry, "=")
-	begins := func(prefixes ...string) bool {
-		return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p) })
-	}
-	switch {
-	case begins("SLURM_CONF", "SLURM_JWT"):
-		return false
-	case begins("SLURM_", "SRUN_", "SQUEUE_", "SCANCEL_", "FARM_TOKEN", "FARM_WORKER_TOKEN", "FARM_WORKER_CONFIG"):
-		return true
-	}
-	return strings.HasSuffix(name, "_VISIBLE_DEVICES") || tokenText.MatchString(value)
-}
-
-// tokenText matches a token in a variable of the user's choice.
-var tokenText = regexp.MustCompile(`farm1-[a-z]+-[a-z2-7]{52}-`)
