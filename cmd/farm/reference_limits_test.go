@@ -30,7 +30,7 @@ var limitTables = []struct {
 	{"Common limits", []limit{
 		{"size of a namespace", "scheduler.MaxNamespaceBytes", "bytes"},
 		{"a variable, or several that share memory, encoded", "namespace.DefaultMaxValue", "bytes"},
-		{"pointers, slices, maps and interfaces, with the structs around them, in the variables that a cell uses", "namespace/value.DefaultMaxNodes", "number"},
+		{"pointers, slices and maps in a value that farm converts to another type", "namespace/value.DefaultMaxNodes", "number"},
 		{"changes of one task, encoded", "scheduler.MaxDeltaBytes", "bytes"},
 		{"namespaces, as far as they fit into the [memory of the nodes](../install.md#memory)", "scheduler.MaxNamespaces", "number"},
 		{"versions to which a namespace can be restored", "scheduler.HistoryVersions", "number"},

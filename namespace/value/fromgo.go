@@ -37,7 +37,7 @@ const (
 // maxSentBytes limits a value on its way from Go to Go, in bytes. It is the limit of a variable; messages have a lower limit.
 const maxSentBytes = 513 << 20
 
-var sentLimits = CodecLimits{MaxBytes: maxSentBytes, MaxDepth: DefaultMaxDepth, MaxNodes: maxSentBytes}
+var sentLimits = CodecLimits{MaxBytes: maxSentBytes}.withDefaults()
 
 // FromGo encodes a plain Go value as a unit with a single root. It encodes structs of any package by their
 // fields, so interfaces can contain types that Decode cannot find. A slice loses the capacity beyond its length.

@@ -184,6 +184,9 @@ func (g *graph) walkValue(pl *plan, p unsafe.Pointer, depth int) error {
 	if !pl.refs {
 		return nil
 	}
+	if pl.kind == kStruct || pl.kind == kArray {
+		g.nodes-- // only values with bytes of their own count, so a unit reaches MaxBytes first
+	}
 	if err := g.countNode(depth); err != nil {
 		return err
 	}

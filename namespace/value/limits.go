@@ -8,7 +8,8 @@ const (
 	// in an interface …), in levels. Pointers, slices and maps do not count, so a linked list may
 	// be as long as MaxBytes allows.
 	DefaultMaxDepth = 500
-	// DefaultMaxNodes limits the number of values that one call visits.
+	// DefaultMaxNodes limits the number of references that one call visits, unless MaxBytes is greater. A reference
+	// takes at least a byte, so only memory that is visited repeatedly reaches this limit first.
 	DefaultMaxNodes = 8 << 20
 	// DefaultViewDepth limits the nesting of a JSON view, in levels.
 	DefaultViewDepth = 32
@@ -24,7 +25,7 @@ const (
 type CodecLimits struct {
 	MaxBytes int // bytes of one encoded unit
 	MaxDepth int // levels of values that contain each other in place
-	MaxNodes int // number of values visited in one call
+	MaxNodes int // number of references visited in one call
 }
 
 func (l CodecLimits) withDefaults() CodecLimits {
@@ -35,7 +36,7 @@ func (l CodecLimits) withDefaults() CodecLimits {
 		l.MaxDepth = DefaultMaxDepth
 	}
 	if l.MaxNodes <= 0 {
-		l.MaxNodes = DefaultMaxNodes
+		l.MaxNodes = max(DefaultMaxNodes, l.MaxBytes)
 	}
 	return l
 }
