@@ -164,10 +164,9 @@ var needsOfPages = map[string]string{
 	"methods.md":  allows + "program",
 	"programs.md": allows + "program",
 	"commands.md": runsCommands,
-	"here.md":     runsCommands,
 	"faq.md":      runsCommands,
 	"parallel.md": runsCommands,
-	"ssh.md":      runsCommands + " && command -v python3",
+	"workers.md":  runsCommands + " && command -v python3",
 	"handlers.md": "command -v curl",
 }
 
@@ -227,9 +226,9 @@ func TestPagesOnAFarm(t *testing.T) {
 	if _, err := localfarm.Build(bin); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "commands", "here", "transactions", "backup", "security",
-		"ssh", "handlers", "troubleshooting", "faq",
-		"coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/river", "coming-from/asynq"} {
+	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "commands", "transactions", "backup", "security",
+		"workers", "handlers", "troubleshooting", "faq",
+		"coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/queues"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })
 	}
 	t.Run("http", func(t *testing.T) {
@@ -293,6 +292,21 @@ func TestLinksOfPages(t *testing.T) {
 	}
 }
 
+// movedPages only lead to the present place of their text. They stay because the help of a release names them.
+var movedPages = []string{"clusters.md", "here.md", "ssh.md"}
+
+func TestMovedPagesLeadOn(t *testing.T) {
+	for _, name := range movedPages {
+		text, err := os.ReadFile("../docs/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(string(text), "](") {
+			t.Errorf("docs/%s has no link", name)
+		}
+	}
+}
+
 // The index leads to each guide and each page of the reference.
 func TestIndexHasAllPages(t *testing.T) {
 	index, err := os.ReadFile("../docs/README.md")
@@ -301,7 +315,8 @@ func TestIndexHasAllPages(t *testing.T) {
 	}
 	for _, page := range pages(t) {
 		name, inManual := strings.CutPrefix(page, "../docs/")
-		if !inManual || name == "README.md" || strings.HasPrefix(name, "develop/why/") {
+		unlisted := name == "README.md" || strings.HasPrefix(name, "develop/why/") || slices.Contains(movedPages, name)
+		if !inManual || unlisted {
 			continue
 		}
 		if !strings.Contains(string(index), "]("+name+")") {

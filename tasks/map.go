@@ -53,7 +53,7 @@ type Map struct {
 	Env     map[string]string
 	// Here runs each Command in the current folder of this process, with its search paths, home and locale. Only workers
 	// that see the same folder get the tasks. No file travels, so Shared and InputFiles only declare files. It needs
-	// feature level 4, and a file in the folder .farm-here until all inputs have succeeded. See docs/here.md.
+	// feature level 4, and a file in the folder .farm-here until all inputs have succeeded. See docs/commands.md.
 	Here bool
 	// Shared, KeepFiles and Grants are as in Task. The job stores the shared files once for all tasks. See
 	// ResultOptions for the kept files.

@@ -66,7 +66,7 @@ func (r rootFolder) lifecycle(install func(*release), remove func()) {
 	packaged := []string{"/usr/bin/farm", "/usr/lib/systemd/system/farm.service", "/usr/share/man/man1/farm.1.gz",
 		"/usr/share/bash-completion/completions/farm", "/usr/share/zsh/*/_farm", "/usr/share/fish/*/farm.fish", "/usr/share/doc/farm/install.md",
 		"/usr/share/farm", "/usr/share/farm/monitoring/alerts.yml", "/usr/share/farm/monitoring/grafana.json", "/usr/share/farm/kubernetes/farm.yaml",
-		workerUnit, "/usr/share/farm/kubernetes/worker.yaml", "/usr/share/farm/slurm/worker.sh", "/usr/share/doc/farm/clusters.md"}
+		workerUnit, "/usr/share/farm/kubernetes/worker.yaml", "/usr/share/farm/slurm/worker.sh", "/usr/share/doc/farm/workers.md"}
 
 	install(earlierRelease(t))
 	testcmd.Contains(t, r.shell("root", "farm; stat -c '%n %U:%G %a' /var/lib/farm /usr/bin/farm "+settingsFile),

@@ -21,7 +21,7 @@ import (
 	"farm/tools/dist/internal/testcmd"
 )
 
-// endReserve is the time that a worker needs after its --drain-timeout, as docs/clusters.md states it.
+// endReserve is the time that a worker needs after its --drain-timeout, as docs/workers.md states it.
 const endReserve = 5 * time.Second
 
 func TestKubernetesWorkerJoins(t *testing.T) {

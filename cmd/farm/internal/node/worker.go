@@ -69,7 +69,7 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 			"that outlast --drain-timeout, which costs no retry. It does the same before the end of its --lifetime.\n\n" +
 			"Joining: With --ssh the command starts a worker with the other flags on each host, and tunnels their connections until it ends. It is then a client " +
 			"of a running farm, which it finds through --join or like any other command, and needs the role admin. --slurm does the same in allocations of Slurm. " +
-			"docs/ssh.md and docs/clusters.md have the details.\n\n" +
+			"docs/workers.md has the details.\n\n" +
 			"Settings: Each flag is also an environment variable, such as FARM_WORKER_TOKEN, and a line in the file of --config, " +
 			"such as slots = 8. Flags override variables, and variables override the file.",
 		Flags: slices.Concat([]cli.Flag{
