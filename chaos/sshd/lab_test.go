@@ -46,8 +46,10 @@ ip address add 10.77.0.100/24 dev lab
 ip link set lab up
 ssh-keygen -q -t ed25519 -N '' -f host_key
 ssh-keygen -q -t ed25519 -N '' -f user_key
+ssh-keygen -q -t ed25519 -N passphrase -f locked_key
+cat locked_key.pub >>user_key.pub
 mkdir -p /home/farmer/.ssh
-mv user_key ssh_config /home/farmer/.ssh
+mv user_key locked_key locked_key.pub ssh_config /home/farmer/.ssh
 mv /home/farmer/.ssh/ssh_config /home/farmer/.ssh/config
 echo "* $(cat host_key.pub)" >/home/farmer/.ssh/known_hosts
 chown -R farmer: /home/farmer
@@ -63,7 +65,7 @@ until ip link show eth$0 >/dev/null 2>&1; do sleep 0.05; done
 ip link set lo up
 ip address add 10.77.0.$0/24 dev eth$0
 ip link set eth$0 up
-/usr/sbin/sshd -e -f /mnt/sshd_config -o PidFile=/mnt/up$0
+/usr/sbin/sshd -E /mnt/log$0 -f /mnt/sshd_config -o PidFile=/mnt/up$0
 sleep infinity`
 
 // Each host offers one CPU. lab1 is the jump host of lab2, which forbids all forwarding.
@@ -76,7 +78,10 @@ SetEnv FARM_WORKER_CPUS=1
 Match LocalAddress 10.77.0.2
 	DisableForwarding yes
 `
-	sshConfig = `IdentityFile ~/.ssh/user_key
+	sshConfig = `Host two-keys
+	IdentityFile ~/.ssh/locked_key
+Host *
+	IdentityFile ~/.ssh/user_key
 Host lab1
 	HostName 10.77.0.1
 Host lab2
@@ -84,6 +89,22 @@ Host lab2
 	ProxyJump lab1
 Host lab3
 	HostName 10.77.0.3
+Host locked locked-twice locked-command locked-key unusual
+	HostName 10.77.0.3
+Host locked
+	ProxyJump stranger@lab1
+Host locked-twice
+	ProxyJump stranger@lab1,lab3
+Host locked-command
+	ProxyCommand ssh -W %h:%p stranger@lab1
+Host locked-key
+	ProxyJump two-keys
+Host two-keys
+	HostName 10.77.0.1
+Host unusual
+	StdinNull yes
+	SessionType none
+	ForkAfterAuthentication yes
 Host closed
 	HostName 10.77.0.100
 `

@@ -116,6 +116,38 @@ func TestHosts(t *testing.T) {
 	}
 }
 
+// The jump host lab1 asks the user "stranger" for a password.
+func TestJumpHostGetsNoPassword(t *testing.T) {
+	l := newLab(t)
+	l.startHost(1)
+	l.startHost(3)
+	dir, before := l.startFarm(), len(textOf("/mnt/log1"))
+	for _, host := range []string{"locked", "locked-twice", "locked-command"} {
+		c := l.start(dir, "run --label via=ssh --ssh "+host+" -- true")
+		if c.Wait() == nil {
+			t.Errorf("%s has accepted the login", host)
+		}
+		if errs := textOf(c.errs); !strings.Contains(errs, "not used: Permission denied") {
+			t.Errorf("%s is not reported as a refusal: %s", host, errs)
+		}
+	}
+	log := func() string { return textOf("/mnt/log1")[before:] }
+	l.await("the jump host has seen the end of each login", func() bool { return strings.Count(log(), "by invalid user stranger") >= 3 })
+	if strings.Contains(log(), "Failed ") {
+		t.Errorf("the jump host has counted failed logins:\n%s", log())
+	}
+	if logins := strings.Count(log(), "Invalid user stranger"); logins != 3 {
+		t.Errorf("%d logins for three commands", logins)
+	}
+
+	// A key with a passphrase must not end a login that the next key permits, and neither must settings for other uses of ssh.
+	for _, host := range []string{"locked-key", "unusual"} {
+		if out := l.finish(l.start(dir, "run --label via=ssh --ssh "+host+" -- hostname")); out != "lab3\n" {
+			t.Errorf("%s has printed %q", host, out)
+		}
+	}
+}
+
 // BenchmarkFirstTask measures the time from the start of "farm run" to that of its task, on a host that has the binary.
 func BenchmarkFirstTask(b *testing.B) {
 	l := newLab(b)

@@ -54,7 +54,7 @@ func (f *Fleet) newHost(name string, settle func()) *host {
 	h := &host{Fleet: f, name: name, target: newTarget(f.ending, name), settle: sync.OnceFunc(settle), overdue: func() bool { return false },
 		route: usualRoute, pause: pauseMin}
 	h.process = func(ctx context.Context) *exec.Cmd {
-		return h.target.ssh(ctx, f.binary.command(), h.route.options()...)
+		return h.target.ssh(ctx, f.binary.command(), h.target.loginOptions(h.route)...)
 	}
 	return h
 }

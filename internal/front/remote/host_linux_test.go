@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -296,5 +297,50 @@ func TestLibraryOfThisMachine(t *testing.T) {
 	login.stop()
 	if shell.glibc == nil || g.glibc == nil || shell.check(g) != nil {
 		t.Errorf("the shell needs %v, and the machine has %v", shell.glibc, g.glibc)
+	}
+}
+
+func TestLibraryAdviceIsOnlyForABinaryThatDoesNotStart(t *testing.T) {
+	if libraryAdvice() == "" {
+		t.Skip("this binary needs no C library")
+	}
+	for answer, want := range map[string]bool{"": true, "echo answer;": false} {
+		l, err := startLogin(t.Context(), func(ctx context.Context) *exec.Cmd {
+			return exec.CommandContext(ctx, "sh", "-c", "read -r step; "+answer+" echo failure >&2; exit 1")
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.stop()
+		if err := errors.Join(l.attach(), drain(l)); err != nil {
+			t.Fatal(err)
+		}
+		<-l.exited
+		if err := l.explain(); strings.Contains(err.Error(), staticBuild) != want {
+			t.Errorf("after %q: %v", answer, err)
+		}
+	}
+}
+
+func drain(r io.Reader) error {
+	_, err := io.Copy(io.Discard, r)
+	return err
+}
+
+// The shell stands for the ssh of a jump host, which would send an empty password after the failure of its SSH_ASKPASS.
+func TestQuestionsOfAJumpHost(t *testing.T) {
+	for question, goesOn := range map[string]bool{
+		"me@jump's password: ": false, "(me@jump) Verification code: ": false,
+		"Enter passphrase for key '/home/me/.ssh/id_rsa': ": true, "Are you sure you want to continue connecting (yes/no/[fingerprint])? ": true,
+	} {
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", `"$SSH_ASKPASS" "$0" || echo no answer`, question)
+		cmd.Env = withoutPasswords([]string{"SSH_ASKPASS=/bin/true"})
+		out, _ := cmd.CombinedOutput() // the shell can be killed
+		if strings.Contains(string(out), "no answer") != goesOn {
+			t.Errorf("%q: the output is %q", question, out)
+		}
+		if isRefusal := causeOf(loginFailure(string(out))) == refused; isRefusal == goesOn {
+			t.Errorf("%q counts as a refusal: %v", question, isRefusal)
+		}
 	}
 }

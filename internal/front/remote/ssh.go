@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -37,7 +38,8 @@ type login struct {
 	complaints complaints
 	patience   time.Duration // see answerTimeout
 	greeted    bool
-	guard      *exec.Cmd // nil before attach
+	guard      *exec.Cmd   // nil before attach
+	started    atomic.Bool // the binary has answered after attach
 }
 
 // startLogin starts a process that runs a command on a host, until ctx ends.
@@ -122,7 +124,14 @@ func (l *login) attach() error {
 	return err
 }
 
-func (l *login) Read(b []byte) (int, error)        { return l.lines.Read(b) }
+func (l *login) Read(b []byte) (int, error) {
+	n, err := l.lines.Read(b)
+	if n > 0 {
+		l.started.Store(true)
+	}
+	return n, err
+}
+
 func (l *login) Write(b []byte) (int, error)       { return l.input.Write(b) }
 func (l *login) SetReadDeadline(t time.Time) error { return l.output.SetReadDeadline(t) }
 
@@ -169,12 +178,13 @@ func (l *login) explain() error {
 		return &loginError{silent, "it does not answer" + l.complaints.remark()}
 	}
 	text, code := l.complaints.String(), l.cmd.ProcessState.ExitCode()
+	hasNotStarted := l.guard != nil && !l.started.Load()
 	switch {
 	case text == "":
 		return fmt.Errorf("%s has ended (%v)", l.complaints.program, l.cmd.ProcessState)
 	case code == sshFailed && !l.greeted && l.complaints.program == "ssh":
 		return loginFailure(text)
-	case code > 0 && code < signalled && l.guard != nil:
+	case code > 0 && code < signalled && hasNotStarted:
 		return fmt.Errorf("%s%s", text, libraryAdvice())
 	}
 	return errors.New(text)

@@ -20,6 +20,9 @@ const settingsTimeout = 10 * time.Second
 var sshOptions = []string{"-T", "-a", "-x", "-o", "BatchMode=yes", "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none",
 	"-o", "ControlMaster=no", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=10", "-o", "ServerAliveCountMax=3"}
 
+// laterOptions are like sshOptions, but OpenSSH before 8.7 refuses them. So ssh gets each only if it prints such a setting.
+var laterOptions = []struct{ keyword, value string }{{"stdinnull", "no"}, {"sessiontype", "default"}, {"forkafterauthentication", "no"}}
+
 // withPort matches HOST:PORT and USER@HOST:PORT, but no IPv6 address.
 var withPort = regexp.MustCompile(`^([^:]+):(\d+)$`)
 
@@ -27,16 +30,16 @@ var withPort = regexp.MustCompile(`^([^:]+):(\d+)$`)
 type target struct {
 	options     []string
 	destination string
-	// controlPath returns the place of the socket of a shared connection, or "" if the user shares none.
-	controlPath func() string
+	// settings returns the values that ssh has for the host, by their keywords in lower case.
+	settings func() map[string]string
 }
 
 // newTarget returns the target for a valid name. ssh does not know HOST:PORT, except as an alias in the user's settings.
 func newTarget(ctx context.Context, name string) *target {
 	t := &target{destination: name}
-	t.controlPath = sync.OnceValue(func() string { return t.setting(ctx, "controlpath") })
+	t.settings = sync.OnceValue(func() map[string]string { return t.readSettings(ctx) })
 	if parts := withPort.FindStringSubmatch(name); parts != nil {
-		machine := t.setting(ctx, "hostname")
+		machine := t.readSettings(ctx)["hostname"]
 		if machine == "" || withPort.MatchString(machine) {
 			t.options, t.destination = []string{"-p", parts[2]}, parts[1]
 		}
@@ -48,32 +51,41 @@ func newTarget(ctx context.Context, name string) *target {
 // not cut the tunnel through which the worker learns of it.
 func (t *target) ssh(ctx context.Context, command string, options ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(sshOptions, t.options, options, []string{"--", t.destination, command})...)
+	cmd.Env = withoutPasswords(os.Environ())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // with the ssh of a jump host
 	cmd.WaitDelay = exitTimeout / 2
 	return cmd
 }
 
-// options returns the options of ssh that select the route.
-func (r route) options() []string {
-	if r == ownRoute {
-		return []string{"-o", "ControlPath=none"}
-	}
-	return nil
-}
-
-// setting returns the value that ssh would use for a keyword in lower case, or "". ssh does not connect for that.
-func (t *target) setting(ctx context.Context, keyword string) string {
-	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
-	defer cancel()
-	settings, _ := t.ssh(ctx, "true", "-G").Output() // a login reports bad settings
-	for line := range strings.Lines(string(settings)) {
-		if value, ok := strings.CutPrefix(line, keyword+" "); ok {
-			return strings.TrimSpace(value)
+// loginOptions returns the further options of ssh for a login by a route.
+func (t *target) loginOptions(r route) (options []string) {
+	for _, o := range laterOptions {
+		if value, known := t.settings()[o.keyword]; known && value != o.value {
+			options = append(options, "-o", o.keyword+"="+o.value)
 		}
 	}
-	return ""
+	if r == ownRoute {
+		options = append(options, "-o", "ControlPath=none")
+	}
+	return options
 }
+
+// readSettings asks ssh for the result of target.settings. ssh does not connect for that.
+func (t *target) readSettings(ctx context.Context) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
+	defer cancel()
+	text, _ := t.ssh(ctx, "true", "-G").Output() // a login reports bad settings
+	settings := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		keyword, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		settings[keyword] = value
+	}
+	return settings
+}
+
+// controlPath returns the place of the socket of a shared connection, or "" if the user shares none.
+func (t *target) controlPath() string { return t.settings()["controlpath"] }
 
 // master returns the shared connection that ssh would use now.
 func (t *target) master() master {
