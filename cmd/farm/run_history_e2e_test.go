@@ -126,7 +126,10 @@ func (h *history) play() {
 	h.wantSilence(h.runLaterSteps()...)
 	h.changeHiddenFile()
 	h.run()
+	h.edit("add an input", "echo d >in/d.txt")
 	h.run()
+	h.run()
+	h.wantSilence(h.farm(slices.Insert(h.newJob(true), 1, "--ignore-changes", filepath.Dir(h.hidden))...))
 }
 
 func (h *history) wantSilence(results ...commandResult) {

@@ -11,11 +11,12 @@ import (
 const maxShown = 3
 
 // Doubts returns sentences about the files that have changed since some jobs, and that the present job does not follow.
-// origins is as for Leave. computes means that the job runs some inputs.
-func (v *Visit) Doubts(origins map[string]int64, computes bool) (doubts []string) {
-	if paths := v.changedSince(origins, computes); len(paths) > 0 {
+// origins is as for Leave.
+func (v *Visit) Doubts(origins map[string]int64) (doubts []string) {
+	if paths := v.changedSince(origins); len(paths) > 0 {
 		doubts = append(doubts, fmt.Sprintf("warning: changed since the earlier runs, but not on the command line: %s; "+
-			"if the command uses such a file, declare it with --file or --attach, or run a new job without --reuse", listPaths(paths)))
+			"if the command uses such a file, declare it with --file or --attach, or run a new job without --reuse; "+
+			"otherwise name it with --ignore-changes", listPaths(paths)))
 	}
 	if !v.complete {
 		doubts = append(doubts, fmt.Sprintf("warning: the look for changed files in this folder could not finish within %v and %d files; "+
@@ -37,16 +38,16 @@ func listPaths(paths []string) string {
 
 // changedSince returns the paths for Doubts. The files that the earlier runs have found come before new ones, and then the
 // latest change is the first.
-func (v *Visit) changedSince(origins map[string]int64, computes bool) []string {
+func (v *Visit) changedSince(origins map[string]int64) []string {
 	l, since := v.ledger, v.record.Start
 	for job, end := range origins {
 		since = min(since, cmp.Or(l.visit(job).Start, end, since))
 	}
-	j := judge{Visit: v, step: l.Steps[v.record.Command], origins: origins, computes: computes, upstream: v.upstream(), overlaps: v.overlaps()}
+	j := judge{Visit: v, step: l.Steps[v.record.Command], origins: origins, upstream: v.upstream(), overlaps: v.overlaps()}
 	var old, added []string
 	for name, e := range l.Files {
 		switch {
-		case e.Changed <= since, v.printed[name], v.messages[name], v.follows(name), !j.matters(e):
+		case e.Changed <= since, v.printed[name], v.messages[name], v.follows(name), v.ignores(name), !j.matters(e):
 		case e.Seen <= since:
 			old = append(old, name)
 		default:
@@ -66,39 +67,33 @@ type judge struct {
 	*Visit
 	step
 	origins  map[string]int64
-	computes bool
 	upstream map[commandID]bool
 	overlaps map[string]overlap
 }
 
-// matters reports whether the user should hear of the last change of a file. A change that something else can explain is named
-// only once.
+// matters reports whether the user should hear of the last change of a file, which is newer than a reused result. The answer does
+// not depend on earlier warnings, because the result stays stale.
 func (j judge) matters(e *entry) bool {
-	isNews := e.Changed > j.Told
 	isOwn := slices.Contains(e.Owners, j.record.Command)
 	switch {
 	case e.Command == j.record.Command:
 		_, isOrigin := j.origins[e.Job]
-		mayBeEdit := e.Handmade && e.Born > j.Told
 		byOtherInputs := !isOrigin && e.Job != j.record.Job && e.Born < e.Changed
-		return isOwn && (mayBeEdit || (byOtherInputs && isNews))
+		return isOwn && (e.Handmade || byOtherInputs) // the user may have edited it during the job
 	case isOwn: // a log or a scratch file that several steps share is no lost output
 		o := j.overlaps[e.Job]
 		isRival := o.others == 0 && (!e.Grown || j.ledger.visit(e.Job).Open)
-		return e.Job == "" || isRival || o.rewritten > 1 || (len(o.paths) > 1 && isNews)
+		return e.Job == "" || isRival || len(o.paths) > 1
 	case e.Stamp == 0 && (e.Seen > j.Computed || e.Printed != 0): // it has come and gone
 		return false
 	case slices.ContainsFunc(e.Followers, func(c commandID) bool { return j.passesOn(c, e) }):
 		return false
-	case e.Job != "" && e.Born > j.Rank: // by a later step, or by an earlier one for a new input
+	case e.Job != "" && e.Born > j.Rank: // only the output of a later step cannot be an input
 		rank := j.ledger.Steps[e.Command].Rank
 		byEarlierStep := rank != 0 && rank < j.Rank
-		isUnused := byEarlierStep && !j.computes && e.Changed > j.Computed
-		return isNews && (e.Handmade || isUnused)
-	case len(e.Followers) > 0:
-		return isNews
+		return e.Handmade || byEarlierStep
 	}
-	return e.Job == "" || e.Changed > j.Computed
+	return true
 }
 
 // passesOn reports whether a command that names a file has carried its change to the files that the job follows.
@@ -132,9 +127,8 @@ func (v *Visit) upstream() map[commandID]bool {
 
 // overlap counts the files that a job with another command has written last.
 type overlap struct {
-	paths     []string // unnamed outputs of the present command
-	rewritten int      // those of them that have not grown
-	others    int
+	paths  []string // unnamed outputs of the present command
+	others int
 }
 
 // overlaps returns the overlap of each job with another command.
@@ -145,14 +139,10 @@ func (v *Visit) overlaps() map[string]overlap {
 			continue
 		}
 		o := found[e.Job]
-		switch {
-		case !slices.Contains(e.Owners, v.record.Command):
+		if slices.Contains(e.Owners, v.record.Command) {
+			o.paths = append(o.paths, name)
+		} else {
 			o.others++
-		case e.Grown:
-			o.paths = append(o.paths, name)
-		default:
-			o.paths = append(o.paths, name)
-			o.rewritten++
 		}
 		found[e.Job] = o
 	}

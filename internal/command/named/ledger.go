@@ -67,7 +67,7 @@ type visitRecord struct {
 type step struct {
 	Rank     int64  // when it, or an earlier form with the same outputs, has first run
 	Computed int64  // end of its last job that has run inputs
-	Told     int64  // when a job has last reported changes
+	Told     int64  // end of its last job that has taken over results
 	LastJob  string // its last job, even if that has run nothing
 }
 

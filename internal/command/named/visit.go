@@ -18,10 +18,11 @@ import (
 // printTime is the time after the end of a job in which its client can still write results and messages.
 const printTime = 10 * time.Second
 
-// ClientFiles are the paths of the files that a client itself uses for a job.
+// ClientFiles are the paths of the files whose changes mean nothing for the results of a job.
 type ClientFiles struct {
-	Inputs  []string // it reads the inputs from them
+	Inputs  []string // the client reads the inputs from them
 	Results []string // it writes the results to them
+	Ignored []string // files and folders that the command does not read, according to the user
 }
 
 type clientFilesKey struct{}
@@ -38,6 +39,7 @@ type Visit struct {
 	limit    time.Duration   // of a look
 	root     string          // real path of the folder
 	appended []string        // files to which all inputs append; they can lie outside the folder
+	ignored  []string        // see ClientFiles
 	followed map[string]bool // paths whose change makes an input run again; true if the files below count too
 	printed  map[string]bool // files that get the results
 	messages map[string]bool // the file that gets standard error
@@ -66,6 +68,9 @@ func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit 
 	}
 	for _, name := range files.Results {
 		v.printed[v.key(name)] = true
+	}
+	for _, name := range files.Ignored {
+		v.ignored = append(v.ignored, v.key(name))
 	}
 	v.Follow(files.Inputs...)
 
@@ -211,6 +216,13 @@ func (v *Visit) follows(name string) bool {
 	return true
 }
 
+// ignores reports whether the user has declared that a file, or a folder above it, does not matter.
+func (v *Visit) ignores(name string) bool {
+	return slices.ContainsFunc(v.ignored, func(ignored string) bool {
+		return ignored == "." || ignored == v.root || strings.HasPrefix(name+"/", ignored+"/")
+	})
+}
+
 // Leave records what the job has written. origins has the jobs that have computed the results which this one has taken over,
 // each with the time of its end, or 0 if that is unknown. Leave returns sentences about the changes since these jobs.
 func (v *Visit) Leave(ctx context.Context, job *api.Job, origins map[string]int64) (doubts []string) {
@@ -235,7 +247,7 @@ func (v *Visit) Leave(ctx context.Context, job *api.Job, origins map[string]int6
 		own.Rank = min(v.record.Start, cmp.Or(newestOutput, v.record.Start))
 	}
 	if len(origins) > 0 {
-		doubts = v.Doubts(origins, computes)
+		doubts = v.Doubts(origins)
 		own.Told = now
 	}
 	if computes {

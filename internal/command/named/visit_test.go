@@ -2,6 +2,8 @@ package named
 
 import (
 	"context"
+	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -10,26 +12,32 @@ import (
 	"farm/api"
 )
 
-// replay carries out some events, and returns what the last job says. "run LINE" and "detach LINE" are jobs that compute two
-// inputs at once, "reuse LINE" takes the results of all such jobs with that line, and any other event is a script of the user.
-func (p *project) replay(events []string) (said string) {
+// replay carries out some events, and returns what each job says. "run LINE" and "detach LINE" are jobs that compute two
+// inputs at once. "reuse LINE" takes the results of the last such job with that line, "add LINE" also computes a further input,
+// "ignore PATH" applies to the later jobs, and any other event is a script of the user.
+func (p *project) replay(events []string) (said []string) {
 	jobs, origins := map[string]*api.Job{}, map[string]map[string]int64{}
+	var files ClientFiles
 	for i, event := range events {
 		verb, line, _ := strings.Cut(event, " ")
-		if verb != "run" && verb != "detach" && verb != "reuse" {
+		if verb == "ignore" {
+			files.Ignored = append(files.Ignored, os.Expand(line, func(string) string { return realPath(".") }))
+			continue
+		}
+		if !slices.Contains([]string{"run", "detach", "reuse", "add"}, verb) {
 			p.sh("sleep 0.02; " + event) // the clock of a file system is coarse
 			continue
 		}
 		job := &api.Job{Id: strconv.Itoa(i), Created: 1, Total: 2, Inputs: 2}
 		described := Job{ID: job.Id, Line: line, Env: p.env, Here: true, Reuse: true}
-		v := Arrive(p.t.Context(), described, func(id string) *api.Job { return jobs[id] })
+		v := Arrive(WithClientFiles(p.t.Context(), files), described, func(id string) *api.Job { return jobs[id] })
 		described.Visit, jobs[job.Id] = v, job
-		said = v.Replaced()
+		said = append(said, v.Replaced())
 		v.Begin(job)
 		p.describe(NewFinder(described), "")
 		if verb == "reuse" {
 			job.Reused, job.State = 2, "succeeded"
-			said += strings.Join(v.Leave(p.t.Context(), job, origins[line]), " ")
+			said[len(said)-1] += strings.Join(v.Leave(p.t.Context(), job, origins[line]), " ")
 			continue
 		}
 		if verb == "detach" {
@@ -37,10 +45,14 @@ func (p *project) replay(events []string) (said string) {
 		}
 		p.sh(line)
 		job.Succeeded, job.State, job.Finished = 2, "succeeded", time.Now().UnixNano()
-		if verb == "run" {
+		switch verb {
+		case "add":
+			job.Reused = 1
+			said[len(said)-1] += strings.Join(v.Leave(p.t.Context(), job, origins[line]), " ")
+		case "run":
 			v.Leave(p.t.Context(), job, nil)
-		}
-		if origins[line] == nil {
+			fallthrough
+		default:
 			origins[line] = map[string]int64{}
 		}
 		origins[line][job.Id] = job.Finished
@@ -75,6 +87,14 @@ func TestChangesInTheFolder(t *testing.T) {
 		{"input of a later step", "run touch x, run cat x lib/data, echo >>lib/data, run cat x lib/data, reuse touch x", `"lib/data"`},
 		{"new output of an earlier step", "run mktemp -p lib, run ./step a, run mktemp -p lib, reuse ./step a", `"lib/tmp.`},
 		{"input of another job", "run cat lib/data, run ./step a, echo >>lib/data, reuse ./step a", `"lib/data"`},
+		{"earlier step beside a new input", pipeline + "run ./step a -v, add ./step b", `"out/a1"`},
+		{"new output of an earlier step beside a new input", "run mktemp -p lib, run ./step a, run mktemp -p lib, add ./step a", `"lib/tmp.`},
+		{"edit beside a new input", "run cat lib/data, run ./step a, echo >>lib/data, add ./step a", `"lib/data"`},
+		{"new input alone", pipeline + "add ./step a, add ./step b, add ./step c, add ./step a", ""},
+		{"ignored file", "ignore ./notes, run ./step a, touch notes, reuse ./step a", ""},
+		{"ignored folder", "ignore $PWD/lib/, run ./step a, echo >>lib/data, reuse ./step a", ""},
+		{"ignored current folder", "ignore $PWD, run ./step a, touch notes, reuse ./step a", ""},
+		{"beside an ignored name", "ignore lib/dat, run ./step a, echo >>lib/data, reuse ./step a", `"lib/data"`},
 		{"detached jobs", "detach ./step a, detach ./step b, reuse ./step a", ""},
 		{"edit after a detached job", "detach ./step a, echo >>lib/data, reuse ./step a", `"lib/data"`},
 		{"removal after a detached job", "detach ./step a, rm out/a1, reuse ./step a", `"out/"`},
@@ -82,8 +102,13 @@ func TestChangesInTheFolder(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			p := newProject(t)
 			p.sh(script)
-			if got := p.replay(strings.Split(c.events, ", ")); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
-				t.Errorf("%q; want %q", got, c.want)
+			events := strings.Split(c.events, ", ")
+			_, line, _ := strings.Cut(events[len(events)-1], " ")
+			got := p.replay(append(events, "reuse "+line, "reuse "+line))
+			for day, said := range got[len(got)-3:] { // a result that is stale stays so
+				if !strings.Contains(said, c.want) || (said == "") != (c.want == "") {
+					t.Errorf("day %d: %q; want %q", day, said, c.want)
+				}
 			}
 		})
 	}
@@ -123,7 +148,7 @@ func TestUnfinishedLookSaysSo(t *testing.T) {
 	late, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
 	v := Arrive(late, Job{Line: "true", Here: true, Reuse: true}, nil)
-	if doubts := v.Doubts(nil, false); len(doubts) != 1 || !strings.Contains(doubts[0], "could not finish") {
+	if doubts := v.Doubts(nil); len(doubts) != 1 || !strings.Contains(doubts[0], "could not finish") {
 		t.Errorf("%q", doubts)
 	}
 }

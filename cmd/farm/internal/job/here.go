@@ -36,9 +36,9 @@ func (a *actions) warnOfOverwriting(ctx context.Context, conn *connect.Connectio
 	}
 }
 
-// withOwnFiles returns a context that tells a job of the files of --in and --out. out can be nil.
+// withOwnFiles returns a context that tells a job of the files of --in, --out and --ignore-changes. out can be nil.
 func (o *jobOptions) withOwnFiles(ctx context.Context, out *datafile.Output) context.Context {
-	files := named.ClientFiles{Inputs: o.inputs.Paths}
+	files := named.ClientFiles{Inputs: o.inputs.Paths, Ignored: o.ignored}
 	if out != nil {
 		files.Results = []string{o.out, out.Name()}
 	}

@@ -42,6 +42,8 @@ type jobOptions struct {
 	stopReading func() // ends a read of the inputs that waits for a pipe
 	endedEarly  bool   // the map has not come to its end, so it has decided itself what becomes of the job
 
+	ignored []string // values of --ignore-changes
+
 	addr   string
 	detach bool
 	hosts  []string // values of --ssh

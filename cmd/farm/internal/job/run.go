@@ -53,6 +53,8 @@ func (a *actions) runCommand() *cli.Command {
 			"Workers that you start yourself need --allow commands, and tokens need that right. docs/commands.md describes the environment, the limits and --here.",
 		Flags: o.flags(
 			&cli.BoolFlag{Name: "here", Usage: "run each command in the current folder, with your search paths, home and locale, on the workers that see this folder. No file is copied", Destination: &o.Here},
+			cmdline.RepeatedFlag("ignore-changes", "with --here: do not warn that reused results may be stale if the file or folder `PATH` has changed, "+
+				"because the command does not read it. Files on the command line still count; may be repeated", &o.ignored),
 			work.ShellFlag(&o.Shell),
 			work.BashFlag(&o.Bash),
 			work.EnvFlag(&o.Env),
@@ -107,6 +109,10 @@ func (o *runOptions) validate() (err error) {
 		return cmdline.UsageErrorf("run: %v", here.ErrSpeculation)
 	case o.Here && (o.outDir != "" || o.KeepFiles):
 		return cmdline.UsageErrorf("run: with --here the files stay where the command writes them, so leave out --out-dir and --keep-files")
+	case len(o.ignored) > 0 && !o.Here:
+		return cmdline.UsageErrorf("run: --ignore-changes is only for --here")
+	case slices.Contains(o.ignored, ""):
+		return cmdline.UsageErrorf("run: --ignore-changes needs the path of a file or folder")
 	case o.tag && o.detach:
 		return cmdline.UsageErrorf("run: --detach prints no results; use \"farm job results --tag\" later")
 	}

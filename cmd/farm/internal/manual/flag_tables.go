@@ -25,7 +25,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{"run", "Folds", "fold fold-source fold-any-order continue strict"},
 	{allWork, "Failures", "max-failures retries backoff backoff-max timeout deadline fail-after-losses"},
 	{"job results", "Failures", "max-failures"},
-	{jobs, "Detaching and continuing", "detach id reuse"},
+	{jobs, "Detaching and continuing", "detach id reuse ignore-changes"},
 	{singleTasks, "Starting and waiting", "detach delay at after after-all after-any after-finished"},
 	{singleTasks, "Duplicates", "id unique unique-while"},
 	{allWork, "Placement", "addr ssh slurm allocations jobs speculate chunk cpus memory resource label duration use"},

@@ -48,7 +48,7 @@ func (j *Job) Preview(ctx context.Context, progress *Progress) (sentences []stri
 		input, err := inputs.Next(ctx, nil)
 		if input == nil || err != nil {
 			if len(origins) > 0 {
-				j.folderDoubts = j.visit.Doubts(origins, len(sentences) > 0)
+				j.folderDoubts = j.visit.Doubts(origins)
 			}
 			return sentences, err
 		}
