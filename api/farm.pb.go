@@ -6164,6 +6164,7 @@ type Task struct {
 	Named         []*NamedFile `protobuf:"bytes,1180,rep,name=named,proto3" json:"named,omitempty"`                            // as in Work; only together with inputs
 	Left          *LeftFiles   `protobuf:"bytes,1181,opt,name=left,proto3" json:"left,omitempty"`                              // as in Outcome
 	Superseded    bool         `protobuf:"varint,1182,opt,name=superseded,proto3" json:"superseded,omitempty"`                 // only together with inputs, and with Work.purpose: a later task with the same work has ended the reuse of its result
+	Slow          []*SlowStep  `protobuf:"bytes,1800,rep,name=slow,proto3" json:"slow,omitempty"`                              // of the last attempt
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6667,6 +6668,13 @@ func (x *Task) GetSuperseded() bool {
 	return false
 }
 
+func (x *Task) GetSlow() []*SlowStep {
+	if x != nil {
+		return x.Slow
+	}
+	return nil
+}
+
 // AttemptLog is the output of one attempt.
 type AttemptLog struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6850,6 +6858,7 @@ type Outcome struct {
 	StdoutEnd      []byte        `protobuf:"bytes,800,opt,name=stdout_end,json=stdoutEnd,proto3" json:"stdout_end,omitempty"`
 	StderrEnd      []byte        `protobuf:"bytes,801,opt,name=stderr_end,json=stderrEnd,proto3" json:"stderr_end,omitempty"`
 	DiscardedFiles uint64        `protobuf:"varint,802,opt,name=discarded_files,json=discardedFiles,proto3" json:"discarded_files,omitempty"` // number of the files of which discarded names one; 0 if it is unknown
+	Slow           []*SlowStep   `protobuf:"bytes,1800,rep,name=slow,proto3" json:"slow,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -7052,6 +7061,82 @@ func (x *Outcome) GetDiscardedFiles() uint64 {
 	return 0
 }
 
+func (x *Outcome) GetSlow() []*SlowStep {
+	if x != nil {
+		return x.Slow
+	}
+	return nil
+}
+
+// SlowStep records that an attempt has loaded or encoded all of a large variable.
+type SlowStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Variable      string                 `protobuf:"bytes,2,opt,name=variable,proto3" json:"variable,omitempty"`
+	Bytes         int64                  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"` // encoded size
+	Cause         string                 `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`  // see package farm/internal/work/slow
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SlowStep) Reset() {
+	*x = SlowStep{}
+	mi := &file_farm_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlowStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlowStep) ProtoMessage() {}
+
+func (x *SlowStep) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
+func (*SlowStep) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *SlowStep) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *SlowStep) GetVariable() string {
+	if x != nil {
+		return x.Variable
+	}
+	return ""
+}
+
+func (x *SlowStep) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *SlowStep) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
 // InputError describes why the call for one input failed.
 type InputError struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -7063,7 +7148,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7075,7 +7160,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7088,7 +7173,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -7116,7 +7201,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7128,7 +7213,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7141,7 +7226,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -7179,7 +7264,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7191,7 +7276,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7204,7 +7289,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Failure) GetTask() string {
@@ -7265,7 +7350,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7277,7 +7362,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7290,7 +7375,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -7346,7 +7431,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7358,7 +7443,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7371,7 +7456,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -7408,7 +7493,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7420,7 +7505,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7433,7 +7518,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -7500,7 +7585,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7512,7 +7597,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7525,7 +7610,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 type Overview struct {
@@ -7547,7 +7632,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7559,7 +7644,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7572,7 +7657,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -7670,7 +7755,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7682,7 +7767,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7695,7 +7780,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -7781,7 +7866,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7793,7 +7878,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7806,7 +7891,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -7861,7 +7946,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7873,7 +7958,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7886,7 +7971,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -7967,7 +8052,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7979,7 +8064,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7992,7 +8077,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -8049,7 +8134,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8061,7 +8146,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8074,7 +8159,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -8126,7 +8211,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8138,7 +8223,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8151,7 +8236,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -8254,7 +8339,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8266,7 +8351,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8279,7 +8364,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *GetWork) GetTask() string {
@@ -8301,7 +8386,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8313,7 +8398,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8326,7 +8411,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -8366,7 +8451,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8378,7 +8463,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8391,7 +8476,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -8410,7 +8495,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8422,7 +8507,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8435,7 +8520,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -8457,7 +8542,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8469,7 +8554,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8482,7 +8567,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -8524,7 +8609,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8536,7 +8621,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8549,7 +8634,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ItemChange) GetName() string {
@@ -8588,7 +8673,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8600,7 +8685,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8613,7 +8698,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -8663,7 +8748,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8675,7 +8760,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8688,7 +8773,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -8757,7 +8842,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8769,7 +8854,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8782,7 +8867,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -8820,7 +8905,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8832,7 +8917,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8845,7 +8930,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Namespace) GetName() string {
@@ -8949,7 +9034,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8961,7 +9046,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8974,7 +9059,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -8997,7 +9082,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9009,7 +9094,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9022,7 +9107,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -9072,7 +9157,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9084,7 +9169,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9097,7 +9182,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -9139,7 +9224,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9151,7 +9236,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9164,7 +9249,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Declaration) GetName() string {
@@ -9253,7 +9338,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9265,7 +9350,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9278,7 +9363,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Job) GetId() string {
@@ -9666,7 +9751,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9678,7 +9763,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9691,7 +9776,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *JobWorker) GetId() string {
@@ -9749,7 +9834,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9761,7 +9846,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9774,7 +9859,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Straggler) GetJob() string {
@@ -9871,7 +9956,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9883,7 +9968,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9896,7 +9981,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *JobWait) GetCause() string {
@@ -9966,7 +10051,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9978,7 +10063,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9991,7 +10076,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -10011,7 +10096,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10023,7 +10108,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10036,7 +10121,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -10083,7 +10168,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10095,7 +10180,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10108,7 +10193,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Status) GetLeader() string {
@@ -10271,7 +10356,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10283,7 +10368,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10296,7 +10381,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -10337,7 +10422,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10349,7 +10434,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10362,7 +10447,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -10394,7 +10479,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10406,7 +10491,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10419,7 +10504,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Problem) GetKind() string {
@@ -10476,7 +10561,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10488,7 +10573,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10501,7 +10586,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -10542,7 +10627,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10554,7 +10639,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10567,7 +10652,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -10620,7 +10705,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10632,7 +10717,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10645,7 +10730,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -10879,7 +10964,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10891,7 +10976,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10904,7 +10989,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -10956,7 +11041,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10968,7 +11053,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10981,7 +11066,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -11034,7 +11119,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11046,7 +11131,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11059,7 +11144,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 type FenceRequest struct {
@@ -11071,7 +11156,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11083,7 +11168,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11096,7 +11181,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -11115,7 +11200,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11127,7 +11212,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11140,7 +11225,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -11158,7 +11243,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11170,7 +11255,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11183,7 +11268,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 type TidyReply struct {
@@ -11194,7 +11279,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11206,7 +11291,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11219,7 +11304,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -11234,7 +11319,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11246,7 +11331,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11259,7 +11344,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -11304,7 +11389,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11316,7 +11401,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11329,7 +11414,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -11465,7 +11550,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11477,7 +11562,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11490,7 +11575,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *SetAside) GetWork() string {
@@ -11539,7 +11624,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11551,7 +11636,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11564,7 +11649,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -11603,7 +11688,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11615,7 +11700,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11628,7 +11713,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -11715,7 +11800,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11727,7 +11812,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11740,7 +11825,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Output) GetTask() string {
@@ -11791,7 +11876,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11803,7 +11888,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11816,7 +11901,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Progress) GetTask() string {
@@ -11877,7 +11962,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11889,7 +11974,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11902,7 +11987,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -12018,7 +12103,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12030,7 +12115,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12043,7 +12128,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -12131,7 +12216,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12143,7 +12228,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12156,7 +12241,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -12212,7 +12297,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12224,7 +12309,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12237,7 +12322,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -12263,7 +12348,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12275,7 +12360,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12288,7 +12373,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -12328,7 +12413,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12340,7 +12425,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12353,7 +12438,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Hello) GetWorker() string {
@@ -12480,7 +12565,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12492,7 +12577,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12505,7 +12590,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -12540,7 +12625,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12552,7 +12637,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12565,7 +12650,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -12590,7 +12675,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12602,7 +12687,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12615,7 +12700,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 type Location struct {
@@ -12631,7 +12716,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12643,7 +12728,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12656,7 +12741,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Location) GetCluster() string {
@@ -12704,7 +12789,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12716,7 +12801,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12729,7 +12814,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Piece) GetData() []byte {
@@ -12753,7 +12838,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12765,7 +12850,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12778,7 +12863,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -12835,7 +12920,7 @@ type Complete struct {
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12847,7 +12932,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12860,7 +12945,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Complete) GetTask() string {
@@ -13018,7 +13103,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13030,7 +13115,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13043,7 +13128,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -13100,7 +13185,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13112,7 +13197,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13125,7 +13210,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *Item) GetKey() string {
@@ -13167,7 +13252,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13179,7 +13264,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13192,7 +13277,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -13226,7 +13311,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13238,7 +13323,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13251,7 +13336,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -13300,7 +13385,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13312,7 +13397,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13325,7 +13410,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *Executable) GetArch() string {
@@ -13353,7 +13438,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13365,7 +13450,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13378,7 +13463,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -13413,7 +13498,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13425,7 +13510,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13438,7 +13523,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -13474,7 +13559,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13486,7 +13571,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13499,7 +13584,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -13540,7 +13625,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13552,7 +13637,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13565,7 +13650,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -13593,7 +13678,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13605,7 +13690,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13618,7 +13703,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -13654,7 +13739,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13666,7 +13751,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13679,7 +13764,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -13720,7 +13805,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13732,7 +13817,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13745,7 +13830,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -13776,7 +13861,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13788,7 +13873,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13801,7 +13886,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -13979,7 +14064,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13991,7 +14076,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14004,7 +14089,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -14082,7 +14167,7 @@ type Assign struct {
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14094,7 +14179,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14107,7 +14192,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *Assign) GetTask() string {
@@ -14398,7 +14483,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14410,7 +14495,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14423,7 +14508,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *Dependency) GetTask() string {
@@ -14482,7 +14567,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14494,7 +14579,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14507,7 +14592,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -14547,7 +14632,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14559,7 +14644,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14572,7 +14657,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *Shared) GetOwn() string {
@@ -14621,7 +14706,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14633,7 +14718,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14646,7 +14731,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -14675,7 +14760,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14687,7 +14772,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14700,7 +14785,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -14736,7 +14821,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14748,7 +14833,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14761,7 +14846,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -14798,7 +14883,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14810,7 +14895,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14823,7 +14908,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -14870,7 +14955,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14882,7 +14967,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14895,7 +14980,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Commit) GetId() string {
@@ -14938,7 +15023,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14950,7 +15035,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14963,7 +15048,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -15014,7 +15099,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15026,7 +15111,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15039,7 +15124,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -15081,7 +15166,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15093,7 +15178,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15106,7 +15191,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -15134,7 +15219,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15146,7 +15231,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15159,7 +15244,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -15192,7 +15277,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15204,7 +15289,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15217,7 +15302,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -15276,7 +15361,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15288,7 +15373,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15301,7 +15386,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -15355,7 +15440,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15367,7 +15452,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15380,7 +15465,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 type RemoveRequest struct {
@@ -15392,7 +15477,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15404,7 +15489,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15417,7 +15502,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -15438,7 +15523,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15450,7 +15535,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15463,7 +15548,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -15495,7 +15580,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15507,7 +15592,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15520,7 +15605,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 type TrustReply struct {
@@ -15532,7 +15617,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15544,7 +15629,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15557,7 +15642,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -15581,7 +15666,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15593,7 +15678,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15606,7 +15691,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *Security) GetMode() string {
@@ -15659,7 +15744,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15671,7 +15756,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15684,7 +15769,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *Token) GetId() string {
@@ -15790,7 +15875,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15802,7 +15887,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15815,7 +15900,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -15849,7 +15934,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15861,7 +15946,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15874,7 +15959,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -15893,7 +15978,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15905,7 +15990,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15918,7 +16003,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -15937,7 +16022,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15949,7 +16034,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15962,7 +16047,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -15984,7 +16069,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15996,7 +16081,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16009,7 +16094,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -16036,7 +16121,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16048,7 +16133,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16061,7 +16146,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *RenewToken) GetId() string {
@@ -16081,7 +16166,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16093,7 +16178,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16106,7 +16191,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -16125,7 +16210,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16137,7 +16222,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16150,7 +16235,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -16174,7 +16259,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16186,7 +16271,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16199,7 +16284,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -16254,7 +16339,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16266,7 +16351,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16279,7 +16364,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -16298,7 +16383,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16310,7 +16395,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16323,7 +16408,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -16336,7 +16421,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16348,7 +16433,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16361,7 +16446,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -16383,7 +16468,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16395,7 +16480,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16408,7 +16493,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *Enroll) GetNode() string {
@@ -16441,7 +16526,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16453,7 +16538,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16466,7 +16551,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -16479,7 +16564,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16491,7 +16576,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16504,7 +16589,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -17005,7 +17090,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04undo\x18\x02 \x01(\bR\x04undo\"$\n" +
 	"\n" +
 	"StopWorker\x12\x16\n" +
-	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xd0\x10\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\"\xf8\x10\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x10\n" +
@@ -17085,7 +17170,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x04left\x18\x9d\t \x01(\v2\x12.farm.v1.LeftFilesR\x04left\x12\x1f\n" +
 	"\n" +
 	"superseded\x18\x9e\t \x01(\bR\n" +
-	"superseded\x1aD\n" +
+	"superseded\x12&\n" +
+	"\x04slow\x18\x88\x0e \x03(\v2\x11.farm.v1.SlowStepR\x04slow\x1aD\n" +
 	"\x16DuplicateSubtasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa7\x01\n" +
@@ -17100,7 +17186,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x03(\tR\x05stack\x12\x10\n" +
-	"\x03raw\x18\x04 \x01(\fR\x03raw\"\x99\x06\n" +
+	"\x03raw\x18\x04 \x01(\fR\x03raw\"\xc1\x06\n" +
 	"\aOutcome\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -17131,7 +17217,13 @@ const file_farm_proto_rawDesc = "" +
 	"stdout_end\x18\xa0\x06 \x01(\fR\tstdoutEnd\x12\x1e\n" +
 	"\n" +
 	"stderr_end\x18\xa1\x06 \x01(\fR\tstderrEnd\x12(\n" +
-	"\x0fdiscarded_files\x18\xa2\x06 \x01(\x04R\x0ediscardedFiles\"L\n" +
+	"\x0fdiscarded_files\x18\xa2\x06 \x01(\x04R\x0ediscardedFiles\x12&\n" +
+	"\x04slow\x18\x88\x0e \x03(\v2\x11.farm.v1.SlowStepR\x04slow\"p\n" +
+	"\bSlowStep\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1a\n" +
+	"\bvariable\x18\x02 \x01(\tR\bvariable\x12\x14\n" +
+	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\x12\x14\n" +
+	"\x05cause\x18\x04 \x01(\tR\x05cause\"L\n" +
 	"\n" +
 	"InputError\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12(\n" +
@@ -18038,7 +18130,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 192)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 193)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -18108,134 +18200,135 @@ var file_farm_proto_goTypes = []any{
 	(*AttemptLog)(nil),        // 65: farm.v1.AttemptLog
 	(*TaskError)(nil),         // 66: farm.v1.TaskError
 	(*Outcome)(nil),           // 67: farm.v1.Outcome
-	(*InputError)(nil),        // 68: farm.v1.InputError
-	(*FailureList)(nil),       // 69: farm.v1.FailureList
-	(*Failure)(nil),           // 70: farm.v1.Failure
-	(*TaskList)(nil),          // 71: farm.v1.TaskList
-	(*InputRange)(nil),        // 72: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 73: farm.v1.SearchTasks
-	(*GetOverview)(nil),       // 74: farm.v1.GetOverview
-	(*Overview)(nil),          // 75: farm.v1.Overview
-	(*QueueActivity)(nil),     // 76: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 77: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 78: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 79: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 80: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 81: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 82: farm.v1.GetWork
-	(*TaskWork)(nil),          // 83: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 84: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 85: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 86: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 87: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 88: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 89: farm.v1.Variable
-	(*NamespaceList)(nil),     // 90: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 91: farm.v1.Namespace
-	(*History)(nil),           // 92: farm.v1.History
-	(*Version)(nil),           // 93: farm.v1.Version
-	(*VariableInfo)(nil),      // 94: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 95: farm.v1.Declaration
-	(*Job)(nil),               // 96: farm.v1.Job
-	(*JobWorker)(nil),         // 97: farm.v1.JobWorker
-	(*Straggler)(nil),         // 98: farm.v1.Straggler
-	(*JobWait)(nil),           // 99: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 100: farm.v1.RemoveJob
-	(*JobList)(nil),           // 101: farm.v1.JobList
-	(*Status)(nil),            // 102: farm.v1.Status
-	(*Retention)(nil),         // 103: farm.v1.Retention
-	(*QueueRetention)(nil),    // 104: farm.v1.QueueRetention
-	(*Problem)(nil),           // 105: farm.v1.Problem
-	(*LimitUsage)(nil),        // 106: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 107: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 108: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 109: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 110: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 111: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 112: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 113: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 114: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 115: farm.v1.TidyReply
-	(*Mark)(nil),              // 116: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 117: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 118: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 119: farm.v1.WatchRequest
-	(*Event)(nil),             // 120: farm.v1.Event
-	(*Output)(nil),            // 121: farm.v1.Output
-	(*Progress)(nil),          // 122: farm.v1.Progress
-	(*FromWorker)(nil),        // 123: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 124: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 125: farm.v1.CheckpointReply
-	(*Use)(nil),               // 126: farm.v1.Use
-	(*Slots)(nil),             // 127: farm.v1.Slots
-	(*Hello)(nil),             // 128: farm.v1.Hello
-	(*Resources)(nil),         // 129: farm.v1.Resources
-	(*Usage)(nil),             // 130: farm.v1.Usage
-	(*LocateRequest)(nil),     // 131: farm.v1.LocateRequest
-	(*Location)(nil),          // 132: farm.v1.Location
-	(*Piece)(nil),             // 133: farm.v1.Piece
-	(*AttemptRef)(nil),        // 134: farm.v1.AttemptRef
-	(*Complete)(nil),          // 135: farm.v1.Complete
-	(*Condition)(nil),         // 136: farm.v1.Condition
-	(*Item)(nil),              // 137: farm.v1.Item
-	(*Manifest)(nil),          // 138: farm.v1.Manifest
-	(*Attachments)(nil),       // 139: farm.v1.Attachments
-	(*Executable)(nil),        // 140: farm.v1.Executable
-	(*OfferParts)(nil),        // 141: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 142: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 143: farm.v1.PutParts
-	(*PartsKept)(nil),         // 144: farm.v1.PartsKept
-	(*GetParts)(nil),          // 145: farm.v1.GetParts
-	(*PartsFound)(nil),        // 146: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 147: farm.v1.ToWorker
-	(*Instruction)(nil),       // 148: farm.v1.Instruction
-	(*Welcome)(nil),           // 149: farm.v1.Welcome
-	(*Assign)(nil),            // 150: farm.v1.Assign
-	(*Dependency)(nil),        // 151: farm.v1.Dependency
-	(*Load)(nil),              // 152: farm.v1.Load
-	(*Shared)(nil),            // 153: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 154: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 155: farm.v1.Stamp
-	(*Access)(nil),            // 156: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 157: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 158: farm.v1.Commit
-	(*ReadVariables)(nil),     // 159: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 160: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 161: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 162: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 163: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 164: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 165: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 166: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 167: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 168: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 169: farm.v1.TrustReply
-	(*Security)(nil),          // 170: farm.v1.Security
-	(*Token)(nil),             // 171: farm.v1.Token
-	(*CreateToken)(nil),       // 172: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 173: farm.v1.ListTokens
-	(*TokenList)(nil),         // 174: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 175: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 176: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 177: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 178: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 179: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 180: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 181: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 182: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 183: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 184: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 185: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 186: farm.v1.BackupData
-	nil,                       // 187: farm.v1.Work.ArgsEntry
-	nil,                       // 188: farm.v1.Work.FilesEntry
-	nil,                       // 189: farm.v1.Submit.ResourcesEntry
-	nil,                       // 190: farm.v1.JobSpec.FilesEntry
-	nil,                       // 191: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 192: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 193: farm.v1.Overview.TasksEntry
-	nil,                       // 194: farm.v1.TaskWork.FilesEntry
-	nil,                       // 195: farm.v1.Resources.CountedEntry
+	(*SlowStep)(nil),          // 68: farm.v1.SlowStep
+	(*InputError)(nil),        // 69: farm.v1.InputError
+	(*FailureList)(nil),       // 70: farm.v1.FailureList
+	(*Failure)(nil),           // 71: farm.v1.Failure
+	(*TaskList)(nil),          // 72: farm.v1.TaskList
+	(*InputRange)(nil),        // 73: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 74: farm.v1.SearchTasks
+	(*GetOverview)(nil),       // 75: farm.v1.GetOverview
+	(*Overview)(nil),          // 76: farm.v1.Overview
+	(*QueueActivity)(nil),     // 77: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 78: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 79: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 80: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 81: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 82: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 83: farm.v1.GetWork
+	(*TaskWork)(nil),          // 84: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 85: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 86: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 87: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 88: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 89: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 90: farm.v1.Variable
+	(*NamespaceList)(nil),     // 91: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 92: farm.v1.Namespace
+	(*History)(nil),           // 93: farm.v1.History
+	(*Version)(nil),           // 94: farm.v1.Version
+	(*VariableInfo)(nil),      // 95: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 96: farm.v1.Declaration
+	(*Job)(nil),               // 97: farm.v1.Job
+	(*JobWorker)(nil),         // 98: farm.v1.JobWorker
+	(*Straggler)(nil),         // 99: farm.v1.Straggler
+	(*JobWait)(nil),           // 100: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 101: farm.v1.RemoveJob
+	(*JobList)(nil),           // 102: farm.v1.JobList
+	(*Status)(nil),            // 103: farm.v1.Status
+	(*Retention)(nil),         // 104: farm.v1.Retention
+	(*QueueRetention)(nil),    // 105: farm.v1.QueueRetention
+	(*Problem)(nil),           // 106: farm.v1.Problem
+	(*LimitUsage)(nil),        // 107: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 108: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 109: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 110: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 111: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 112: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 113: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 114: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 115: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 116: farm.v1.TidyReply
+	(*Mark)(nil),              // 117: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 118: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 119: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 120: farm.v1.WatchRequest
+	(*Event)(nil),             // 121: farm.v1.Event
+	(*Output)(nil),            // 122: farm.v1.Output
+	(*Progress)(nil),          // 123: farm.v1.Progress
+	(*FromWorker)(nil),        // 124: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 125: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 126: farm.v1.CheckpointReply
+	(*Use)(nil),               // 127: farm.v1.Use
+	(*Slots)(nil),             // 128: farm.v1.Slots
+	(*Hello)(nil),             // 129: farm.v1.Hello
+	(*Resources)(nil),         // 130: farm.v1.Resources
+	(*Usage)(nil),             // 131: farm.v1.Usage
+	(*LocateRequest)(nil),     // 132: farm.v1.LocateRequest
+	(*Location)(nil),          // 133: farm.v1.Location
+	(*Piece)(nil),             // 134: farm.v1.Piece
+	(*AttemptRef)(nil),        // 135: farm.v1.AttemptRef
+	(*Complete)(nil),          // 136: farm.v1.Complete
+	(*Condition)(nil),         // 137: farm.v1.Condition
+	(*Item)(nil),              // 138: farm.v1.Item
+	(*Manifest)(nil),          // 139: farm.v1.Manifest
+	(*Attachments)(nil),       // 140: farm.v1.Attachments
+	(*Executable)(nil),        // 141: farm.v1.Executable
+	(*OfferParts)(nil),        // 142: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 143: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 144: farm.v1.PutParts
+	(*PartsKept)(nil),         // 145: farm.v1.PartsKept
+	(*GetParts)(nil),          // 146: farm.v1.GetParts
+	(*PartsFound)(nil),        // 147: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 148: farm.v1.ToWorker
+	(*Instruction)(nil),       // 149: farm.v1.Instruction
+	(*Welcome)(nil),           // 150: farm.v1.Welcome
+	(*Assign)(nil),            // 151: farm.v1.Assign
+	(*Dependency)(nil),        // 152: farm.v1.Dependency
+	(*Load)(nil),              // 153: farm.v1.Load
+	(*Shared)(nil),            // 154: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 155: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 156: farm.v1.Stamp
+	(*Access)(nil),            // 157: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 158: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 159: farm.v1.Commit
+	(*ReadVariables)(nil),     // 160: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 161: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 162: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 163: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 164: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 165: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 166: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 167: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 168: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 169: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 170: farm.v1.TrustReply
+	(*Security)(nil),          // 171: farm.v1.Security
+	(*Token)(nil),             // 172: farm.v1.Token
+	(*CreateToken)(nil),       // 173: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 174: farm.v1.ListTokens
+	(*TokenList)(nil),         // 175: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 176: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 177: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 178: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 179: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 180: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 181: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 182: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 183: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 184: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 185: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 186: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 187: farm.v1.BackupData
+	nil,                       // 188: farm.v1.Work.ArgsEntry
+	nil,                       // 189: farm.v1.Work.FilesEntry
+	nil,                       // 190: farm.v1.Submit.ResourcesEntry
+	nil,                       // 191: farm.v1.JobSpec.FilesEntry
+	nil,                       // 192: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 193: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 194: farm.v1.Overview.TasksEntry
+	nil,                       // 195: farm.v1.TaskWork.FilesEntry
+	nil,                       // 196: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
@@ -18245,12 +18338,12 @@ var file_farm_proto_depIdxs = []int32{
 	32,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
 	33,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
 	34,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	73,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	74,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	79,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	82,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	84,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	88,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	74,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	75,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	80,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	83,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	85,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	89,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
 	35,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
 	36,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
 	37,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
@@ -18261,15 +18354,15 @@ var file_farm_proto_depIdxs = []int32{
 	42,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
 	43,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
 	44,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	159, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	158, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	160, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	159, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
 	45,  // 25: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
 	48,  // 26: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
 	52,  // 27: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
 	53,  // 28: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
 	55,  // 29: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
 	54,  // 30: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	100, // 31: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	101, // 31: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
 	59,  // 32: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
 	60,  // 33: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
 	56,  // 34: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
@@ -18286,55 +18379,55 @@ var file_farm_proto_depIdxs = []int32{
 	62,  // 45: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
 	63,  // 46: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
 	15,  // 47: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	172, // 48: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	173, // 49: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	175, // 50: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	177, // 51: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	176, // 52: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	178, // 53: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	181, // 54: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	182, // 55: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	183, // 56: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	184, // 57: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	107, // 58: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	173, // 48: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	174, // 49: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	176, // 50: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	178, // 51: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	177, // 52: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	179, // 53: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	182, // 54: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	183, // 55: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	184, // 56: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	185, // 57: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	108, // 58: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
 	8,   // 59: farm.v1.Reply.error:type_name -> farm.v1.Error
 	64,  // 60: farm.v1.Reply.task:type_name -> farm.v1.Task
-	71,  // 61: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	75,  // 62: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	80,  // 63: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	83,  // 64: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	85,  // 65: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	89,  // 66: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	160, // 67: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	90,  // 68: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	91,  // 69: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	92,  // 70: farm.v1.Reply.history:type_name -> farm.v1.History
+	72,  // 61: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	76,  // 62: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	81,  // 63: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	84,  // 64: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	86,  // 65: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	90,  // 66: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	161, // 67: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	91,  // 68: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	92,  // 69: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	93,  // 70: farm.v1.Reply.history:type_name -> farm.v1.History
 	46,  // 71: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	96,  // 72: farm.v1.Reply.job:type_name -> farm.v1.Job
-	101, // 73: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	69,  // 74: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	97,  // 72: farm.v1.Reply.job:type_name -> farm.v1.Job
+	102, // 73: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	70,  // 74: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
 	59,  // 75: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	102, // 76: farm.v1.Reply.status:type_name -> farm.v1.Status
+	103, // 76: farm.v1.Reply.status:type_name -> farm.v1.Status
 	28,  // 77: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
 	18,  // 78: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
 	19,  // 79: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	117, // 80: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	118, // 80: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
 	16,  // 81: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	170, // 82: farm.v1.Reply.security:type_name -> farm.v1.Security
-	174, // 83: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	179, // 84: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	171, // 82: farm.v1.Reply.security:type_name -> farm.v1.Security
+	175, // 83: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	180, // 84: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
 	0,   // 85: farm.v1.Error.code:type_name -> farm.v1.Code
 	1,   // 86: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	187, // 87: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	188, // 87: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
 	36,  // 88: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	188, // 89: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	72,  // 90: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	189, // 89: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	73,  // 90: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
 	10,  // 91: farm.v1.Work.named:type_name -> farm.v1.NamedFile
 	3,   // 92: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
 	9,   // 93: farm.v1.Submit.work:type_name -> farm.v1.Work
 	24,  // 94: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	189, // 95: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	139, // 96: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	190, // 95: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	140, // 96: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
 	17,  // 97: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
 	8,   // 98: farm.v1.Refusal.error:type_name -> farm.v1.Error
 	12,  // 99: farm.v1.Schedule.task:type_name -> farm.v1.Submit
@@ -18346,201 +18439,203 @@ var file_farm_proto_depIdxs = []int32{
 	27,  // 105: farm.v1.Queue.rate:type_name -> farm.v1.Rate
 	27,  // 106: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
 	30,  // 107: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	138, // 108: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	137, // 109: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	139, // 108: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	138, // 109: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
 	47,  // 110: farm.v1.Findings.findings:type_name -> farm.v1.Finding
 	49,  // 111: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	190, // 112: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	139, // 113: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	191, // 114: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	191, // 112: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	140, // 113: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	192, // 114: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
 	50,  // 115: farm.v1.JobSpec.here:type_name -> farm.v1.Here
 	51,  // 116: farm.v1.Here.folder:type_name -> farm.v1.FileID
 	51,  // 117: farm.v1.Here.mark:type_name -> farm.v1.FileID
 	66,  // 118: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	68,  // 119: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	68,  // 120: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	138, // 121: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	138, // 122: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	122, // 123: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	69,  // 119: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	69,  // 120: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	139, // 121: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	139, // 122: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	123, // 123: farm.v1.Task.progress:type_name -> farm.v1.Progress
 	65,  // 124: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
 	12,  // 125: farm.v1.Task.options:type_name -> farm.v1.Submit
-	138, // 126: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	192, // 127: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	139, // 126: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	193, // 127: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
 	10,  // 128: farm.v1.Task.named:type_name -> farm.v1.NamedFile
 	11,  // 129: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	66,  // 130: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	130, // 131: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	66,  // 132: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	68,  // 133: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	68,  // 134: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	138, // 135: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	11,  // 136: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	66,  // 137: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	70,  // 138: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	66,  // 139: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	64,  // 140: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	72,  // 141: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	34,  // 142: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	193, // 143: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	76,  // 144: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	77,  // 145: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	78,  // 146: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	77,  // 147: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	98,  // 148: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	81,  // 149: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	130, // 150: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 151: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	194, // 152: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	139, // 153: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	86,  // 154: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	87,  // 155: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	138, // 156: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	91,  // 157: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	94,  // 158: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	95,  // 159: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	137, // 160: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	93,  // 161: farm.v1.History.versions:type_name -> farm.v1.Version
-	49,  // 162: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	58,  // 163: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	99,  // 164: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	98,  // 165: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	97,  // 166: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	96,  // 167: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	108, // 168: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	117, // 169: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	29,  // 170: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	170, // 171: farm.v1.Status.security:type_name -> farm.v1.Security
-	105, // 172: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	103, // 173: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	104, // 174: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	116, // 175: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	162, // 176: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	106, // 177: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	109, // 178: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	129, // 179: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	129, // 180: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	118, // 181: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	121, // 182: farm.v1.Event.output:type_name -> farm.v1.Output
-	122, // 183: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	64,  // 184: farm.v1.Event.task:type_name -> farm.v1.Task
-	128, // 185: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	135, // 186: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	134, // 187: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	134, // 188: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	121, // 189: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	122, // 190: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	127, // 191: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	124, // 192: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	126, // 193: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	138, // 194: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 195: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	138, // 196: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	134, // 197: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	134, // 198: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	129, // 199: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	195, // 200: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 201: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	137, // 202: farm.v1.Complete.put:type_name -> farm.v1.Item
-	67,  // 203: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 204: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	156, // 205: farm.v1.Complete.access:type_name -> farm.v1.Access
-	136, // 206: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	138, // 207: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	130, // 208: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	138, // 209: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	138, // 210: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	140, // 211: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	138, // 212: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	138, // 213: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	138, // 214: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	138, // 215: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	138, // 216: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 217: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 218: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 219: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	148, // 220: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	149, // 221: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	150, // 222: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	134, // 223: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	134, // 224: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	134, // 225: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	134, // 226: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	125, // 227: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	149, // 228: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	49,  // 229: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	152, // 230: farm.v1.Assign.load:type_name -> farm.v1.Load
-	153, // 231: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	138, // 232: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	151, // 233: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	129, // 234: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	139, // 235: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	138, // 236: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	137, // 237: farm.v1.Load.items:type_name -> farm.v1.Item
-	154, // 238: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	134, // 239: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	155, // 240: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	137, // 241: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	155, // 242: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	157, // 243: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	36,  // 244: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	137, // 245: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	156, // 246: farm.v1.Commit.access:type_name -> farm.v1.Access
-	35,  // 247: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	155, // 248: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	155, // 249: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	161, // 250: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	89,  // 251: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 252: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	162, // 253: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	162, // 254: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 255: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	171, // 256: farm.v1.Security.token:type_name -> farm.v1.Token
-	171, // 257: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	171, // 258: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	180, // 259: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 260: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 261: farm.v1.Farm.One:input_type -> farm.v1.Call
-	119, // 262: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	185, // 263: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	123, // 264: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	131, // 265: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	133, // 266: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	141, // 267: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	143, // 268: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	145, // 269: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	110, // 270: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	145, // 271: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	112, // 272: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	114, // 273: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	163, // 274: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	164, // 275: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	166, // 276: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	165, // 277: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	168, // 278: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 279: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 280: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	120, // 281: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	186, // 282: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	147, // 283: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	132, // 284: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	133, // 285: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	142, // 286: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	144, // 287: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	146, // 288: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	111, // 289: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	146, // 290: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	113, // 291: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	115, // 292: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	108, // 293: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	167, // 294: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	167, // 295: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	167, // 296: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	169, // 297: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	279, // [279:298] is the sub-list for method output_type
-	260, // [260:279] is the sub-list for method input_type
-	260, // [260:260] is the sub-list for extension type_name
-	260, // [260:260] is the sub-list for extension extendee
-	0,   // [0:260] is the sub-list for field type_name
+	68,  // 130: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	66,  // 131: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	131, // 132: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	66,  // 133: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	69,  // 134: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	69,  // 135: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	139, // 136: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	11,  // 137: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	68,  // 138: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	66,  // 139: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	71,  // 140: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	66,  // 141: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	64,  // 142: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	73,  // 143: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	34,  // 144: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	194, // 145: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	77,  // 146: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	78,  // 147: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	79,  // 148: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	78,  // 149: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	99,  // 150: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	82,  // 151: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	131, // 152: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	9,   // 153: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	195, // 154: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	140, // 155: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	87,  // 156: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	88,  // 157: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	139, // 158: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	92,  // 159: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	95,  // 160: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	96,  // 161: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	138, // 162: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	94,  // 163: farm.v1.History.versions:type_name -> farm.v1.Version
+	49,  // 164: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	58,  // 165: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	100, // 166: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	99,  // 167: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	98,  // 168: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	97,  // 169: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	109, // 170: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	118, // 171: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	29,  // 172: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	171, // 173: farm.v1.Status.security:type_name -> farm.v1.Security
+	106, // 174: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	104, // 175: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	105, // 176: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	117, // 177: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	163, // 178: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	107, // 179: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	110, // 180: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	130, // 181: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	130, // 182: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	119, // 183: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	122, // 184: farm.v1.Event.output:type_name -> farm.v1.Output
+	123, // 185: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	64,  // 186: farm.v1.Event.task:type_name -> farm.v1.Task
+	129, // 187: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	136, // 188: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	135, // 189: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	135, // 190: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	122, // 191: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	123, // 192: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	128, // 193: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	125, // 194: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	127, // 195: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	139, // 196: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	8,   // 197: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	139, // 198: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	135, // 199: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	135, // 200: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	130, // 201: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	196, // 202: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 203: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	138, // 204: farm.v1.Complete.put:type_name -> farm.v1.Item
+	67,  // 205: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	12,  // 206: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	157, // 207: farm.v1.Complete.access:type_name -> farm.v1.Access
+	137, // 208: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	139, // 209: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	131, // 210: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	139, // 211: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	139, // 212: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	141, // 213: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	139, // 214: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	139, // 215: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	139, // 216: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	139, // 217: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	139, // 218: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 219: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 220: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 221: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	149, // 222: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	150, // 223: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	151, // 224: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	135, // 225: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	135, // 226: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	135, // 227: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	135, // 228: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	126, // 229: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	150, // 230: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	49,  // 231: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	153, // 232: farm.v1.Assign.load:type_name -> farm.v1.Load
+	154, // 233: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	139, // 234: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	152, // 235: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	130, // 236: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	140, // 237: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	139, // 238: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	138, // 239: farm.v1.Load.items:type_name -> farm.v1.Item
+	155, // 240: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	135, // 241: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	156, // 242: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	138, // 243: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	156, // 244: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	158, // 245: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	36,  // 246: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	138, // 247: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	157, // 248: farm.v1.Commit.access:type_name -> farm.v1.Access
+	35,  // 249: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	156, // 250: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	156, // 251: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	162, // 252: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	90,  // 253: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 254: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	163, // 255: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	163, // 256: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 257: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	172, // 258: farm.v1.Security.token:type_name -> farm.v1.Token
+	172, // 259: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	172, // 260: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	181, // 261: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 262: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 263: farm.v1.Farm.One:input_type -> farm.v1.Call
+	120, // 264: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	186, // 265: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	124, // 266: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	132, // 267: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	134, // 268: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	142, // 269: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	144, // 270: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	146, // 271: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	111, // 272: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	146, // 273: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	113, // 274: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	115, // 275: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	164, // 276: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	165, // 277: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	167, // 278: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	166, // 279: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	169, // 280: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 281: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 282: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	121, // 283: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	187, // 284: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	148, // 285: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	133, // 286: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	134, // 287: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	143, // 288: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	145, // 289: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	147, // 290: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	112, // 291: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	147, // 292: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	114, // 293: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	116, // 294: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	109, // 295: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	168, // 296: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	168, // 297: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	168, // 298: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	170, // 299: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	281, // [281:300] is the sub-list for method output_type
+	262, // [262:281] is the sub-list for method input_type
+	262, // [262:262] is the sub-list for extension type_name
+	262, // [262:262] is the sub-list for extension extendee
+	0,   // [0:262] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -18638,14 +18733,14 @@ func file_farm_proto_init() {
 	file_farm_proto_msgTypes[25].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[46].OneofWrappers = []any{}
 	file_farm_proto_msgTypes[50].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[92].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[116].OneofWrappers = []any{
+	file_farm_proto_msgTypes[93].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[117].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[144].OneofWrappers = []any{
+	file_farm_proto_msgTypes[145].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -18657,14 +18752,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[159].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[160].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   192,
+			NumMessages:   193,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

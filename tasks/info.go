@@ -348,6 +348,8 @@ type Info struct {
 	CheckpointSaved time.Time
 
 	Usage Usage // of the last attempt, after its end
+	// Slow lists the large variables that the last attempt has loaded or encoded as a whole. It has at most 8 entries.
+	Slow []SlowStep
 
 	Grants       []string // as in Task
 	CreatedBytes int64    // size of the created files with their names; 0 if it has kept none. See Client.SaveFiles
@@ -425,6 +427,7 @@ func newInfo(t *api.Task) *Info {
 	i.readTimes(t)
 	i.Usage = Usage{time.Duration(t.GetCpu()), t.GetPeakMemory()}
 	i.CheckpointBytes, i.CheckpointSaved = int64(t.GetCheckpointBytes()), unixTime(t.GetCheckpointSaved())
+	i.Slow = slowSteps(t)
 	i.ReusedFrom = t.GetReusedFrom()
 	i.DuplicateSubtasks = t.GetDuplicateSubtasks()
 	i.Grants, i.CreatedBytes = grantsIn(t.GetNeeds()), int64(t.GetFiles().GetSize())

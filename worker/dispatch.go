@@ -8,6 +8,7 @@ import (
 	"farm/internal/run/agent/attempts"
 	"farm/internal/taskopts/batches"
 	"farm/internal/work/kinds"
+	"farm/internal/work/slow"
 	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
 )
@@ -158,6 +159,7 @@ func (e *cellExecutor) loadInto(req *request, ns *attempts.CachedNamespace, c *c
 		e.stats.Updated++
 	case loadAll:
 		req.items = maps.Clone(ns.Items)
+		ns.Unload(slow.NewProcess)
 		e.stats.Restored++
 		if limit := e.cfg.Limits.CacheBytes; ns.ItemBytes > limit {
 			e.Log.Warn("a namespace is too large to stay on this worker between cells; divide it, or give the worker more memory", "namespace", ns.Name, "bytes", ns.ItemBytes, "limit", limit)

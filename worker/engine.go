@@ -24,6 +24,7 @@ type liveEngine struct {
 	current   struct { // the attempt that runs
 		ctx     context.Context
 		request *request
+		whole   []changes.Whole
 	}
 
 	omitted []namespace.ItemName // variables of which the namespace has only the beginning, see omitted.go
@@ -45,7 +46,7 @@ func newLiveEngine(h host) engine {
 	e := &liveEngine{programs: map[string]*foldProgram{}}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits:  namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
-		Storing: changes.Storing{InPlace: true, Before: h.beforeStoring},
+		Storing: changes.Storing{InPlace: true, Before: h.beforeStoring, Notes: e.noteWhole},
 		SaveCheckpoint: func(ctx context.Context, input int, data []byte) error {
 			_, err := h.checkpoint(ctx, input, data)
 			return err
@@ -74,7 +75,19 @@ func (e *liveEngine) update(d delta) error {
 }
 
 func (e *liveEngine) run(ctx context.Context, req *request) *response {
-	e.current.ctx, e.current.request = ctx, req
+	e.current.ctx, e.current.request, e.current.whole = ctx, req, nil
+	resp := e.answer(ctx, req)
+	resp.whole = e.current.whole
+	return resp
+}
+
+func (e *liveEngine) noteWhole(w changes.Whole) {
+	if len(e.current.whole) < changes.MaxWholes {
+		e.current.whole = append(e.current.whole, w)
+	}
+}
+
+func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 	e.omitted = append(e.omitted, req.omitted...)
 	switch req.kind {
 	case checkSubtask:

@@ -7,6 +7,7 @@ import (
 	"farm/internal/resources"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/wire"
+	"farm/internal/wire/changes"
 	"farm/internal/wire/frame"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
@@ -218,6 +219,7 @@ type response struct {
 	retireChild bool  // the child must not be used again
 	allocated   int64 // bytes that the child has allocated for the request
 	condition   nsimport.Condition
+	whole       []changes.Whole
 	// The code has not started because it lacks these namespaces or large values.
 	neededImports []string
 	neededValues  []namespace.ItemName
@@ -239,6 +241,10 @@ type response struct {
 
 func (resp *response) append(b []byte) []byte {
 	b = appendCondition(wire.AppendInt(wire.AppendBool(b, resp.retireChild), resp.allocated), resp.condition)
+	b = wire.AppendUint(b, uint64(len(resp.whole)))
+	for _, w := range resp.whole {
+		b = w.Append(b)
+	}
 	b = wire.AppendBool(b, resp.failure != nil)
 	if f := resp.failure; f != nil {
 		b = wire.AppendString(b, f.Kind)
@@ -284,6 +290,9 @@ func (resp *response) changedBytes() int {
 func readResponse(body []byte) (*response, error) {
 	r := wire.NewReader(body)
 	resp := &response{retireChild: r.Bool(), allocated: min(max(r.Int(), 0), resources.MaxMemory), condition: readCondition(r)}
+	for range min(r.Count(), changes.MaxWholes) {
+		resp.whole = append(resp.whole, changes.ReadWhole(r))
+	}
 	if r.Bool() {
 		resp.failure = &outcome.Failure{Kind: r.String(), Message: r.String(), Stack: frame.ReadStrings(r), Permanent: r.Bool()}
 		resp.neededImports, resp.neededValues = frame.ReadStrings(r), readItemNames(r)

@@ -93,6 +93,11 @@ func succeededInChild(res result) bool { return res.response != nil && res.respo
 
 // buildReport returns the report of an attempt. It must be called without the lock.
 func (e *cellExecutor) buildReport(a *runner.Attempt, res result) attempts.Report {
+	if res.response != nil {
+		for _, w := range res.response.whole {
+			a.NoteWhole(w)
+		}
+	}
 	r := a.NewReport()
 	f := e.failureOf(a, res)
 	var arguments []chunk.Chunk

@@ -113,6 +113,7 @@ func newInstance(name string, comp *cell.Compiler, opt LoadOptions) (*instance, 
 		}
 	}
 	inst := emptyInstance(g)
+	inst.tracker.Notes = opt.Storing.Notes
 	var err error
 	if name == ns.EngineVM {
 		inst.eng, err = newVMEngine(comp, opt)

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"farm/engine/cell"
 	"farm/internal/wire/changes"
@@ -212,9 +213,11 @@ func (t *tx) decode(name string, u *unit) error {
 	if m, ok := codec.Engine.(*vmEngine); ok && len(u.Recaptured) > 0 {
 		codec.Engine = recapturer{m, u, t.inst}
 	}
+	began := time.Now()
 	if err := codec.Decode(owner.Data, roots); err != nil {
 		return t.resetUnfit(names, u, fmt.Errorf("%w: value of %s: %w", ns.ErrCorrupt, strings.Join(names, ", "), err))
 	}
+	t.live.opt.Storing.Notes.Decoded(names[0], len(owner.Data), began)
 	for _, n := range names {
 		t.inst.vars[u.storage(n).Name].item = t.live.items[item.VarPrefix+n]
 	}

@@ -16,6 +16,8 @@ import (
 
 // outline relates the bytes of a unit to the memory from which they were encoded.
 type outline struct {
+	rewrittenMaps int // bytes of the maps that the last update has encoded as a whole
+
 	Unit
 	graph    *graph // has only the regions of this unit, and in byKey only its maps
 	types    *typeTable

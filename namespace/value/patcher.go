@@ -23,6 +23,7 @@ type patcher struct {
 // entries of maps count as written.
 func (o *outline) update(c Codec, doubt bool) (_ changes.Patch, ok bool) {
 	o.graph.engine, o.graph.host, o.graph.lim = c.Engine, c.Host, c.Limits.withDefaults()
+	o.rewrittenMaps = 0
 	p := patcher{outline: o, offset: o.bodies}
 	for i := range o.sections {
 		if s := &o.sections[i]; s.watched == nil {
@@ -136,6 +137,7 @@ func (p *patcher) rewriteMap(s *section) (ok bool) {
 	}
 	whole := s.pieces[0]
 	whole.length = s.length()
+	p.rewrittenMaps += whole.length
 	s.pieces, ok = p.rewriteEntries(&whole, s.watched, mapValue(s.watched.plan, s.watched.addr))
 	return ok
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -16,6 +17,8 @@ import (
 type Tracker struct {
 	// Journal must get all writes to the maps of the variables. Without it, maps are always encoded.
 	Journal *changes.Journal
+	// Notes gets the large variables that Encode has encoded as a whole.
+	Notes changes.Notes
 
 	outlines map[string]*outline // by each of their names
 	weight   int
@@ -44,6 +47,7 @@ func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) 
 	if err != nil {
 		return err
 	}
+	before := maps.Clone(t.outlines)
 	list, err := t.addOthers(c, roots, t.updateOutlines(c, roots))
 	if err != nil {
 		for _, r := range roots {
@@ -58,6 +62,9 @@ func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) 
 	for i, r := range list {
 		list[i] = revision{} // frees its data as soon as that is stored
 		size := len(r.Data) + r.patch.Growth()
+		if cause := r.cause(before[r.Names[0]]); cause != "" {
+			t.Notes.Encoded(r.Names[0], size, cause)
+		}
 		stored := store(r.Unit, r.patch)
 		if r.outline != nil {
 			r.outline.Data = stored[len(stored)-size:]
@@ -65,6 +72,22 @@ func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) 
 		}
 	}
 	return nil
+}
+
+// cause returns why all of a revision was encoded, or "" if it was not. before is the earlier outline of its first name, or nil.
+func (r revision) cause(before *outline) changes.Cause {
+	const manyObjects = 1000
+	switch {
+	case r.outline == nil:
+		return changes.Untracked
+	case r.outline == before && before.rewrittenMaps > len(r.Data)/2:
+		return changes.UntrackedMap
+	case r.outline == before:
+		return ""
+	case before != nil && before.weight >= manyObjects:
+		return changes.Reshaped
+	}
+	return changes.Fresh
 }
 
 // encodeSmall is a fast path for variables that are too small for an outline.
@@ -151,7 +174,7 @@ func (t *Tracker) updateOutlines(c Codec, roots []Root) (list []revision) {
 		if len(o.rootsAmong(roots)) < len(o.Names) {
 			t.Forget(r.Name)
 		} else if patch, ok := o.update(c, doubt); ok {
-			list = append(list, revision{o.Unit, patch, o})
+			list = append(list, revision{Unit: o.Unit, patch: patch, outline: o})
 		} else {
 			t.Forget(r.Name)
 		}

@@ -41,6 +41,7 @@ func Task(t *scheduler.TaskRecord) *api.Task {
 	v.Stdout, v.Stderr, v.StdoutCut, v.StderrCut = o.Stdout, o.Stderr, o.StdoutCut, o.StderrCut
 	v.StdoutBytes, v.StderrBytes, v.Whole, v.Discarded = o.StdoutBytes, o.StderrBytes, o.Whole, o.Discarded
 	v.StdoutEnd, v.StderrEnd = o.StdoutEnd, o.StderrEnd
+	v.Slow = o.Slow
 	v.Error, v.Took, v.Notice, v.Left = o.Error, o.Took, o.Notice, o.Left
 	if path := o.Left.GetUnfollowed(); path != "" && v.ReusedFrom != "" {
 		v.Notice = fmt.Sprintf("--reuse cannot follow %.200q, because the worker has another file of that name than this machine", path)

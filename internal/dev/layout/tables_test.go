@@ -51,6 +51,7 @@ var groups = []place{
 	{pkg: "internal/run/jobcode", uses: shared("internal/tables/records", "namespace", "engine/cell")},
 	{pkg: "internal/run/subtask", uses: shared("namespace", "engine/cell")},
 	{pkg: "internal/run/kindtest", tests: shared("embedded", "tasks", "internal/run/agent/...", "internal/leaderstream")},
+	{pkg: "internal/work/slow", uses: []string{"api", "internal/wire/changes"}},
 	{pkg: "internal/work/...", uses: []string{"api", "internal/work/..."}},
 	{pkg: "internal/command/...", uses: []string{"api", "internal/command/...", "internal/work/...", "internal/base/sys/...", "internal/base/text/advice"}},
 	{pkg: "internal/run/sandbox/...", uses: []string{"internal/run/sandbox/...", "internal/base/sys/timerslack", "internal/work/kinds"}},

@@ -59,6 +59,7 @@ type TaskJSON struct {
 
 	UsageJSON
 	Earlier []EarlierJSON `json:"earlier,omitempty" about:"failed attempts before the last one whose usage is known; only in task show"`
+	Slow    []SlowJSON    `json:"slow,omitempty" about:"large variables that the last attempt has loaded or encoded as a whole"`
 
 	Uses         []string `json:"uses,omitempty" about:"grants that it needs, as in --use"`
 	CreatedBytes int64    `json:"created_bytes,omitempty" about:"size of the created files that farm keeps"`
@@ -98,6 +99,9 @@ func Task(i *tasks.Info) TaskJSON {
 	t.ReusedFrom = i.ReusedFrom
 	t.UsageJSON, t.Uses, t.CreatedBytes, t.Discarded = usageJSON(i.Usage), i.Grants, i.CreatedBytes, i.Discarded
 	t.Notice = i.Notice
+	for _, step := range i.Slow {
+		t.Slow = append(t.Slow, SlowJSON(step))
+	}
 	t.Duplicate, t.DuplicateSubtasks = i.Duplicate, i.DuplicateSubtasks
 	for _, e := range EarlierUsage(i) {
 		t.Earlier = append(t.Earlier, EarlierJSON{e.Number, usageJSON(e.Usage)})

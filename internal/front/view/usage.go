@@ -21,6 +21,15 @@ type EarlierJSON struct {
 	UsageJSON
 }
 
+// SlowJSON is a large variable that an attempt has loaded or encoded as a whole.
+type SlowJSON struct {
+	Namespace string `json:"namespace" about:"namespace of the variable"`
+	Variable  string `json:"variable" about:"name of the variable"`
+	Bytes     int64  `json:"bytes" about:"its encoded size"`
+	Cause     string `json:"cause" about:"a word for programs, such as arrived, moved, process or new; later releases can add causes"`
+	Text      string `json:"text" about:"the same as a sentence for people"`
+}
+
 // ResourcesJSON has amounts of resources.
 type ResourcesJSON struct {
 	CPUs    int            `json:"cpus" about:"number of CPUs"`

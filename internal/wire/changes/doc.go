@@ -39,6 +39,8 @@ type Storing struct {
 	InPlace bool
 	// Before, if set, is called when the code has ended and its variables are about to be encoded.
 	Before func()
+	// Notes gets the large variables that a run loads or encodes as a whole.
+	Notes Notes
 }
 
 // Settings of all trackers in the process. Only tests change them.

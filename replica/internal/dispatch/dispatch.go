@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/work/slow"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
 	"farm/replica/internal/logtypes"
@@ -39,6 +40,8 @@ type Dispatcher struct {
 	life      *background.Group
 	log       *slog.Logger
 	heartbeat time.Duration // time after which the others replace a silent leader
+
+	slow slow.Watch
 
 	refused atomic.Uint64 // late reports that were refused since the process started
 	// withdrawn counts the attempts that workers held when they connected, although the

@@ -32,6 +32,7 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	if c.Files != nil && x.d.store.Level() < scheduler.StatedKinds { // older nodes could not read the command
 		c = leases.FailedReport(c, "invalid", errors.New("a task of this kind cannot have output files"))
 	}
+	x.d.warnIfSlow(c)
 	if !apiconv.ReportCommunicates(c) {
 		return c, nil
 	}

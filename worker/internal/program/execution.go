@@ -13,6 +13,7 @@ import (
 	"farm/internal/run/program/protocol"
 	"farm/internal/run/sandbox"
 	"farm/internal/taskopts"
+	"farm/internal/work/slow"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
 	"farm/worker/internal/subprocess"
@@ -262,6 +263,7 @@ func (x *execution) prepare() (err error) {
 	}
 	p := &process{identity: x.identity}
 	if x.method != nil {
+		x.attempt.Unload(slow.NewProcess)
 		p.receiver = &receiver{room: x.method.room, held: heldItems{}, heldLarge: largeItems{}}
 	}
 	defer func() {

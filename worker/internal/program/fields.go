@@ -15,6 +15,7 @@ import (
 	"farm/internal/run/program/protocol"
 	"farm/internal/wire/changes"
 	"farm/internal/wire/frame"
+	"farm/internal/work/slow"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 )
@@ -124,6 +125,7 @@ func (c *exchange) sendField() error {
 		if err := c.fetchLacking(); err != nil {
 			return err
 		}
+		c.attempt.Unload(slow.Changed, key)
 		parts, size = large.Chunks(), large.Size()
 	}
 	m.lacking = m.lacking[1:]

@@ -15,6 +15,8 @@ import (
 	"farm/internal/run/agent/attempts"
 	"farm/internal/run/program/protocol"
 	"farm/internal/run/program/schema"
+	"farm/internal/wire"
+	"farm/internal/wire/changes"
 	"farm/internal/wire/frame"
 	"farm/internal/work/kinds"
 	"farm/worker/internal/outcome"
@@ -118,6 +120,12 @@ func (c *exchange) handleMethod(t byte, body []byte) error {
 		return c.sendField()
 	case t == protocol.FrameStore:
 		return c.takeChange(body)
+	case t == protocol.FrameWhole:
+		r := wire.NewReader(body)
+		w := changes.ReadWhole(r)
+		w.Namespace = "" // a method has only its own
+		c.attempt.NoteWhole(w)
+		return r.Err()
 	case t == protocol.FrameSend:
 		id, err := c.send(body)
 		if err != nil {

@@ -75,7 +75,7 @@ func (x *execution) start(p *process) (err error) {
 	}
 	processors := cmp.Or(min(p.identity.cpus, runtime.NumCPU()), runtime.GOMAXPROCS(0))
 	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true,
-		ExactReplies: true}
+		ExactReplies: true, ReadsWhole: true}
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,

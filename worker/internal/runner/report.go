@@ -26,6 +26,7 @@ func (r *Attempt) NewReport() *api.Complete {
 		Usage: r.Usage, Outcome: subprocess.OutcomeOf(r.Stdout, r.Stderr)}
 	c.Outcome.Discarded, c.Outcome.DiscardedFiles = text.Valid(r.Lost.Example), r.Lost.Count
 	c.Outcome.Notice = text.Clip(text.Valid(r.Notice), outcome.MaxCause)
+	c.Outcome.Slow = r.slow
 	return c
 }
 

@@ -178,6 +178,9 @@ func (a *actions) showTask(i *tasks.Info, process view.ProcessJSON) {
 	for _, e := range view.EarlierUsage(i) {
 		line("earlier", fmt.Sprintf("attempt %d: %s", e.Number, view.UsageText(e.Usage.CPU.Seconds(), e.Usage.PeakMemory)))
 	}
+	for _, step := range i.Slow {
+		line("slow", console.Visible(step.Text))
+	}
 	line("reused from", i.ReusedFrom)
 	line("created", view.SizeText(i.CreatedBytes))
 	line("discarded", console.Visible(i.Discarded))

@@ -28,6 +28,7 @@ type CachedNamespace struct {
 	LastUpdate       *Update // leads from the previous content to this one; nil if unknown
 
 	missing      map[string]*chunk.Manifest // values in chunks that are still being fetched, or their beginnings; attempts wait for them
+	loads        map[string]variableLoad    // by the keys of large variables
 	fetching     bool
 	countedBytes int64 // estimated memory in bytes, as counted in Tracker.MemoryBytes
 	recent       *list.Element
@@ -87,7 +88,7 @@ func (t *Tracker) placeInNamespace(a *Attempt) bool {
 		}
 	case ns == nil:
 		ns = &CachedNamespace{Name: in.Namespace}
-		if !t.load(ns, in.Load) {
+		if !t.load(ns, in) {
 			return false
 		}
 		t.namespaces[ns.Name] = ns
@@ -97,7 +98,7 @@ func (t *Tracker) placeInNamespace(a *Attempt) bool {
 		// does not know that.
 	default:
 		t.discardAttempts(ns) // the attempts of the earlier epoch are void
-		if !t.load(ns, in.Load) {
+		if !t.load(ns, in) {
 			t.removeNamespace(ns)
 			return false
 		}
@@ -119,7 +120,8 @@ func (t *Tracker) placeInNamespace(a *Attempt) bool {
 
 // load sets the content of a namespace to the one that the leader sent. It returns false if
 // the leader sent only a delta and the worker lacks the version on which it builds.
-func (t *Tracker) load(ns *CachedNamespace, l *api.Load) bool {
+func (t *Tracker) load(ns *CachedNamespace, in *api.Assign) bool {
+	l := in.Load
 	d := ItemDelta{Put: make(map[string][]byte, len(l.Items))}
 	missing := map[string]*chunk.Manifest{}
 	for _, it := range l.Items {
@@ -150,6 +152,7 @@ func (t *Tracker) load(ns *CachedNamespace, l *api.Load) bool {
 		maps.Copy(ns.missing, missing)
 	}
 	ns.apply(d)
+	ns.noteArrival(l, in.Epoch)
 	ns.Version = l.Version
 	t.contentChanged(ns)
 	ns.LastUpdate = update
@@ -190,6 +193,7 @@ func (ns *CachedNamespace) apply(d ItemDelta) ItemDelta {
 	}
 	for _, k := range d.Delete {
 		release(k)
+		delete(ns.loads, k)
 		delete(ns.Items, k)
 	}
 	slices.Sort(undo.Delete)

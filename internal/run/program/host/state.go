@@ -11,6 +11,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"farm/engine/typeinfo/packages"
 	"farm/internal/run/program/protocol"
@@ -35,7 +36,14 @@ func newState(receiver reflect.Type, valueBytes int) (*state, error) {
 	if err != nil {
 		return nil, explainField(receiver, err)
 	}
-	return &state{Receiver: r, units: map[string]value.Unit{}}, nil
+	return &state{Receiver: r, tracker: value.Tracker{Notes: noteWhole}, units: map[string]value.Unit{}}, nil
+}
+
+// noteWhole tells the worker about a slow step.
+func noteWhole(w changes.Whole) {
+	if setting.ReadsWhole {
+		worker.send(protocol.FrameWhole, w.Append)
+	}
 }
 
 // noteGlobals tells the codec about the package-level variables. Unless the process is quiet, a goroutine could change
@@ -145,11 +153,13 @@ func (s *state) decode(stale map[string]bool) error {
 		}
 	}
 	for _, u := range units {
+		began := time.Now()
 		if err := s.Decode(u, slices.Contains(s.adopted, u.Names[0])); err != nil {
 			const remedy = "keep the old field beside a new one, or discard its value with the type struct{} and the tag `farm:\"-\"`, " +
 				"or convert the variable in a cell"
 			return fmt.Errorf("the stored value of %s does not fit %s: %w; %s", strings.Join(u.Names, ", "), s.Pointer.Type().Elem().Name(), err, remedy)
 		}
+		s.tracker.Notes.Decoded(u.Names[0], len(u.Data), began)
 	}
 	return nil
 }

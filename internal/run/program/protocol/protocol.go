@@ -51,7 +51,8 @@ const (
 	FrameStore = 12 // a Change; there is no reply
 	// FrameSend is like FrameSubmit, with a namespace, a function and the encoded arguments in place of the JSON. With
 	// Setting.ExactReplies, that JSON can follow them, for the options.
-	FrameSend = 13
+	FrameSend  = 13
+	FrameWhole = 14 // a changes.Whole; there is no reply. It needs Setting.ReadsWhole
 )
 
 // Events in FrameTemp.
@@ -95,17 +96,19 @@ type Setting struct {
 	ReadsTemp bool
 	// ExactReplies reports whether the worker reads options in FrameSend, and sends Dependency.Encoded.
 	ExactReplies bool
+	// ReadsWhole reports whether the worker knows FrameWhole.
+	ReadsWhole bool
 }
 
 // String returns the value of Variable.
 func (s Setting) String() string {
-	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting, s.EndsContexts, s.ReadsTemp, s.ExactReplies)
+	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting, s.EndsContexts, s.ReadsTemp, s.ExactReplies, s.ReadsWhole)
 }
 
 // ParseSetting is the opposite of String. It ignores what a later worker appends.
 func ParseSetting(text string) (s Setting, ok bool) {
 	const required = 2 // an earlier worker sets no further fields
-	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp, &s.ExactReplies)
+	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp, &s.ExactReplies, &s.ReadsWhole)
 	return s, n >= required
 }
 

@@ -1,0 +1,66 @@
+// Package slow tells users why a task has loaded or encoded a whole large variable, and what they can do about it.
+//
+// The process of a task notes each such step as a changes.Whole. Its worker adds why the process lacked a value, and puts
+// the records into the outcome. The leader counts them in a [Watch], and gives one task a notice if they repeat. The scheduler
+// never reads an outcome, so none of this depends on the feature level.
+package slow
+
+import (
+	"fmt"
+
+	"farm/internal/wire/changes"
+)
+
+// The causes of a load that a worker or the leader knows. They replace changes.Decoded.
+const (
+	Arrived     changes.Cause = "arrived"
+	Moved       changes.Cause = "moved"
+	Changed     changes.Cause = "changed"
+	NewProcess  changes.Cause = "process"
+	Memory      changes.Cause = "memory"
+	Transaction changes.Cause = "transaction"
+)
+
+// explanation has the words for a cause.
+type explanation struct {
+	verb, reason string
+	remedy       string // empty if the step is necessary or amortised, so that it deserves no warning
+}
+
+const (
+	loaded  = "loaded"
+	encoded = "encoded"
+)
+
+var explanations = map[changes.Cause]explanation{
+	Arrived: {loaded, "the worker did not have the namespace",
+		"give the workers more memory, or divide the namespace"},
+	Moved: {loaded, "the namespace has moved to another worker",
+		"give the workers more slots, or keep the tasks on one worker with --label"},
+	Changed: {loaded, "it was changed outside the worker's process", ""},
+	NewProcess: {loaded, "the namespace has got another process",
+		"give all its tasks the same code, options and token, and let none of them crash or time out"},
+	Memory: {loaded, "the last process of the namespace has ended to free memory",
+		"give the workers more memory, or divide the namespace"},
+	Transaction: {loaded, "a task that uses several namespaces keeps no values",
+		"run the code in the namespace of the variable without imports, for example with farm.Send"},
+	changes.Decoded: {loaded, "the process had discarded the value, as it does after a failure",
+		"let a task fail before it changes the variable, or return the problem as a value"},
+
+	changes.Fresh: {encoded, "it is new, was replaced, or has just been loaded", ""},
+	changes.Reshaped: {encoded, "it has gained or lost a pointer, slice or map",
+		"keep values instead of pointers, or divide the data among several variables"},
+	changes.UntrackedMap: {encoded, "farm cannot tell which entries of its map have changed",
+		"divide the map among several namespaces, or use a slice"},
+	changes.Untracked: {encoded, "the process lacks the memory to track its changes",
+		"give the task more memory, or divide the data among several namespaces"},
+}
+
+// Describe returns a sentence about a step. size is the size of the variable in words. The cause can come from a later release.
+func Describe(variable, size string, cause changes.Cause) string {
+	e, known := explanations[cause]
+	if !known {
+		return fmt.Sprintf("loaded or encoded all of %s (%s), with the cause %q", variable, size, cause)
+	}
+	return fmt.Sprintf("%s all of %s (%s), because %s", e.verb, variable, size, e.reason)
+}

@@ -1,0 +1,28 @@
+package tasks
+
+import (
+	"farm/api"
+	"farm/internal/resources"
+	"farm/internal/wire/changes"
+	"farm/internal/work/slow"
+)
+
+// SlowStep records that a task has loaded or encoded all of a large variable. A task usually pays only for its changes.
+type SlowStep struct {
+	Namespace, Variable string
+	Bytes               int64  // encoded size of the variable
+	Cause               string // a word for programs, such as "moved"; later releases can add causes
+	Text                string // a sentence for people
+}
+
+func slowSteps(t *api.Task) (steps []SlowStep) {
+	for _, s := range t.GetSlow() {
+		name := s.Variable
+		if s.Namespace != t.Namespace {
+			name = s.Namespace + "." + name
+		}
+		text := slow.Describe(name, resources.FormatSize(s.Bytes), changes.Cause(s.Cause))
+		steps = append(steps, SlowStep{Namespace: s.Namespace, Variable: s.Variable, Bytes: s.Bytes, Cause: s.Cause, Text: text})
+	}
+	return steps
+}
