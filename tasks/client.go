@@ -291,6 +291,7 @@ func (c *Client) finalResult(ctx context.Context, t *api.Task) (*Info, error) {
 	if err := c.farm.Complete(ctx, t); err != nil {
 		return nil, err
 	}
+	warnIfSlow(t)
 	i := newInfo(t)
 	return i, i.Err()
 }
@@ -302,6 +303,7 @@ func (c *Client) Wait(ctx context.Context, id string) (*Info, error) {
 	if err != nil {
 		return nil, err
 	}
+	warnIfSlow(t)
 	i := newInfo(t)
 	return i, i.Err()
 }

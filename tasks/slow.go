@@ -1,6 +1,8 @@
 package tasks
 
 import (
+	"strings"
+
 	"farm/api"
 	"farm/internal/resources"
 	"farm/internal/wire/changes"
@@ -13,6 +15,13 @@ type SlowStep struct {
 	Bytes               int64  // encoded size of the variable
 	Cause               string // a word for programs, such as "moved"; later releases can add causes
 	Text                string // a sentence for people
+}
+
+// warnIfSlow logs the notice of a task with slow steps. Only one task of a namespace gets that warning.
+func warnIfSlow(t *api.Task) {
+	if len(t.GetSlow()) > 0 {
+		warnOnce(strings.TrimPrefix(t.Notice, "warning: "))
+	}
 }
 
 func slowSteps(t *api.Task) (steps []SlowStep) {

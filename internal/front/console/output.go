@@ -112,6 +112,18 @@ func (o *Output) Finish(t *tasks.Info) {
 	if missing > 0 {
 		o.io.Message("%d bytes of the output are missing, because the task printed more than farm keeps", missing)
 	}
+	if warning := SlowWarning(t); warning != "" {
+		o.EndLines()
+		o.io.Message("%s", warning)
+	}
+}
+
+// SlowWarning returns the notice of a task with slow steps, or "". Only one task of a namespace gets that warning.
+func SlowWarning(t *tasks.Info) string {
+	if len(t.Slow) == 0 {
+		return ""
+	}
+	return Visible(t.Notice)
 }
 
 // printEnd prints the end of a stream whose last bytes are missing. It returns the number of those that it has not accounted for.

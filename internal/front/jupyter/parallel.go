@@ -93,6 +93,9 @@ func (r *run) parallel(s step) error {
 func (r *run) showLabelled(label string, info *tasks.Info) {
 	console.Prefixed(r.io.Out, label+" ", info.Stdout)
 	console.Prefixed(r.io.Err, label+" ", info.Stderr)
+	if warning := console.SlowWarning(info); warning != "" {
+		r.io.Message("%s", warning)
+	}
 	if info.StdoutCut || info.StderrCut {
 		r.io.Message("%s printed more than farm keeps", label)
 	}
