@@ -179,6 +179,7 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 func liveHeap() int {
 	var stats runtime.MemStats
 	runtime.GC()
+	runtime.GC() // the pools of earlier tests give up their memory only in a second collection
 	runtime.ReadMemStats(&stats)
 	return int(stats.HeapAlloc)
 }
