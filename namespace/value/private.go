@@ -26,8 +26,11 @@ type examinedType struct {
 
 // EncodeAndWarn is Encode for a client. Without a declaration, it calls warn once in the process for each struct whose
 // unexported fields may surprise its user. If such a field has a value that cannot be stored, only plain ones travel.
-// It also calls warn with a sharingWarning.
+// It also calls warn if the stored value shares less memory than v.
 func (m Mode) EncodeAndWarn(v reflect.Value, warn func(message string)) ([]byte, error) {
+	if m == Exact {
+		return encodeDeclared(v, warn)
+	}
 	if m != Loose && m != Plain {
 		return m.Encode(v)
 	}

@@ -232,6 +232,15 @@ func TestWarningOfAPointerIntoATypeThatStoresItself(t *testing.T) {
 		if got := warningsOf(t, c.shop, nil); !strings.Contains(got, c.want) || (c.want == "") != (got == "") {
 			t.Errorf("%s: the warning is %q, want %q", name, got, c.want)
 		}
+		for _, declared := range []any{c.shop, &c.shop} {
+			got := ""
+			if _, err := Exact.EncodeAndWarn(reflect.ValueOf(declared), func(message string) { got += message }); err != nil {
+				t.Fatal(err)
+			}
+			if !strings.Contains(got, c.want) || (c.want == "") != (got == "") {
+				t.Errorf("%s: the warning for a declared %T is %q, want %q", name, declared, got, c.want)
+			}
+		}
 	}
 }
 

@@ -3,16 +3,17 @@ package value
 import (
 	"cmp"
 	"reflect"
+	"slices"
 	"unsafe"
 )
 
-// A type that stores itself makes new memory when it is loaded. This file warns if the rest of a receiver has a pointer
-// that such a value has too, as a map beside a tree of the same items does.
+// A type that stores itself makes new memory when it is loaded. This file warns if the rest of a receiver or of a declared
+// variable has a pointer that such a value has too, as a map beside a tree of the same items does.
 
 // storesItself reports whether a plan has the encoding of selfEncoding. The plan can be nil.
 func storesItself(pl *plan) bool { return pl != nil && pl.kind == kString && pl.opaque != nil }
 
-// keeper is the part of a receiver in which a value is.
+// keeper is the part of a receiver or variable that holds a value.
 type keeper struct {
 	field  string
 	number int          // of the value that stores itself; 0 outside such values
@@ -21,7 +22,10 @@ type keeper struct {
 
 // sharingCheck finds the pointers that have two keepers.
 type sharingCheck struct {
-	*Receiver
+	storesItself func(reflect.Type) bool
+	ownPackage   string // of the receiver or variable
+	warn         func(message string)
+
 	keepers map[typedPointer]keeper
 	count   int // values that store themselves
 }
@@ -37,23 +41,70 @@ func (r *Receiver) checkSharing() {
 		if !storesItself(p) {
 			continue
 		}
-		c := sharingCheck{Receiver: r, keepers: map[typedPointer]keeper{}}
+		c := sharingCheck{ownPackage: r.plan.rt.PkgPath(), warn: r.types.warn, keepers: map[typedPointer]keeper{}}
+		c.storesItself = func(rt reflect.Type) bool { return storesItself(r.types.plans[rt]) }
 		for _, root := range r.Roots {
-			c.search(root)
+			c.search("the field "+root.Name, root.Value)
 		}
 		return
 	}
 }
 
-func (c *sharingCheck) search(root Root) {
+// encodeDeclared is EncodeAndWarn for the mode Exact.
+func encodeDeclared(v reflect.Value, warn func(string)) ([]byte, error) {
+	var sent []*plan // of the variable, and of the values in its interfaces
+	data, err := Exact.encode(v, func(pl *plan) *plan {
+		pl = Exact.sentPlan(pl)
+		if !slices.Contains(sent, pl) {
+			sent = append(sent, pl)
+		}
+		return pl
+	})
+	if err != nil {
+		return nil, err
+	}
+	var selfStored []reflect.Type
+	for _, pl := range sent {
+		for _, inner := range pl.singleTable().plans {
+			if storesItself(inner) {
+				selfStored = append(selfStored, inner.rt)
+			}
+		}
+	}
+	if len(selfStored) > 0 {
+		checkDeclaredSharing(v, selfStored, warn)
+	}
+	return data, nil
+}
+
+// checkDeclaredSharing is checkSharing for the value of a declared variable. selfStored has the types in it that store themselves.
+func checkDeclaredSharing(v reflect.Value, selfStored []reflect.Type, warn func(string)) {
+	v = reflect.Indirect(v)
+	if !v.IsValid() || slices.Contains(selfStored, v.Type()) {
+		return
+	}
+	c := sharingCheck{ownPackage: v.Type().PkgPath(), warn: warn, keepers: map[typedPointer]keeper{}}
+	c.storesItself = func(rt reflect.Type) bool { return slices.Contains(selfStored, rt) }
+	if v.Kind() != reflect.Struct {
+		c.search("a "+v.Type().String(), v)
+		return
+	}
+	for f, field := range v.Fields() {
+		if !isLeftOut(f) {
+			c.search("the field "+f.Name, field)
+		}
+	}
+}
+
+func (c *sharingCheck) search(name string, root reflect.Value) {
 	type heldValue struct {
 		reflect.Value
 		by keeper
 	}
-	queue := []heldValue{{root.Value, keeper{field: root.Name}}}
+	queue := []heldValue{{root, keeper{field: name}}}
 	for i := 0; i < len(queue); i++ {
 		v, by := queue[i].Value, queue[i].by
-		if by.number == 0 && storesItself(c.types.plans[v.Type()]) {
+		if by.number == 0 && c.storesItself(v.Type()) {
 			c.count++
 			by.number, by.typ = c.count, v.Type()
 		}
@@ -94,10 +145,10 @@ func (c *sharingCheck) note(pointer reflect.Value, by keeper) bool {
 	}
 	inBoth := by.number > 0 && other.number > 0
 	switch {
-	case other.number == by.number, storesItself(c.types.plans[target]):
-	case inBoth && target.PkgPath() != c.plan.rt.PkgPath(): // the values of a library can share its tables
+	case other.number == by.number, c.storesItself(target):
+	case inBoth && target.PkgPath() != c.ownPackage: // the values of a library can share its tables
 	default:
-		c.types.warn("a *" + target.String() + " in the field " + by.field + " is also in the field " + other.field + ", but " +
+		c.warn("a *" + target.String() + " in " + by.field + " is also in " + other.field + ", but " +
 			cmp.Or(by.typ, other.typ).String() + " stores itself. Another process gets two copies, and a change reaches only one of them: " +
 			"keep a key instead of the second pointer, or put both into the type that stores itself")
 	}
