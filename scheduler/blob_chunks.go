@@ -127,14 +127,14 @@ func (c *chunkStore) load(b []byte) error {
 
 func (c *chunkStore) addLease(l *lease) {
 	c.leases[l.hash] = l
-	c.leasesByEnd.Push(l)
+	heap.Push(&c.leasesByEnd, l)
 	c.leasedBytes += l.size
 	c.uploaders[l.owner] += l.size
 }
 
 func (c *chunkStore) removeLease(l *lease) {
 	delete(c.leases, l.hash)
-	c.leasesByEnd.Remove(l)
+	heap.Remove(&c.leasesByEnd, l)
 	c.leasedBytes -= l.size
 	c.uploaders[l.owner] -= l.size
 	if c.uploaders[l.owner] == 0 {
@@ -256,8 +256,8 @@ func (c *chunkStore) uploadFits(u *Upload, limit uploadLimits) Result {
 
 // expire ends the leases whose time is over, and removes their chunks.
 func (c *chunkStore) expire(now int64) {
-	for c.leasesByEnd.Len() > 0 && c.leasesByEnd.Min().until <= now {
-		c.endLease(c.leasesByEnd.Min())
+	for len(c.leasesByEnd) > 0 && c.leasesByEnd[0].until <= now {
+		c.endLease(c.leasesByEnd[0])
 	}
 	c.removeOrphans()
 }

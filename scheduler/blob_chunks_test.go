@@ -370,8 +370,8 @@ func checkParts(s *State) error {
 	}
 	s.rec.Scan("p/", "", func(string, []byte) bool { stored++; return true })
 	s.rec.Scan("c/", "", func(string, []byte) bool { stored++; return true })
-	if n, bytes := s.Uploads(); stored != 2*there || n != s.blobs.chunks.leasesByEnd.Len() || bytes != size || !maps.Equal(owners, s.blobs.chunks.uploaders) {
-		return fmt.Errorf("%d records of %d parts; %d leases of %d bytes, counted %d %v of %d", stored, there, s.blobs.chunks.leasesByEnd.Len(), size, n, s.blobs.chunks.uploaders, bytes)
+	if n, bytes := s.Uploads(); stored != 2*there || n != len(s.blobs.chunks.leasesByEnd) || bytes != size || !maps.Equal(owners, s.blobs.chunks.uploaders) {
+		return fmt.Errorf("%d records of %d parts; %d leases of %d bytes, counted %d %v of %d", stored, there, len(s.blobs.chunks.leasesByEnd), size, n, s.blobs.chunks.uploaders, bytes)
 	}
 	return nil
 }

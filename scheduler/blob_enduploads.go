@@ -19,8 +19,8 @@ func (c *chunkStore) endUploads(level uint64) Result {
 	if level < EndedUploads {
 		return refuse(Invalid, "uploads can be ended only from feature level %d on", EndedUploads)
 	}
-	for c.leasesByEnd.Len() > 0 {
-		c.endLease(c.leasesByEnd.Min())
+	for len(c.leasesByEnd) > 0 {
+		c.endLease(c.leasesByEnd[0])
 	}
 	return Result{Code: OK}
 }
@@ -38,7 +38,7 @@ func (c *chunkStore) endUploadsOfJob(job string, level uint64) {
 
 // leasesOf returns the leases of an uploader, the oldest first.
 func (c *chunkStore) leasesOf(owner string) []*lease {
-	own := slices.DeleteFunc(slices.Clone(c.leasesByEnd.Items()), func(l *lease) bool { return l.owner != owner })
+	own := slices.DeleteFunc(slices.Clone(c.leasesByEnd), func(l *lease) bool { return l.owner != owner })
 	slices.SortFunc(own, compareLeases)
 	return own
 }

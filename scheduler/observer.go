@@ -67,8 +67,8 @@ func (s *State) ShelvedFrom(from string, until int64) (ids []string, next string
 // KeptIDs returns the IDs of the finished tasks that are neither in the list nor on a shelf. A task can move from the
 // list to a shelf, and from both to these, but not back.
 func (s *State) KeptIDs() []string {
-	ids := make([]string, s.retention.kept.byExpiry.Len())
-	for i, k := range s.retention.kept.byExpiry.Items() {
+	ids := make([]string, len(s.retention.kept.byExpiry))
+	for i, k := range s.retention.kept.byExpiry {
 		ids[i] = k.id
 	}
 	return ids

@@ -54,13 +54,13 @@ func candidates(s *State) []*TaskRecord {
 
 // isDelayed reports whether a task is in the heap of delayed tasks.
 func (s *State) isDelayed(t *TaskRecord) bool {
-	return slices.Contains(s.delayed.byTime.Items(), delayedTask{t})
+	return slices.Contains(s.delayed.byTime, delayedTask{t})
 }
 
 // inOrder reports whether item i of a heap knows its position and is not before its parent.
 func inOrder[T heap.Item[T]](h heap.Heap[T], i int) bool {
-	x := h.Items()[i]
-	return int(*x.Position()) == i+1 && (i == 0 || !x.Before(h.Items()[(i-1)/2]))
+	x := h[i]
+	return int(*x.Position()) == i+1 && (i == 0 || !x.Before(h[(i-1)/2]))
 }
 
 // checkNeeds checks that the placement knows the needs of exactly the live tasks that need a worker.
@@ -143,8 +143,8 @@ func checkReady(s *State) error {
 	if len(s.workerless) != 0 {
 		return fmt.Errorf("a patch or drop was left undone")
 	}
-	for i, t := range s.delayed.byTime.Items() {
-		if !inOrder(s.delayed.byTime, i) || t.NotBefore <= s.Clock {
+	for i, t := range s.delayed.byTime {
+		if !inOrder(s.delayed.byTime, i) || t.task.NotBefore <= s.Clock {
 			return fmt.Errorf("the delayed heap is out of order at %d", i)
 		}
 	}

@@ -170,7 +170,7 @@ func checkTasks(s *State) error {
 			places++
 		}
 		if (n == nil || !t.inBackoff(s.Clock)) && !t.Blocked() {
-			places += count(s.delayed.byTime.Items(), func(x delayedTask) bool { return x.TaskRecord == t })
+			places += count(s.delayed.byTime, func(x delayedTask) bool { return x.task == t })
 		}
 		if n == nil && t.placing.IsCandidate() {
 			places++
@@ -236,7 +236,7 @@ func (h *history) checkNamespaces(s *State) error {
 				return fmt.Errorf("namespace %s: task %s does not run where it is", name, t.ID)
 			}
 		}
-		if n.delayed != count(s.delayed.byTime.Items(), func(t delayedTask) bool { return t.Home() == name && !t.TaskRecord.inBackoff(s.Clock) })+s.awaitingIn(name) {
+		if n.delayed != count(s.delayed.byTime, func(t delayedTask) bool { return t.task.Home() == name && !t.task.inBackoff(s.Clock) })+s.awaitingIn(name) {
 			return fmt.Errorf("namespace %s: delayed tasks are miscounted", name)
 		}
 		sp := h.namespace(name)

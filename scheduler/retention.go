@@ -236,8 +236,8 @@ func (r *retentionStore) keptForJob(task string, at moment) int64 {
 
 // expireKept removes the kept tasks whose time is over.
 func (r *retentionStore) expireKept(at moment) {
-	for n := 0; n < maxExpiredTasks && r.kept.byExpiry.Len() > 0 && r.kept.byExpiry.Min().until <= at.now; n++ {
-		k := r.kept.byExpiry.Min()
+	for n := 0; n < maxExpiredTasks && len(r.kept.byExpiry) > 0 && r.kept.byExpiry[0].until <= at.now; n++ {
+		k := r.kept.byExpiry[0]
 		if until := r.keptForJob(k.id, at); until > at.now {
 			r.kept.extend(k, until)
 			continue
@@ -267,7 +267,7 @@ const neededExtension = 60 * second
 // expireSoonest removes the task whose own retention period ends first, and returns true. If the
 // task is still needed, it extends the period and returns false.
 func (r *retentionStore) expireSoonest(at moment) bool {
-	k := r.kept.byExpiry.Min()
+	k := r.kept.byExpiry[0]
 	if r.needed(k.id, at) {
 		r.kept.extend(k, max(k.until, at.now)+neededExtension)
 		return false

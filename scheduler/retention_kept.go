@@ -57,7 +57,7 @@ func (a *keptTasks) load(b []byte) error {
 
 func (a *keptTasks) index(k *kept) {
 	a.byID[k.id] = k
-	a.byExpiry.Push(k)
+	heap.Push(&a.byExpiry, k)
 	a.bytes += k.size
 }
 
@@ -67,7 +67,7 @@ func (a *keptTasks) add(k *kept) {
 }
 
 func (a *keptTasks) remove(k *kept) {
-	a.byExpiry.Remove(k)
+	heap.Remove(&a.byExpiry, k)
 	delete(a.byID, k.id)
 	a.bytes -= k.size
 	a.rec.Delete("k/" + k.id)
@@ -84,8 +84,8 @@ func (a *keptTasks) hasRoomForJobs(size uint64) bool {
 
 // extend changes the end of a retention period.
 func (a *keptTasks) extend(k *kept, until int64) {
-	a.byExpiry.Remove(k)
+	heap.Remove(&a.byExpiry, k)
 	k.until = until
-	a.byExpiry.Push(k)
+	heap.Push(&a.byExpiry, k)
 	a.rec.Put("k/"+k.id, k.record())
 }

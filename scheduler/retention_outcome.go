@@ -45,7 +45,7 @@ func usualRetentionLimits() retentionLimits {
 // beginOutcomes prepares the tasks that have ended at a lower level. It reads at most MaxKept of them.
 func (r *retentionStore) beginOutcomes() {
 	r.finished.beginOutcomes()
-	for _, k := range r.kept.byExpiry.Items() {
+	for _, k := range r.kept.byExpiry {
 		if k.until-k.ended <= Retention {
 			continue
 		}
@@ -248,8 +248,8 @@ func (r *retentionStore) nextExpiry(at moment) int64 {
 	if e := r.shelves.first(); e != nil {
 		due = append(due, e.until)
 	}
-	if r.kept.byExpiry.Len() > 0 {
-		due = append(due, r.kept.byExpiry.Min().until)
+	if len(r.kept.byExpiry) > 0 {
+		due = append(due, r.kept.byExpiry[0].until)
 	}
 	if len(due) == 0 {
 		return 0

@@ -39,7 +39,7 @@ func (s *State) RealRetention(now int64) *RealRetention {
 		return min(max(now, s.Clock)-cut, Retention)
 	}
 	r := &RealRetention{Tasks: since(s.retention.finished.cutTasks), Jobs: since(s.retention.finished.cutResults), Failed: Retention}
-	for _, h := range s.retention.shelves.byExpiry.Items() {
+	for _, h := range s.retention.shelves.byExpiry {
 		if stay := since(h.cut); stay < Retention {
 			r.Failed = min(r.Failed, stay)
 			r.Queues = append(r.Queues, QueueRetention{strings.TrimPrefix(h.name, failureShelf), stay})
@@ -65,7 +65,7 @@ func (r *retentionStore) usages(at moment) (list []LimitUsage) {
 	add("result", r.results(), r.limits.class, true)
 	add("failed", r.shelves.failures, r.limits.failures, true)
 	var fullest amount
-	for _, h := range r.shelves.byExpiry.Items() {
+	for _, h := range r.shelves.byExpiry {
 		if h.hasFailures() {
 			fullest = amount{max(fullest.count, h.count), max(fullest.bytes, h.bytes)}
 		}
@@ -144,7 +144,7 @@ func (r *retentionStore) unlistedBehind(p listPosition, look int) (list []listed
 	for _, e := range r.shelves.tasksBehind(p.ended, p.id, min(look, math.MaxInt-1)+1) {
 		list = append(list, e.listed)
 	}
-	for _, k := range r.kept.byExpiry.Items() {
+	for _, k := range r.kept.byExpiry {
 		if l := (listed{kind: listedTask, at: k.ended, id: k.id}); order(l, listed{at: p.ended, id: p.id}) > 0 {
 			list = append(list, l)
 		}

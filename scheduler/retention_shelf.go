@@ -167,7 +167,7 @@ func (a *shelves) loaded() error {
 		if err := a.readHead(h, ""); err != nil {
 			return err
 		}
-		a.byExpiry.Push(h)
+		heap.Push(&a.byExpiry, h)
 		if h.hasFailures() {
 			a.failures = a.failures.plus(h.amount)
 		}
@@ -238,7 +238,7 @@ func (a *shelves) add(e shelved) *shelf {
 	}
 	a.count(h, e.size, 1)
 	if i == 0 {
-		a.byExpiry.Update(h, true)
+		heap.Update(&a.byExpiry, h, true)
 	}
 	return h
 }
@@ -257,7 +257,7 @@ func (a *shelves) remove(e shelved) {
 		h.head = slices.Delete(h.head, i, i+1)
 		return
 	}
-	a.byExpiry.Remove(h)
+	heap.Remove(&a.byExpiry, h)
 	h.head = h.head[1:]
 	if h.count == 0 {
 		delete(a.byName, h.name)
@@ -269,7 +269,7 @@ func (a *shelves) remove(e shelved) {
 			panic("scheduler: " + err.Error())
 		}
 	}
-	a.byExpiry.Push(h)
+	heap.Push(&a.byExpiry, h)
 }
 
 // take removes the task or job that has ended at a time, and reports whether it was on a shelf.
@@ -284,10 +284,10 @@ func (a *shelves) take(kind byte, id string, ended int64) bool {
 
 // first returns the entry that expires next, or nil.
 func (a *shelves) first() *shelved {
-	if a.byExpiry.Len() == 0 {
+	if len(a.byExpiry) == 0 {
 		return nil
 	}
-	return &a.byExpiry.Min().head[0]
+	return &a.byExpiry[0].head[0]
 }
 
 // total returns the amount on a shelf.
@@ -308,7 +308,7 @@ func (a *shelves) forFailures(queue string) string {
 
 // mostFailures returns the shelf of failed tasks with the greatest measure, or nil.
 func (a *shelves) mostFailures(measure func(amount) uint64) (most *shelf) {
-	for _, h := range a.byExpiry.Items() {
+	for _, h := range a.byExpiry {
 		if !h.hasFailures() {
 			continue
 		}

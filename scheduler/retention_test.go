@@ -122,7 +122,7 @@ func checkKept(s *State) (n int, err error) {
 		size += retainedSize(s, "t/"+id)
 		return true
 	})
-	if err == nil && (n != len(s.retention.kept.byID) || n != s.retention.kept.byExpiry.Len() || size != s.retention.kept.bytes) {
+	if err == nil && (n != len(s.retention.kept.byID) || n != len(s.retention.kept.byExpiry) || size != s.retention.kept.bytes) {
 		err = fmt.Errorf("%d tasks of %d bytes are kept, %d of %d counted", n, size, len(s.retention.kept.byID), s.retention.kept.bytes)
 	}
 	return n, err

@@ -228,14 +228,14 @@ func (l *scheduleList) load(b []byte) error {
 func (l *scheduleList) add(x *Schedule) {
 	l.byName[x.Name] = x
 	if !x.Paused {
-		l.due.Push(dueSchedule{x})
+		heap.Push(&l.due, dueSchedule{x})
 	}
 }
 
 // put adds a schedule or updates a changed one. x can be a copy of the existing schedule.
 func (l *scheduleList) put(x *Schedule) {
 	if old := l.byName[x.Name]; old != nil {
-		l.due.Remove(dueSchedule{old})
+		heap.Remove(&l.due, dueSchedule{old})
 	}
 	x.heapIndex = 0
 	l.add(x)
@@ -243,7 +243,7 @@ func (l *scheduleList) put(x *Schedule) {
 }
 
 func (l *scheduleList) remove(x *Schedule) {
-	l.due.Remove(dueSchedule{x})
+	heap.Remove(&l.due, dueSchedule{x})
 	delete(l.byName, x.Name)
 	l.rec.Delete("s/" + x.Name)
 }
@@ -477,10 +477,10 @@ func civil(days int64) (year, month, day int64) {
 
 // NextSchedule returns the calendar time at which the next schedule is due, or 0.
 func (s *State) NextSchedule() int64 {
-	if s.schedules.due.Len() == 0 {
+	if len(s.schedules.due) == 0 {
 		return 0
 	}
-	return s.schedules.due.Min().Next
+	return s.schedules.due[0].Next
 }
 
 // Schedule returns a schedule, or nil.

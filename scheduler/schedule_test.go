@@ -81,13 +81,13 @@ func checkSchedules(s *State) error {
 		}
 	}
 	s.rec.Scan("s/", "", func(string, []byte) bool { stored++; return true })
-	for i, x := range s.schedules.due.Items() {
+	for i, x := range s.schedules.due {
 		if !inOrder(s.schedules.due, i) || x.Paused || s.schedules.byName[x.Name] != x.Schedule {
 			return fmt.Errorf("the heap of schedules is wrong at %d", i)
 		}
 	}
-	if running != s.schedules.due.Len() || stored != len(s.schedules.byName) {
-		return fmt.Errorf("%d schedules run, %d are in the heap; %d are stored", running, s.schedules.due.Len(), stored)
+	if running != len(s.schedules.due) || stored != len(s.schedules.byName) {
+		return fmt.Errorf("%d schedules run, %d are in the heap; %d are stored", running, len(s.schedules.due), stored)
 	}
 	return nil
 }

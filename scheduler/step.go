@@ -140,8 +140,8 @@ func (s *State) NextDeadline() (at int64) {
 	if t := s.delayed.first(); t != nil {
 		next(t.NotBefore)
 	}
-	if s.blobs.chunks.leasesByEnd.Len() > 0 {
-		next(s.blobs.chunks.leasesByEnd.Min().until)
+	if len(s.blobs.chunks.leasesByEnd) > 0 {
+		next(s.blobs.chunks.leasesByEnd[0].until)
 	}
 	if t := s.deadlines.first(); t != nil {
 		next(t.Deadline())
@@ -155,8 +155,8 @@ func (s *State) NextDeadline() (at int64) {
 	if due := s.health.nextReview(); due != 0 {
 		next(due)
 	}
-	if s.health.rests.Len() > 0 {
-		next(s.health.rests.Min().until)
+	if len(s.health.rests) > 0 {
+		next(s.health.rests[0].until)
 	}
 	if s.workers.unseenEnd != 0 {
 		next(s.workers.unseenEnd)

@@ -13,7 +13,7 @@ import (
 // deadlineList contains the live tasks that have a deadline.
 type deadlineList struct{ byTime heap.Heap[deadlineItem] }
 
-// deadlineItem is a live task in the heap of deadlines.
+// deadlineItem is a live task in the heap of deadlines. Like delayedTask, it does not embed its record.
 type deadlineItem struct{ task *TaskRecord }
 
 func (d deadlineItem) Before(o deadlineItem) bool {
@@ -50,23 +50,23 @@ func (t *TaskRecord) renewDeadline(now int64) {
 // add adds a live task if it has a deadline.
 func (l *deadlineList) add(t *TaskRecord) {
 	if t.Deadline() > 0 {
-		l.byTime.Push(deadlineItem{t})
+		heap.Push(&l.byTime, deadlineItem{t})
 	}
 }
 
 // remove is the opposite of add.
 func (l *deadlineList) remove(t *TaskRecord) {
 	if t.Deadline() > 0 {
-		l.byTime.Remove(deadlineItem{t})
+		heap.Remove(&l.byTime, deadlineItem{t})
 	}
 }
 
 // first returns the task with the earliest deadline, or nil.
 func (l *deadlineList) first() *TaskRecord {
-	if l.byTime.Len() == 0 {
+	if len(l.byTime) == 0 {
 		return nil
 	}
-	return l.byTime.Min().task
+	return l.byTime[0].task
 }
 
 // failOverdue fails the tasks whose deadline has passed. It starts with the newest one, because

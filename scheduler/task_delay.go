@@ -5,6 +5,7 @@ import "farm/scheduler/internal/heap"
 // delayedTasks contains the tasks that wait for their time, see TaskRecord.NotBefore.
 type delayedTasks struct{ byTime heap.Heap[delayedTask] }
 
+// delayedTask does not embed its record, because the compiler would repeat all its methods for the heap, in many packages.
 type delayedTask struct{ task *TaskRecord }
 
 // Before orders delayed tasks by their time, then by submission.
@@ -20,7 +21,7 @@ func (d delayedTask) Position() *heap.Position { return &d.task.delayIndex }
 func (t *TaskRecord) isDelayed() bool { return t.delayIndex.InHeap() }
 
 func (d *delayedTasks) add(t *TaskRecord) {
-	d.byTime.Push(delayedTask{t})
+	heap.Push(&d.byTime, delayedTask{t})
 	if !t.Blocked() { // a blocked task is counted already
 		t.placing.CountDeferred(1)
 	}
@@ -31,7 +32,7 @@ func (d *delayedTasks) remove(t *TaskRecord) {
 	if !t.isDelayed() {
 		return
 	}
-	d.byTime.Remove(delayedTask{t})
+	heap.Remove(&d.byTime, delayedTask{t})
 	if !t.Blocked() {
 		t.placing.CountDeferred(-1)
 	}
@@ -39,8 +40,8 @@ func (d *delayedTasks) remove(t *TaskRecord) {
 
 // first returns the task with the earliest time, or nil.
 func (d *delayedTasks) first() *TaskRecord {
-	if d.byTime.Len() == 0 {
+	if len(d.byTime) == 0 {
 		return nil
 	}
-	return d.byTime.Min().task
+	return d.byTime[0].task
 }

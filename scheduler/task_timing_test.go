@@ -102,13 +102,13 @@ func checkDue(s *State) error {
 			return fmt.Errorf("task %s is live at %d after its deadline %d", id, s.Clock, d)
 		}
 	}
-	for i, d := range s.deadlines.byTime.Items() {
-		if !inOrder(s.deadlines.byTime, i) || s.tasks[d.ID] != d.TaskRecord {
+	for i, d := range s.deadlines.byTime {
+		if !inOrder(s.deadlines.byTime, i) || s.tasks[d.task.ID] != d.task {
 			return fmt.Errorf("the heap of deadlines is wrong at %d", i)
 		}
 	}
-	if with != s.deadlines.byTime.Len() {
-		return fmt.Errorf("%d live tasks have deadlines, %d are in the heap", with, s.deadlines.byTime.Len())
+	if with != len(s.deadlines.byTime) {
+		return fmt.Errorf("%d live tasks have deadlines, %d are in the heap", with, len(s.deadlines.byTime))
 	}
 	return nil
 }

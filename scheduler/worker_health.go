@@ -158,7 +158,7 @@ func (h *workerHealth) failed(w *Worker, t *TaskRecord, cause string, unfit bool
 	}
 	list := slices.DeleteFunc(h.byWorker[w], func(o *doubt) bool { return o == d })
 	if len(list) == maxDoubts {
-		h.reviews.Remove(list[0])
+		heap.Remove(&h.reviews, list[0])
 		list = slices.Delete(list, 0, 1)
 	}
 	h.byWorker[w] = append(list, d)
@@ -284,13 +284,13 @@ func reviewTime(at int64) int64 { return (at + reviewStep - 1) / reviewStep * re
 
 func (h *workerHealth) reviewAfter(d *doubt, now, pause int64) {
 	d.reviewAt = reviewTime(now + pause)
-	h.reviews.Update(d, true)
+	heap.Update(&h.reviews, d, true)
 }
 
 // nextReview returns the next time at which review has something to do, or 0.
 func (h *workerHealth) nextReview() (at int64) {
-	if h.reviews.Len() > 0 {
-		at = h.reviews.Min().reviewAt
+	if len(h.reviews) > 0 {
+		at = h.reviews[0].reviewAt
 	}
 	for _, a := range h.asideWorks {
 		if at == 0 || a.until < at {
@@ -310,8 +310,8 @@ func (h *workerHealth) review(workers []*Worker, now int64) {
 		return
 	}
 	running := runningJobs(workers)
-	for h.reviews.Len() > 0 && h.reviews.Min().reviewAt <= now {
-		d := h.reviews.Min()
+	for len(h.reviews) > 0 && h.reviews[0].reviewAt <= now {
+		d := h.reviews[0]
 		elsewhere := running[d.job] != nil && (len(running[d.job]) > 1 || running[d.job][0] != d.worker)
 		switch {
 		case d.aside:
@@ -321,7 +321,7 @@ func (h *workerHealth) review(workers []*Worker, now int64) {
 			h.reviewAfter(d, now, firstPause)
 		default: // the evidence stays, because the tasks that failed here can take hours elsewhere
 			d.excused, d.pause, d.reviewAt = true, 0, 0
-			h.reviews.Remove(d)
+			heap.Remove(&h.reviews, d)
 		}
 		d.aside, d.unfit = false, false
 		if d.since == 0 && d.reviewAt == 0 {
@@ -351,7 +351,7 @@ func runningJobs(workers []*Worker) map[string][]*Worker {
 }
 
 func (h *workerHealth) remove(d *doubt) {
-	h.reviews.Remove(d)
+	heap.Remove(&h.reviews, d)
 	h.byWorker[d.worker] = slices.DeleteFunc(h.byWorker[d.worker], func(o *doubt) bool { return o == d })
 }
 
@@ -362,7 +362,7 @@ func (h *workerHealth) forget(w *Worker) {
 		return
 	}
 	for _, d := range h.byWorker[w] {
-		h.reviews.Remove(d)
+		heap.Remove(&h.reviews, d)
 	}
 	h.byWorker[w] = nil
 	h.changed(w)

@@ -1,6 +1,9 @@
 package scheduler
 
-import "farm/internal/wire"
+import (
+	"farm/internal/wire"
+	"farm/scheduler/internal/heap"
+)
 
 // Keys of the records of workerHealth.
 const (
@@ -60,7 +63,7 @@ func (h *workerHealth) loadDoubts(b []byte, workers *workerList) error {
 		d.failures, d.pending, d.confirmed = uint32(r.Uint()), uint32(r.Uint()), r.Byte()
 		d.excused, d.unfit, d.aside = r.Bool(), r.Bool(), r.Bool()
 		h.byWorker[w] = append(h.byWorker[w], d)
-		h.reviews.Update(d, d.reviewAt != 0)
+		heap.Update(&h.reviews, d, d.reviewAt != 0)
 	}
 	h.mark(w)
 	return r.Done()
@@ -104,7 +107,7 @@ func (h *workerHealth) loadStreaks(b []byte, workers *workerList) error {
 			*t = r.Int()
 		}
 		h.streaks[w] = append(h.streaks[w], x)
-		h.rests.Update(x, x.until != 0)
+		heap.Update(&h.rests, x, x.until != 0)
 	}
 	h.mark(w)
 	return r.Done()

@@ -154,7 +154,7 @@ func (h *workerHealth) openStreak(w *Worker, t *TaskRecord) *streak {
 	}
 	list := slices.DeleteFunc(h.streaks[w], func(o *streak) bool { return o == x })
 	if len(list) == maxStreaks {
-		h.rests.Remove(list[0])
+		heap.Remove(&h.rests, list[0])
 		list = slices.Delete(list, 0, 1)
 	}
 	h.streaks[w] = append(list, x)
@@ -199,7 +199,7 @@ func (h *workerHealth) enter(x *streak, phase restPhase, until int64) {
 		phase, until = counting, 0
 	}
 	x.phase, x.until = phase, until
-	h.rests.Update(x, until != 0)
+	heap.Update(&h.rests, x, until != 0)
 }
 
 // endRests gives the tasks of a work to all workers again whose streaks match.
@@ -225,8 +225,8 @@ func (h *workerHealth) noteProbe(t *TaskRecord, w *Worker, now int64) {
 
 // reviewRests ends the phases whose time is over.
 func (h *workerHealth) reviewRests(now int64) {
-	for h.rests.Len() > 0 && h.rests.Min().until <= now {
-		x := h.rests.Min()
+	for len(h.rests) > 0 && h.rests[0].until <= now {
+		x := h.rests[0]
 		if x.phase == probed && x.hasSurvivor(now) {
 			h.endStreak(x)
 			continue
@@ -250,7 +250,7 @@ func (h *workerHealth) endStreaks(w *Worker, matches func(*streak) bool) {
 	}
 	for _, x := range h.streaks[w] {
 		if matches(x) {
-			h.rests.Remove(x)
+			heap.Remove(&h.rests, x)
 		}
 	}
 	h.streaks[w] = slices.DeleteFunc(h.streaks[w], matches)

@@ -174,7 +174,7 @@ func TestBrokenWorkersFailFewInputs(t *testing.T) {
 		if got := f.Job("job").Tallies; !reflect.DeepEqual(got, want) {
 			t.Errorf("seed %d: the tallies are %v, want %v", seed, got, want)
 		}
-		if len(f.health.streaks) > 0 || f.health.rests.Len() > 0 {
+		if len(f.health.streaks) > 0 || len(f.health.rests) > 0 {
 			t.Errorf("seed %d: streaks have outlasted their job", seed)
 		}
 	}

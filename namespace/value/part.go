@@ -183,7 +183,8 @@ func (p part) span() (first part, n int) {
 	return p.part(d.elem, p.off), r.len
 }
 
-// run yields n consecutive values, of which p is the first.
+// run yields n consecutive values, of which p is the first. The iterators of part avoid iter.Seq2, for which the compiler
+// would repeat the methods of part's embedded field in each package that imports this one.
 func (p part) run(n int) func(func(int, part) bool) {
 	return func(yield func(int, part) bool) {
 		for i := 0; i < n && yield(i, p); i++ {

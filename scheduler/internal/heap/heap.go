@@ -17,99 +17,92 @@ type Item[T any] interface {
 	Position() *Position // returns the field in which the heap keeps the position of the item
 }
 
-// Heap is a binary heap with the first item at the top. The zero value is empty.
-type Heap[T Item[T]] struct{ items []T }
-
-// Len returns the number of items.
-func (h *Heap[T]) Len() int { return len(h.items) }
-
-// Min returns the first item. The heap must not be empty.
-func (h *Heap[T]) Min() T { return h.items[0] }
-
-// Items returns the items in the order of their positions. The caller must not change the slice.
-func (h *Heap[T]) Items() []T { return h.items }
+// Heap is a binary heap with its first item at index 0. Only the functions of this package may change it.
+//
+// It has no methods, because the compiler repeats the methods of a generic type in each package that can reach the type.
+type Heap[T Item[T]] []T
 
 // First returns the first item for which accept returns true. It does not examine all items after that one.
-func (h *Heap[T]) First(accept func(T) bool) (first T, found bool) {
-	if i := h.firstBelow(0, -1, accept); i >= 0 {
-		return h.items[i], true
+func First[T Item[T]](h Heap[T], accept func(T) bool) (first T, found bool) {
+	if i := firstBelow(h, 0, -1, accept); i >= 0 {
+		return h[i], true
 	}
 	return first, false
 }
 
 // firstBelow returns the index of the first accepted item among i and its descendants, or best if that is earlier.
-func (h *Heap[T]) firstBelow(i, best int, accept func(T) bool) int {
+func firstBelow[T Item[T]](h Heap[T], i, best int, accept func(T) bool) int {
 	switch {
-	case i >= len(h.items) || best >= 0 && h.items[best].Before(h.items[i]):
+	case i >= len(h) || best >= 0 && h[best].Before(h[i]):
 		return best
-	case accept(h.items[i]):
+	case accept(h[i]):
 		return i
 	}
-	return h.firstBelow(2*i+2, h.firstBelow(2*i+1, best, accept), accept)
+	return firstBelow(h, 2*i+2, firstBelow(h, 2*i+1, best, accept), accept)
 }
 
 // Push adds x, which must not be in the heap.
-func (h *Heap[T]) Push(x T) {
-	h.items = append(h.items, x)
-	h.up(len(h.items) - 1)
+func Push[T Item[T]](h *Heap[T], x T) {
+	*h = append(*h, x)
+	up(*h, len(*h)-1)
 }
 
 // Remove removes x. It does nothing if x is not in the heap.
-func (h *Heap[T]) Remove(x T) {
+func Remove[T Item[T]](h *Heap[T], x T) {
 	at := x.Position()
 	if !at.InHeap() {
 		return
 	}
-	i, last := int(*at)-1, len(h.items)-1
-	h.items[i] = h.items[last]
-	var zero T
-	h.items[last] = zero
-	h.items = h.items[:last]
+	items := *h
+	i, last := int(*at)-1, len(items)-1
+	items[i] = items[last]
+	clear(items[last:])
+	*h = items[:last]
 	*at = 0
 	if i < last {
-		h.down(i)
-		h.up(i)
+		down(*h, i)
+		up(*h, i)
 	}
 }
 
 // Update moves x to its current position, or removes it if in is false.
-func (h *Heap[T]) Update(x T, in bool) {
-	h.Remove(x)
+func Update[T Item[T]](h *Heap[T], x T, in bool) {
+	Remove(h, x)
 	if in {
-		h.Push(x)
+		Push(h, x)
 	}
 }
 
-func (h *Heap[T]) up(i int) {
-	for i > 0 && h.items[i].Before(h.items[(i-1)/2]) {
-		h.swap(i, (i-1)/2)
+func up[T Item[T]](h Heap[T], i int) {
+	for i > 0 && h[i].Before(h[(i-1)/2]) {
+		swap(h, i, (i-1)/2)
 		i = (i - 1) / 2
 	}
-	h.notePosition(i)
+	notePosition(h, i)
 }
 
-func (h *Heap[T]) down(i int) {
+func down[T Item[T]](h Heap[T], i int) {
 	for {
 		c := 2*i + 1
-		if c >= len(h.items) {
+		if c >= len(h) {
 			break
 		}
-		if c+1 < len(h.items) && h.items[c+1].Before(h.items[c]) {
+		if c+1 < len(h) && h[c+1].Before(h[c]) {
 			c++
 		}
-		if !h.items[c].Before(h.items[i]) {
+		if !h[c].Before(h[i]) {
 			break
 		}
-		h.swap(i, c)
+		swap(h, i, c)
 		i = c
 	}
-	h.notePosition(i)
+	notePosition(h, i)
 }
 
-func (h *Heap[T]) swap(i, j int) {
-	h.items[i], h.items[j] = h.items[j], h.items[i]
-	h.notePosition(i)
-	h.notePosition(j)
+func swap[T Item[T]](h Heap[T], i, j int) {
+	h[i], h[j] = h[j], h[i]
+	notePosition(h, i)
+	notePosition(h, j)
 }
 
-func (h *Heap[T]) notePosition(i int) { *h.items[i].Position() = Position(i + 1) }
+func notePosition[T Item[T]](h Heap[T], i int) { *h[i].Position() = Position(i + 1) }

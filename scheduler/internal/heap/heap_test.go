@@ -34,27 +34,27 @@ func TestAgainstList(t *testing.T) {
 			id := rapid.IntRange(0, len(all)-1).Draw(t, "item")
 			x, in := &all[id], rapid.IntRange(0, 2).Draw(t, "in") > 0
 			x.id, x.rank = id, rapid.IntRange(0, 9).Draw(t, "rank")
-			h.Update(x, in)
+			Update(&h, x, in)
 			list = slices.DeleteFunc(list, func(o *item) bool { return o == x })
 			if in {
 				list = append(list, x)
 			}
-			if h.Len() != len(list) || len(list) > 0 && h.Min() != slices.MinFunc(list, compare) {
-				t.Fatalf("the heap has %d items, want %d, or the wrong one is first", h.Len(), len(list))
+			if len(h) != len(list) || len(list) > 0 && h[0] != slices.MinFunc(list, compare) {
+				t.Fatalf("the heap has %d items, want %d, or the wrong one is first", len(h), len(list))
 			}
 			for i := range all {
 				x := &all[i]
-				if in := slices.Contains(list, x); x.at.InHeap() != in || x.at.First() != (in && h.Min() == x) {
+				if in := slices.Contains(list, x); x.at.InHeap() != in || x.at.First() != (in && h[0] == x) {
 					t.Fatalf("item %d has position %d", i, x.at)
 				}
 			}
 		}
 		slices.SortFunc(list, compare)
 		for _, want := range list {
-			if h.Min() != want {
-				t.Fatalf("%+v is first, want %+v", h.Min(), want)
+			if h[0] != want {
+				t.Fatalf("%+v is first, want %+v", h[0], want)
 			}
-			h.Remove(want)
+			Remove(&h, want)
 		}
 	})
 }

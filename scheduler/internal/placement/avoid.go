@@ -261,7 +261,7 @@ func (p *Placement) insteadOf(chosen *Worker, t *Task, unwanted []string) *Worke
 		}
 		return best
 	}
-	for _, m := range t.group().open.Items() {
+	for _, m := range t.group().open {
 		consider(m.Worker, m.hasRoom())
 	}
 	return best

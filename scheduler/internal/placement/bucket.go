@@ -57,38 +57,38 @@ type bucketKey struct {
 
 // ---- order of the heaps ----
 
-func (b *bucket) best() candidate          { return b.candidates.Min() }
+func (b *bucket) best() candidate          { return b.candidates[0] }
 func (b *bucket) Before(o *bucket) bool    { return b.best().Before(o.best()) }
 func (b *bucket) Position() *heap.Position { return &b.heapIndex }
 
-func (sub *subqueue) best() candidate          { return sub.ready.Min().best() }
+func (sub *subqueue) best() candidate          { return sub.ready[0].best() }
 func (sub *subqueue) Before(o *subqueue) bool  { return sub.best().Before(o.best()) }
 func (sub *subqueue) Position() *heap.Position { return &sub.heapIndex }
 
-func (g *workerGroup) best() candidate            { return g.ready.Min().best() }
+func (g *workerGroup) best() candidate            { return g.ready[0].best() }
 func (g *workerGroup) Before(o *workerGroup) bool { return g.best().Before(o.best()) }
 func (g *workerGroup) Position() *heap.Position   { return &g.heapIndex }
 
 // updateBucket updates the heaps after a change of a bucket's candidates or key.
 func (p *Placement) updateBucket(b *bucket) {
-	b.subqueue.ready.Update(b, b.candidates.Len() > 0 && (b.key == nil || !b.key.limiter.blocked))
+	heap.Update(&b.subqueue.ready, b, len(b.candidates) > 0 && (b.key == nil || !b.key.limiter.blocked))
 	b.updateTurn()
 	p.updateSubqueue(b.subqueue)
 }
 
 func (p *Placement) updateSubqueue(sub *subqueue) {
 	if sub.request != nil {
-		p.asking.Update(sub, sub.ready.Len() > 0 && !sub.heldByJob())
+		heap.Update(&p.asking, sub, len(sub.ready) > 0 && !sub.heldByJob())
 		return
 	}
 	g := sub.needs.group
-	g.ready.Update(sub, sub.ready.Len() > 0 && !sub.queue.limiter.blocked && !sub.heldByJob())
+	heap.Update(&g.ready, sub, len(sub.ready) > 0 && !sub.queue.limiter.blocked && !sub.heldByJob())
 	p.updateSubqueueTurn(sub)
 	p.updateGroup(g)
 }
 
 func (p *Placement) updateGroup(g *workerGroup) {
-	p.readyGroups.Update(g, g.ready.Len() > 0 && !g.full)
+	heap.Update(&p.readyGroups, g, len(g.ready) > 0 && !g.full)
 	p.updateGroupTurn(g)
 }
 
@@ -148,7 +148,7 @@ func (p *Placement) removeEmptyBucket(b *bucket) {
 			p.leaveShare(sub)
 		}
 		if r := sub.request; r != nil {
-			p.expiries.Remove(byEnd{sub})
+			heap.Remove(&p.expiries, byEnd{sub})
 			r.subqueues--
 			if r.subqueues == 0 {
 				delete(p.requests, r.key)

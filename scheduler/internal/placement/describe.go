@@ -85,7 +85,7 @@ func (d Describer) Shortage(t *Task) waiting.Reason {
 	case sub.request == nil || len(sub.needs.group.workers) == 0:
 		r.Text = sub.needs.missing(p.workers)
 		r.Code, r.Remedy = sub.needs.cause(p.workers)
-		if sub.needs.served && slices.ContainsFunc(p.asking.Items(), func(o *subqueue) bool { return o.server != nil && sub.needs.group.has(o.server) }) {
+		if sub.needs.served && slices.ContainsFunc(p.asking, func(o *subqueue) bool { return o.server != nil && sub.needs.group.has(o.server) }) {
 			r.Text += ", or reserved for larger tasks"
 		}
 	default:

@@ -126,8 +126,8 @@ func (p *Placement) leaveGroup(set *needsSet) {
 	g := set.group
 	for _, sub := range set.subqueues {
 		if sub.request == nil {
-			g.ready.Remove(sub)
-			g.turns.Remove(byTurn[*subqueue]{sub})
+			heap.Remove(&g.ready, sub)
+			heap.Remove(&g.turns, byTurn[*subqueue]{sub})
 		}
 	}
 	p.updateGroup(g)

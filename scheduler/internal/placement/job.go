@@ -52,8 +52,8 @@ func (sub *subqueue) heldByJob() bool { return sub.job != nil && sub.job.limiter
 func (q *Queue) heldByJobs() (n int) {
 	for _, sub := range q.subqueues {
 		if sub.heldByJob() {
-			for _, b := range sub.ready.Items() {
-				n += b.candidates.Len()
+			for _, b := range sub.ready {
+				n += len(b.candidates)
 			}
 		}
 	}

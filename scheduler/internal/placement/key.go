@@ -59,16 +59,16 @@ func (k *key) listFor(sub *subqueue) *[]*bucket {
 
 // removeIdleKey removes a key without tasks, at once or when its rate no longer matters.
 func (p *Placement) removeIdleKey(k *key) {
-	p.idle.Remove(k)
+	heap.Remove(&p.idle, k)
 	switch {
 	case k.tasks > 0:
 	case k.limiter.next > p.now:
-		p.idle.Push(k)
+		heap.Push(&p.idle, k)
 	default:
 		k.gone = true
 		delete(k.limiter.queue.keys, k.name)
 		p.keys--
-		p.timers.Remove(&k.limiter)
+		heap.Remove(&p.timers, &k.limiter)
 		if k.stored {
 			p.store.DeleteKey(k.limiter.queue.name, k.name)
 		}

@@ -132,10 +132,10 @@ func (p *Placement) endAttempt(l *limiter) {
 // buckets.
 func (p *Placement) updateLimiter(l *limiter) {
 	blocked, until := l.check(p.now)
-	p.timers.Remove(l)
+	heap.Remove(&p.timers, l)
 	l.until = until
 	if until > 0 && l.waiting > 0 {
-		p.timers.Push(l)
+		heap.Push(&p.timers, l)
 	}
 	if blocked == l.blocked {
 		return

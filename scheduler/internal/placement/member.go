@@ -47,7 +47,7 @@ func (m *member) set(takes, hasRoom bool, reserved *request) {
 		m.group.takers--
 	}
 	m.taker = takes
-	m.group.open.Update(m, hasRoom)
+	heap.Update(&m.group.open, m, hasRoom)
 }
 
 func (m *member) update() {
@@ -100,12 +100,12 @@ func (g *workerGroup) has(w *Worker) bool { return w.memberOf(g) != nil }
 
 // freest returns the worker with the most free slots among those that have room, or nil.
 func (g *workerGroup) freest() *Worker {
-	for g.open.Len() > 0 {
-		m := g.open.Min()
+	for len(g.open) > 0 {
+		m := g.open[0]
 		if m.hasRoom() {
 			return m.Worker
 		}
-		g.open.Remove(m)
+		heap.Remove(&g.open, m)
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func (g *workerGroup) freest() *Worker {
 // leastLoaded returns the worker with the lowest load among those that have room, or nil. It examines
 // each of them, because few tasks must run alone.
 func (g *workerGroup) leastLoaded() (best *Worker) {
-	for _, m := range g.open.Items() {
+	for _, m := range g.open {
 		if m.hasRoom() && (best == nil || m.load < best.load || m.load == best.load && m.ID < best.ID) {
 			best = m.Worker
 		}

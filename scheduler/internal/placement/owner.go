@@ -152,7 +152,7 @@ func (p *Placement) nextOf(o *owner, priority int32, fair bool) *Task {
 	}
 	var turn *bucket
 	for _, sub := range o.subqueues {
-		if sub.turns.Len() == 0 || !p.isOpen(sub) {
+		if len(sub.turns) == 0 || !p.isOpen(sub) {
 			continue
 		}
 		b := sub.next()

@@ -74,11 +74,11 @@ func (p *Placement) SetExact() {
 // Expire unblocks the queues and keys whose rates allow the next attempt. It also removes the keys
 // without tasks whose rates no longer matter. It reports whether time has changed a result of Task.Served.
 func (p *Placement) Expire() (unserved bool) {
-	for p.timers.Len() > 0 && p.timers.Min().until <= p.now {
-		p.updateLimiter(p.timers.Min())
+	for len(p.timers) > 0 && p.timers[0].until <= p.now {
+		p.updateLimiter(p.timers[0])
 	}
-	for p.idle.Len() > 0 && p.idle.Min().limiter.next <= p.now {
-		p.removeIdleKey(p.idle.Min())
+	for len(p.idle) > 0 && p.idle[0].limiter.next <= p.now {
+		p.removeIdleKey(p.idle[0])
 	}
 	return p.expireServers()
 }
@@ -86,11 +86,11 @@ func (p *Placement) Expire() (unserved bool) {
 // NextDeadline returns the next time at which a rate allows a candidate to start, or at which a duration
 // becomes too long for all workers. It returns 0 if there is none.
 func (p *Placement) NextDeadline() (at int64) {
-	if p.timers.Len() > 0 {
-		at = p.timers.Min().until
+	if len(p.timers) > 0 {
+		at = p.timers[0].until
 	}
-	if p.expiries.Len() > 0 && (at == 0 || p.expiries.Min().servedUntil < at) {
-		at = p.expiries.Min().servedUntil + 1
+	if len(p.expiries) > 0 && (at == 0 || p.expiries[0].servedUntil < at) {
+		at = p.expiries[0].servedUntil + 1
 	}
 	return at
 }
@@ -107,17 +107,17 @@ func (p *Placement) Next(fair bool) *Task {
 
 // nextInOrder is Next without the turns of owners.
 func (p *Placement) nextInOrder(fair bool) *Task {
-	if p.asking.Len() > 0 || len(p.reservations) > 0 {
+	if len(p.asking) > 0 || len(p.reservations) > 0 {
 		return p.nextOfAll(fair)
 	}
-	if p.readyGroups.Len() == 0 {
+	if len(p.readyGroups) == 0 {
 		return nil
 	}
-	g := p.readyGroups.Min()
+	g := p.readyGroups[0]
 	c := g.best()
 	// A candidate without a worker must not begin a turn. Take will mark its group as full.
 	if fair && c.bucket.key != nil && (!p.exact || g.freest() != nil) {
-		c = p.turns.Min().item.next().best()
+		c = p.turns[0].item.next().best()
 	}
 	return c.Task
 }

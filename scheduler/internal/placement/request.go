@@ -222,10 +222,10 @@ func (p *Placement) findServer(sub *subqueue) bool {
 	s := search{needs: r.needs(p.now), accept: func(w *Worker) bool { return w.serves(r, p.now) },
 		extent: func(n *node) *extent { return &n.offered }, cost: func(n *node) int64 { return -max(n.offered[endAxis], 0) }}
 	sub.server = sub.needs.group.openIndex().cheapest(&s)
-	p.expiries.Remove(byEnd{sub})
+	heap.Remove(&p.expiries, byEnd{sub})
 	if w := sub.server; w != nil && r.Duration > 0 && w.offer.Ends != 0 {
 		sub.servedUntil = w.offer.Ends - r.Duration - EndMargin
-		p.expiries.Push(byEnd{sub})
+		heap.Push(&p.expiries, byEnd{sub})
 	}
 	return had != (sub.server != nil)
 }
@@ -262,8 +262,8 @@ func (p *Placement) updateServers() (changed bool) {
 
 // expireServers takes the server from the subqueues whose duration no worker has left. It reports whether there was one.
 func (p *Placement) expireServers() (changed bool) {
-	for p.expiries.Len() > 0 && p.expiries.Min().servedUntil < p.now {
-		changed = p.findServer(p.expiries.Min().subqueue) || changed
+	for len(p.expiries) > 0 && p.expiries[0].servedUntil < p.now {
+		changed = p.findServer(p.expiries[0].subqueue) || changed
 	}
 	return changed
 }

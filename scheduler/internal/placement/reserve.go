@@ -1,5 +1,7 @@
 package placement
 
+import "farm/scheduler/internal/heap"
+
 // A large request would never find room if smaller tasks took every gap. So a candidate with a request for
 // which no worker has room reserves a worker that is large enough, and the candidates after it cannot use that
 // worker. If the request has counted resources, they can still use the CPUs, memory and slots that it does not need.
@@ -27,15 +29,15 @@ type reservation struct {
 
 // nextOfAll is Next while candidates have requests. The result can also be a candidate that will reserve a worker.
 func (p *Placement) nextOfAll(fair bool) *Task {
-	for p.readyGroups.Len() > 0 && p.readyGroups.Min().freest() == nil {
-		p.markFull(p.readyGroups.Min())
+	for len(p.readyGroups) > 0 && p.readyGroups[0].freest() == nil {
+		p.markFull(p.readyGroups[0])
 	}
 	var best candidate
-	if p.readyGroups.Len() > 0 {
-		best = p.readyGroups.Min().best()
+	if len(p.readyGroups) > 0 {
+		best = p.readyGroups[0].best()
 	}
 	worse := func(sub *subqueue) bool { return best.Task != nil && best.Before(sub.best()) }
-	if sub, found := p.asking.First(func(sub *subqueue) bool { return worse(sub) || p.canAct(sub) }); found && !worse(sub) {
+	if sub, found := heap.First(p.asking, func(sub *subqueue) bool { return worse(sub) || p.canAct(sub) }); found && !worse(sub) {
 		best = sub.best()
 		if p.firstWithRoom(sub) == nil { // it reserves even if it is not the turn of its key
 			return best.Task
@@ -52,14 +54,14 @@ func (p *Placement) nextOfAll(fair bool) *Task {
 
 // nextTurn returns the bucket whose turn it is. There must be one that can start.
 func (p *Placement) nextTurn() (best *bucket) {
-	for p.turns.Len() > 0 && p.turns.Min().item.freest() == nil {
-		p.markFull(p.turns.Min().item)
+	for len(p.turns) > 0 && p.turns[0].item.freest() == nil {
+		p.markFull(p.turns[0].item)
 	}
-	if p.turns.Len() > 0 {
-		best = p.turns.Min().item.next()
+	if len(p.turns) > 0 {
+		best = p.turns[0].item.next()
 	}
-	for _, sub := range p.asking.Items() {
-		if sub.turns.Len() == 0 {
+	for _, sub := range p.asking {
+		if len(sub.turns) == 0 {
 			continue
 		}
 		if b := sub.nextAsking(); (best == nil || b.before(best, true)) && p.canAct(sub) {
@@ -71,7 +73,7 @@ func (p *Placement) nextTurn() (best *bucket) {
 
 // nextAsking is like next for a subqueue with a request, whose heap ignores reservations.
 func (sub *subqueue) nextAsking() *bucket {
-	other, found := sub.turns.First(func(b byTurn[*bucket]) bool { return b.item.key.limiter.kept == 0 })
+	other, found := heap.First(sub.turns, func(b byTurn[*bucket]) bool { return b.item.key.limiter.kept == 0 })
 	if found && other.item.before(sub.next(), true) {
 		return other.item
 	}
@@ -142,7 +144,7 @@ func (p *Placement) keepPlaces(sub *subqueue, k *key, by int) {
 
 // wanted reports whether a worker is large enough for a candidate with a request, which may therefore reserve it.
 func (p *Placement) wanted(w *Worker) bool {
-	for _, sub := range p.asking.Items() {
+	for _, sub := range p.asking {
 		if !sub.queue.limiter.blocked && w.serves(sub.request, p.now) && sub.needs.group.has(w) {
 			return true
 		}

@@ -26,14 +26,14 @@ func (w *Worker) obstructs(booked *bucket, now int64) bool {
 	p := w.in
 	for _, set := range p.needsList {
 		for _, sub := range set.subqueues {
-			if sub.ready.Len() > 0 && w.isAwaited(sub.ready.Min(), booked, now) {
+			if len(sub.ready) > 0 && w.isAwaited(sub.ready[0], booked, now) {
 				return true
 			}
 			if booked == nil || booked.key == nil {
 				continue
 			}
 			// A bucket whose key is at its limit is not ready.
-			if b := p.buckets[bucketKey{sub, booked.key}]; b != nil && b.candidates.Len() > 0 && w.isAwaited(b, booked, now) {
+			if b := p.buckets[bucketKey{sub, booked.key}]; b != nil && len(b.candidates) > 0 && w.isAwaited(b, booked, now) {
 				return true
 			}
 		}

@@ -17,7 +17,7 @@ func checkBuckets(p *Placement, live []*Task) error {
 	for at, b := range p.buckets {
 		sub, g := b.subqueue, b.subqueue.needs.group
 		inGroup := sub.request == nil && !sub.queue.limiter.blocked && !sub.heldByJob()
-		if (sub.request != nil && sub.ready.Len() > 0 && !sub.heldByJob()) != slices.Contains(p.asking.Items(), sub) || !ordered(p.asking) {
+		if (sub.request != nil && len(sub.ready) > 0 && !sub.heldByJob()) != slices.Contains(p.asking, sub) || !ordered(p.asking) {
 			return fmt.Errorf("the subqueues with requests are incomplete or out of order at %q", sub.needs.needs)
 		}
 		open := b.key == nil || !b.key.limiter.blocked
@@ -25,13 +25,13 @@ func checkBuckets(p *Placement, live []*Task) error {
 			return fmt.Errorf("the bucket of %q has %d tasks, counted %d", sub.needs.needs, tasks[b], b.tasks)
 		}
 		subqueues[sub]++
-		if (b.candidates.Len() > 0 && open) != slices.Contains(sub.ready.Items(), b) || (sub.ready.Len() > 0 && inGroup) != slices.Contains(g.ready.Items(), sub) ||
-			(g.ready.Len() > 0 && !g.full) != slices.Contains(p.readyGroups.Items(), g) {
+		if (len(b.candidates) > 0 && open) != slices.Contains(sub.ready, b) || (len(sub.ready) > 0 && inGroup) != slices.Contains(g.ready, sub) ||
+			(len(g.ready) > 0 && !g.full) != slices.Contains(p.readyGroups, g) {
 			return fmt.Errorf("the bucket of %q is in the wrong heaps", sub.needs.needs)
 		}
-		if (b.key != nil && b.candidates.Len() > 0 && open) != slices.Contains(sub.turns.Items(), byTurn[*bucket]{b}) ||
-			(sub.turns.Len() > 0 && inGroup) != slices.Contains(g.turns.Items(), byTurn[*subqueue]{sub}) ||
-			(g.turns.Len() > 0 && !g.full) != slices.Contains(p.turns.Items(), byTurn[*workerGroup]{g}) {
+		if (b.key != nil && len(b.candidates) > 0 && open) != slices.Contains(sub.turns, byTurn[*bucket]{b}) ||
+			(len(sub.turns) > 0 && inGroup) != slices.Contains(g.turns, byTurn[*subqueue]{sub}) ||
+			(len(g.turns) > 0 && !g.full) != slices.Contains(p.turns, byTurn[*workerGroup]{g}) {
 			return fmt.Errorf("the bucket of %q is in the wrong heaps by turn", sub.needs.needs)
 		}
 		if !ordered(sub.turns) || !ordered(g.turns) || !ordered(p.turns) {
@@ -40,7 +40,7 @@ func checkBuckets(p *Placement, live []*Task) error {
 		if !ordered(b.candidates) || !ordered(sub.ready) || !ordered(g.ready) || !ordered(p.readyGroups) {
 			return fmt.Errorf("the heaps of %q are out of order", sub.needs.needs)
 		}
-		if slices.ContainsFunc(b.candidates.Items(), func(c candidate) bool { return c.bucket != b }) {
+		if slices.ContainsFunc(b.candidates, func(c candidate) bool { return c.bucket != b }) {
 			return fmt.Errorf("the bucket of %q has a candidate of another one", sub.needs.needs)
 		}
 	}
@@ -62,8 +62,8 @@ func checkBuckets(p *Placement, live []*Task) error {
 
 // ordered reports whether a heap is in order.
 func ordered[T heap.Item[T]](h heap.Heap[T]) bool {
-	for i, x := range h.Items() {
-		if int(*x.Position()) != i+1 || i > 0 && x.Before(h.Items()[(i-1)/2]) {
+	for i, x := range h {
+		if int(*x.Position()) != i+1 || i > 0 && x.Before(h[(i-1)/2]) {
 			return false
 		}
 	}
@@ -90,7 +90,7 @@ func checkGroups(p *Placement) error {
 		if sets[g] != len(g.sets) || len(g.sets) == 0 || slices.ContainsFunc(p.groups[:i], func(o *workerGroup) bool { return slices.Equal(o.workers, g.workers) }) {
 			return fmt.Errorf("worker group %d has %d sets of needs, counted %d, or exists twice", i, sets[g], len(g.sets))
 		}
-		if !ordered(g.open) || slices.ContainsFunc(g.workers, func(w *Worker) bool { return w.hasRoom() && !slices.Contains(g.open.Items(), w.memberOf(g)) }) {
+		if !ordered(g.open) || slices.ContainsFunc(g.workers, func(w *Worker) bool { return w.hasRoom() && !slices.Contains(g.open, w.memberOf(g)) }) {
 			return fmt.Errorf("the workers with room of group %d are out of order or incomplete", i)
 		}
 		if g.full && slices.ContainsFunc(g.workers, (*Worker).hasRoom) {
@@ -104,7 +104,7 @@ func checkGroups(p *Placement) error {
 func checkLimiters(p *Placement) error {
 	check := func(l *limiter, id string) error {
 		blocked, until := l.check(p.now)
-		timed := slices.Contains(p.timers.Items(), l)
+		timed := slices.Contains(p.timers, l)
 		switch {
 		case l.waiting > 0 && l.blocked != blocked:
 			return fmt.Errorf("limiter %s is blocked: %v, want %v", id, l.blocked, blocked)
@@ -126,7 +126,7 @@ func checkLimiters(p *Placement) error {
 			for _, b := range slices.Concat(k.buckets, k.asking) {
 				tasks += b.tasks
 			}
-			if k.tasks != tasks || (tasks == 0) != slices.Contains(p.idle.Items(), k) || tasks == 0 && k.limiter.next <= p.now {
+			if k.tasks != tasks || (tasks == 0) != slices.Contains(p.idle, k) || tasks == 0 && k.limiter.next <= p.now {
 				return fmt.Errorf("key %s/%s has %d tasks, counted %d, next at %d", q.name, name, tasks, k.tasks, k.limiter.next)
 			}
 			if err := check(&k.limiter, q.name+"/"+name); err != nil {

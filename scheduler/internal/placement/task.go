@@ -32,7 +32,7 @@ func (p *Placement) Join(t *Task, d Demand) {
 	b.subqueue.queue.tasks++
 	if k := b.key; k != nil {
 		k.tasks++
-		p.idle.Remove(k)
+		heap.Remove(&p.idle, k)
 	}
 }
 
@@ -111,7 +111,7 @@ func (p *Placement) Enqueue(t *Task, priority int32, order uint64) {
 	t.priority, t.order = priority, order
 	b := t.bucket
 	p.countWaiting(b, 1)
-	b.candidates.Push(candidate{t})
+	heap.Push(&b.candidates, candidate{t})
 	if t.heapIndex.First() { // otherwise the best candidate of the bucket is the same
 		p.updateBucket(b)
 	}
@@ -123,7 +123,7 @@ func (p *Placement) Dequeue(t *Task) {
 		return
 	}
 	b, first := t.bucket, t.heapIndex.First()
-	b.candidates.Remove(candidate{t})
+	heap.Remove(&b.candidates, candidate{t})
 	if first {
 		p.updateBucket(b)
 	}

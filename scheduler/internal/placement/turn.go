@@ -52,11 +52,11 @@ func (b *bucket) before(o *bucket, reservations bool) bool {
 
 func (b *bucket) turnPosition() *heap.Position { return &b.turnIndex }
 
-func (sub *subqueue) next() *bucket                { return sub.turns.Min().item }
+func (sub *subqueue) next() *bucket                { return sub.turns[0].item }
 func (sub *subqueue) turnBefore(o *subqueue) bool  { return sub.next().turnBefore(o.next()) }
 func (sub *subqueue) turnPosition() *heap.Position { return &sub.turnIndex }
 
-func (g *workerGroup) next() *bucket                  { return g.turns.Min().item.next() }
+func (g *workerGroup) next() *bucket                  { return g.turns[0].item.next() }
 func (g *workerGroup) turnBefore(o *workerGroup) bool { return g.next().turnBefore(o.next()) }
 func (g *workerGroup) turnPosition() *heap.Position   { return &g.turnIndex }
 
@@ -87,16 +87,16 @@ func (p *Placement) changeTurn(k *key, change func()) {
 // updateTurn puts a bucket into the heap by turns of its subqueue, or removes it.
 func (b *bucket) updateTurn() {
 	if b.key != nil {
-		b.subqueue.turns.Update(byTurn[*bucket]{b}, b.candidates.Len() > 0 && !b.key.limiter.blocked && (!b.key.counting || b.subqueue.request != nil))
+		heap.Update(&b.subqueue.turns, byTurn[*bucket]{b}, len(b.candidates) > 0 && !b.key.limiter.blocked && (!b.key.counting || b.subqueue.request != nil))
 	}
 }
 
 func (p *Placement) updateSubqueueTurn(sub *subqueue) {
 	g := sub.needs.group
-	g.turns.Update(byTurn[*subqueue]{sub}, sub.turns.Len() > 0 && !sub.queue.limiter.blocked && !sub.heldByJob())
+	heap.Update(&g.turns, byTurn[*subqueue]{sub}, len(sub.turns) > 0 && !sub.queue.limiter.blocked && !sub.heldByJob())
 	p.updateGroupTurn(g)
 }
 
 func (p *Placement) updateGroupTurn(g *workerGroup) {
-	p.turns.Update(byTurn[*workerGroup]{g}, g.turns.Len() > 0 && !g.full)
+	heap.Update(&p.turns, byTurn[*workerGroup]{g}, len(g.turns) > 0 && !g.full)
 }

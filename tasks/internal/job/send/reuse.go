@@ -245,6 +245,7 @@ type inputTask struct {
 }
 
 // lastTasks yields the task of each input that the job has received. An error is the last element.
+// With iter.Seq2, the compiler would repeat the methods of the embedded api.Task in each package that reaches Job.
 func (j *Job) lastTasks(ctx context.Context) func(func(inputTask, error) bool) {
 	return func(yield func(inputTask, error) bool) {
 		pages := j.farm.Pages(j.plan.ID)
