@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"farm/internal/base/net/ports"
+	"farm/internal/base/sys/durable"
 	"farm/internal/base/sys/filelock"
 	"farm/internal/base/sys/owner"
 )
@@ -238,9 +239,5 @@ func writeJSON(path string, v any) error {
 	if err != nil {
 		return err
 	}
-	tmp := path + ".tmp"
-	if err := os.WriteFile(tmp, append(b, '\n'), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(tmp, path)
+	return durable.Replace(path, append(b, '\n'))
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"farm/internal/base/sys/datafolder"
+	"farm/internal/base/sys/durable"
 	"farm/internal/base/sys/owner"
 )
 
@@ -103,16 +104,7 @@ func writeNote(file string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(file), ".tmp-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(content)
-	if err := errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), file)
+	return durable.Replace(file, content)
 }
 
 // removeOutdated removes the notes of a host whose data folders are gone. Those of other hosts can be on their own disks.

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"farm/internal/base/sys/filelock"
 )
 
 const (
@@ -59,7 +61,7 @@ func newStaging(root *os.Root) (*staging, error) {
 			return nil, err
 		}
 		s, err := lockStaging(root, name)
-		if errors.Is(err, errLocked) || errors.Is(err, fs.ErrNotExist) {
+		if errors.Is(err, filelock.ErrHeld) || errors.Is(err, fs.ErrNotExist) {
 			continue // another process took it for abandoned
 		}
 		if s != nil { // also on a file system without locks, where nobody removes it
@@ -69,8 +71,6 @@ func newStaging(root *os.Root) (*staging, error) {
 	}
 }
 
-var errLocked = errors.New("another process has the lock")
-
 // lockStaging takes the lock of a staging folder. If the file system has no locks, it returns the folder and
 // an error.
 func lockStaging(root *os.Root, name string) (*staging, error) {
@@ -78,10 +78,10 @@ func lockStaging(root *os.Root, name string) (*staging, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = tryLock(f); err == nil {
+	if err = filelock.Try(f, filelock.Exclusive); err == nil {
 		_, err = root.Lstat(name + stagingLock) // the last holder may have removed it
 	}
-	if errors.Is(err, errLocked) || errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, filelock.ErrHeld) || errors.Is(err, fs.ErrNotExist) {
 		return nil, cmp.Or(err, f.Close())
 	}
 	return &staging{root: root, name: name, lock: f}, err

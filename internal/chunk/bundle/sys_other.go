@@ -12,6 +12,4 @@ func identify(fs.FileInfo) (device, inode uint64, changed int64) { return 0, 0, 
 
 func syncFileSystem(*os.File) error { return errors.ErrUnsupported }
 
-func tryLock(*os.File) error { return errors.ErrUnsupported }
-
 func startWriting(*os.File) {}

@@ -12,9 +12,9 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
-	"syscall"
 	"time"
 
+	"farm/internal/base/sys/filelock"
 	"farm/internal/dev/untar"
 )
 
@@ -137,12 +137,12 @@ func lock(ctx context.Context, path string) (*os.File, error) {
 		return nil, err
 	}
 	for {
-		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+		err := filelock.Try(f, filelock.Exclusive)
 		if err == nil {
 			return f, nil
 		}
-		if !errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), f.Close())
+		if !errors.Is(err, filelock.ErrHeld) {
+			return nil, errors.Join(err, f.Close())
 		}
 		select {
 		case <-ctx.Done():

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/api"
+	"farm/internal/base/sys/filelock"
 	"farm/internal/base/text/advice"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
@@ -216,7 +217,7 @@ func (c *cache) download(ctx context.Context, path string, m *api.Manifest) erro
 	}
 	value := c.cfg.Download(ctx, m)
 	defer value.Close()
-	locked := unix.Flock(int(f.Fd()), unix.LOCK_EX)
+	locked := filelock.Wait(f, filelock.Exclusive)
 	_, err = io.Copy(f, value)
 	if err := cmp.Or(err, locked, f.Close(), os.Chtimes(path, time.Time{}, earlier())); err != nil {
 		return err
@@ -233,7 +234,7 @@ func awaitWriters(path string) error {
 		return err
 	}
 	defer f.Close()
-	return os.NewSyscallError("flock", repeat(func() error { return unix.Flock(int(f.Fd()), unix.LOCK_SH) }))
+	return filelock.Wait(f, filelock.Shared)
 }
 
 // cancellable is a reader that fails when a context has ended.

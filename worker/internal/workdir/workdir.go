@@ -28,6 +28,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"farm/api"
+	"farm/internal/base/sys/filelock"
 	"farm/internal/base/text/advice"
 	"farm/internal/run/agent/attempts"
 )
@@ -150,14 +151,14 @@ func lockDir(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err == nil {
+	if err = filelock.Try(lock, filelock.Exclusive); err == nil {
 		return lock, nil
 	}
 	_ = lock.Close() // nothing was written
-	if errors.Is(err, unix.EWOULDBLOCK) {
+	if errors.Is(err, filelock.ErrHeld) {
 		return nil, ErrInUse
 	}
-	return nil, os.NewSyscallError("flock", err)
+	return nil, err
 }
 
 // makePrivate creates a directory if necessary, and checks that only this user can change it.
@@ -176,8 +177,7 @@ func makePrivate(path string) error {
 func (d *Dir) Close() error {
 	close(d.closed)
 	d.background.Wait()
-	// A child that has not executed its program yet shares the lock, so closing alone would not release it.
-	return errors.Join(removeAll(unix.AT_FDCWD, d.folders), unix.Flock(int(d.lock.Fd()), unix.LOCK_UN), d.lock.Close())
+	return errors.Join(removeAll(unix.AT_FDCWD, d.folders), filelock.Release(d.lock))
 }
 
 func (d *Dir) runExpiry() {

@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"farm/internal/base/sys/durable"
 )
 
 const (
@@ -86,18 +88,7 @@ func (h *History) trim() {
 
 // rewrite replaces the file by the current lines.
 func (h *History) rewrite() error {
-	f, err := os.CreateTemp(filepath.Dir(h.path), ".history-*") // mode 0600
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(strings.Join(h.lines, "\n") + "\n")
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), h.path)
-	}
-	if err != nil {
-		os.Remove(f.Name())
-	}
-	return err
+	return durable.Replace(h.path, []byte(strings.Join(h.lines, "\n")+"\n"))
 }
 
 // Add adds a line, unless it is blank, too long, or equal to the previous line.

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"syscall"
+
+	"farm/internal/base/sys/filelock"
 )
 
 // Random ports are in [Low, High). The system takes the ports of outgoing connections from a higher
@@ -32,7 +34,7 @@ type Claim struct{ locks []*os.File }
 func (c *Claim) Reserve(addrs ...string) (taken string) {
 	var added Claim
 	for _, addr := range addrs {
-		if errors.Is(added.lock(addr), syscall.EWOULDBLOCK) || !IsFree(addr) {
+		if errors.Is(added.lock(addr), filelock.ErrHeld) || !IsFree(addr) {
 			added.Release()
 			return addr
 		}
@@ -59,8 +61,7 @@ func (c *Claim) ReserveAny(n int) (addrs []string, err error) {
 // Release gives up all ports of the claim. So does the end of the process.
 func (c *Claim) Release() {
 	for _, f := range c.locks {
-		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) // a child shares the lock until its exec
-		_ = f.Close()
+		_ = filelock.Release(f) // the file is empty
 	}
 	c.locks = nil
 }
@@ -78,7 +79,7 @@ func (c *Claim) lock(addr string) error {
 		return err
 	}
 	c.locks = append(c.locks, f)
-	return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	return filelock.Try(f, filelock.Exclusive)
 }
 
 // IsFree reports whether nothing listens on an address.

@@ -1,5 +1,5 @@
 // Package durable creates files and folders that survive a power failure. If a function
-// returns without an error, its effect is on disk.
+// other than Replace returns without an error, its effect is on disk.
 package durable
 
 import (
@@ -40,17 +40,27 @@ func MkdirAll(dir string) error {
 // WriteFile creates or replaces a file. After a crash, the file has either the old or the
 // new content. If root replaces a file, it keeps its owner.
 func WriteFile(path string, content []byte) error {
+	if err := replace(path, content, (*os.File).Sync); err != nil {
+		return err
+	}
+	return SyncFolder(filepath.Dir(path))
+}
+
+// Replace is WriteFile for caches and notes, and does not wait for the disk. Other processes read either the old or the
+// new content, but a power failure can cut the file short.
+func Replace(path string, content []byte) error {
+	return replace(path, content, func(*os.File) error { return nil })
+}
+
+func replace(path string, content []byte, sync func(*os.File) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".tmp-*")
 	if err != nil {
 		return err
 	}
 	defer os.Remove(f.Name())
 	_, err = f.Write(content)
-	if err := errors.Join(err, owner.Of(path).GiveFile(f), f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(err, owner.Of(path).GiveFile(f), sync(f), f.Close()); err != nil {
 		return err
 	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	return SyncFolder(filepath.Dir(path))
+	return os.Rename(f.Name(), path)
 }

@@ -26,8 +26,15 @@ const (
 const retry = 10 * time.Millisecond
 
 // Try locks f without waiting. The error is ErrHeld, or names the file and a remedy.
-func Try(f *os.File, mode Mode) error {
-	err := flock(f, mode)
+func Try(f *os.File, mode Mode) error { return explain(f, flock(f, mode, false)) }
+
+// Wait is like Try, but waits until no other lock is in the way.
+func Wait(f *os.File, mode Mode) error { return explain(f, flock(f, mode, true)) }
+
+// Release unlocks and closes f. Closing alone is not enough while a child has not executed its program yet, because it shares the lock.
+func Release(f *os.File) error { return errors.Join(unlock(f), f.Close()) }
+
+func explain(f *os.File, err error) error {
 	switch {
 	case err == nil:
 		return nil

@@ -7,5 +7,6 @@ import (
 	"os"
 )
 
-// flock fails, because only nodes and local farms take locks, and they do not run on this system.
-func flock(*os.File, Mode) error { return errors.ErrUnsupported }
+func flock(*os.File, Mode, bool) error { return errors.ErrUnsupported }
+
+func unlock(*os.File) error { return nil }

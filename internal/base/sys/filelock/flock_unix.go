@@ -3,15 +3,24 @@
 package filelock
 
 import (
+	"errors"
 	"os"
 	"syscall"
 )
 
-// flock locks f without waiting.
-func flock(f *os.File, mode Mode) error {
+func flock(f *os.File, mode Mode, wait bool) error {
 	how := syscall.LOCK_EX
 	if mode == Shared {
 		how = syscall.LOCK_SH
 	}
-	return syscall.Flock(int(f.Fd()), how|syscall.LOCK_NB)
+	if !wait {
+		how |= syscall.LOCK_NB
+	}
+	for {
+		if err := syscall.Flock(int(f.Fd()), how); !errors.Is(err, syscall.EINTR) {
+			return err
+		}
+	}
 }
+
+func unlock(f *os.File) error { return syscall.Flock(int(f.Fd()), syscall.LOCK_UN) }

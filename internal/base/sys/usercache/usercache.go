@@ -3,10 +3,11 @@ package usercache
 
 import (
 	"cmp"
-	"crypto/rand"
 	"os"
 	"path/filepath"
 	"slices"
+
+	"farm/internal/base/sys/durable"
 )
 
 // Folder is a folder of farm in the cache.
@@ -37,10 +38,7 @@ func (f Folder) Write(key string, data []byte) {
 	if path == "" {
 		return
 	}
-	temporary := path + "." + rand.Text()
-	if os.WriteFile(temporary, data, 0o600) != nil || os.Rename(temporary, path) != nil {
-		_ = os.Remove(temporary)
-	}
+	_ = durable.Replace(path, data) // a cache can lack any file
 }
 
 // MakeRoom creates the folder, and removes its oldest files until a further one fits.

@@ -21,10 +21,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"farm/internal/base/sys/atomicfile"
+	"farm/internal/base/sys/filelock"
 )
 
 const (
@@ -87,7 +87,7 @@ func (x *index) put(e *entry) {
 
 // change reads, changes and stores the index. Other kernels wait meanwhile.
 func (c *Catalog) change(do func(*index)) error {
-	lock, err := c.lock("index", syscall.LOCK_EX)
+	lock, err := c.lock("index", filelock.Wait, filelock.Exclusive)
 	if err != nil {
 		return err
 	}

@@ -4,10 +4,10 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
+
+	"farm/internal/base/sys/filelock"
 )
 
 // Mark is a lock on a file. It ends with its process, so a killed kernel leaves none behind.
@@ -17,8 +17,7 @@ type Mark struct {
 
 // Release removes the mark.
 func (m *Mark) Release() {
-	_ = syscall.Flock(int(m.file.Fd()), syscall.LOCK_UN) // a child shares the lock until its exec
-	_ = m.file.Close()                                   // the file is empty
+	_ = filelock.Release(m.file) // the file is empty
 }
 
 func (c *Catalog) lockPath(subject string) string {
@@ -26,8 +25,8 @@ func (c *Catalog) lockPath(subject string) string {
 	return filepath.Join(c.dir, "locks", fmt.Sprintf("%x", hash[:12]))
 }
 
-// lock locks the file of a subject. how is the operation of flock.
-func (c *Catalog) lock(subject string, how int) (*Mark, error) {
+// lock locks the file of a subject. take is filelock.Wait or filelock.Try.
+func (c *Catalog) lock(subject string, take func(*os.File, filelock.Mode) error, mode filelock.Mode) (*Mark, error) {
 	path := c.lockPath(subject)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err
@@ -36,12 +35,8 @@ func (c *Catalog) lock(subject string, how int) (*Mark, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = syscall.EINTR
-	for errors.Is(err, syscall.EINTR) {
-		err = syscall.Flock(int(f.Fd()), how)
-	}
-	if err != nil {
-		return nil, errors.Join(&fs.PathError{Op: "lock", Path: path, Err: err}, f.Close())
+	if err := take(f, mode); err != nil {
+		return nil, errors.Join(err, f.Close())
 	}
 	return &Mark{f}, nil
 }
@@ -51,12 +46,12 @@ func (c *Catalog) isMarked(subject string) bool {
 	if _, err := os.Stat(c.lockPath(subject)); err != nil {
 		return false
 	}
-	turn, err := c.lock("probe", syscall.LOCK_EX) // two probes at once would take each other for marks
+	turn, err := c.lock("probe", filelock.Wait, filelock.Exclusive) // two probes at once would take each other for marks
 	if err != nil {
 		return true
 	}
 	defer turn.Release()
-	probe, err := c.lock(subject, syscall.LOCK_EX|syscall.LOCK_NB)
+	probe, err := c.lock(subject, filelock.Try, filelock.Exclusive)
 	if err != nil {
 		return true
 	}
@@ -66,7 +61,7 @@ func (c *Catalog) isMarked(subject string) bool {
 
 // MarkUsed notes that an open notebook uses a namespace.
 func (c *Catalog) MarkUsed(namespace string) (*Mark, error) {
-	return c.lock("namespace "+namespace, syscall.LOCK_SH)
+	return c.lock("namespace "+namespace, filelock.Wait, filelock.Shared)
 }
 
 // IsUsed reports whether an open notebook uses a namespace. In doubt it reports true.
@@ -74,7 +69,7 @@ func (c *Catalog) IsUsed(namespace string) bool { return c.isMarked("namespace "
 
 // markOpen notes that a kernel runs for an entry.
 func (c *Catalog) markOpen(e *entry) (*Mark, error) {
-	return c.lock("notebook "+e.Name, syscall.LOCK_SH)
+	return c.lock("notebook "+e.Name, filelock.Wait, filelock.Shared)
 }
 
 func (c *Catalog) isOpen(e *entry) bool { return c.isMarked("notebook " + e.Name) }
