@@ -33,11 +33,14 @@ var harmless = map[string]string{
 
 const movedType = "the type has moved with all its fields, and its old name is an alias"
 
-// Programs that compile with the last release also compile with this version.
+// Programs that compile with the last release also compile with this version, and new names have a reason.
 func TestReleasedAPI(t *testing.T) {
 	dir := t.TempDir()
 	needHistory(t, released.Last.Export(t.Context(), dir))
-	found := breaks(loadAPI(t, dir), loadAPI(t, ".."))
+	old, current := loadAPI(t, dir), loadAPI(t, "..")
+	checkNewNames(t, old, current)
+	checkPackageDocs(t, current)
+	found := breaks(old, current)
 	for _, change := range found {
 		if harmless[change] == "" {
 			t.Errorf("programs of release %s can break: %s", released.Last.Version, change)

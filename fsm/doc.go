@@ -1,5 +1,5 @@
 // Package fsm is the replicated state machine. It gives the commands of raft's log entries to the
-// scheduler, and it keeps the scheduler's records on disk.
+// scheduler, and it keeps the scheduler's records on disk. It is not meant for users.
 //
 // # Writing
 //

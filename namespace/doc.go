@@ -1,6 +1,6 @@
 // Package namespace defines the durable form of a namespace and the operations on it that need no
 // engine: checking a cell, listing variables, reading and setting a variable as JSON, deleting,
-// exporting.
+// exporting. It is not meant for users.
 //
 // Its users hold a namespace as data: the command line, the client library and nodes that answer
 // reads. The package never runs a cell and links no interpreter. Package live runs cells. This

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"farm/engine/cell"
-	"farm/internal/run/program/schema"
+	"farm/internal/program/schema"
 	"farm/namespace/internal/item"
 )
 

@@ -1,6 +1,6 @@
 // Package replica implements a node of a farm. A node stores a copy of the log and the state,
 // and answers clients. The leader also gives tasks to workers. Clients can call any node: a
-// follower forwards their calls to the leader.
+// follower forwards their calls to the leader. It is not meant for users.
 //
 // The leader remembers some facts that are not in the log: which workers are connected, which
 // instructions it has sent them, and which clients wait for which results. These facts can be

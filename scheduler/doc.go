@@ -1,6 +1,6 @@
 // Package scheduler decides which worker runs which task. It is a pure function of the log:
 // Step applies one command to the state and returns a result and effects. All replicas apply
-// the same commands, so they hold the same state. Only the leader acts on the effects.
+// the same commands, so they hold the same state. Only the leader acts on the effects. It is not meant for users.
 //
 // The package reads no clock, random number or file, depends on no map order, and starts no
 // goroutine. TestPurity parses the source to enforce this. Time is an argument: the leader

@@ -1,5 +1,5 @@
 // Package worker runs the cells that the leader assigns to it. It receives them over a
-// [Stream], runs their code in child processes, and reports the outcomes.
+// [Stream], runs their code in child processes, and reports the outcomes. It is not meant for users.
 //
 // # Worker and leader
 //

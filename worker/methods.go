@@ -6,7 +6,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
-	"farm/internal/run/program/schema"
+	"farm/internal/program/schema"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
 )

@@ -2,7 +2,7 @@
 // crashes. It searches for a history in which farm breaks a promise. A history depends only
 // on its seed: the same seed produces the same events in the same order. If a history breaks
 // a promise, the package shortens it to a transcript. A transcript is text that can be edited
-// and run again.
+// and run again. It is not meant for users.
 //
 //	make sim SECONDS=60 SEED=1
 //	go run ./chaos/sim/simulate chaos/sim/testdata/held-not-begun.txt

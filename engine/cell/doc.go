@@ -1,4 +1,4 @@
-// Package cell is the front end: it parses, checks and compiles a cell for one of the engines.
+// Package cell is the front end: it parses, checks and compiles a cell for one of the engines. It is not meant for users.
 //
 // A cell consists of imports, declarations and statements in any order. If it ends with an
 // expression, the value of that expression is the result. The front end checks a cell with go/types

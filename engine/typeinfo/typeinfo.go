@@ -1,6 +1,6 @@
 // Package typeinfo provides the types of the packages that a cell may import, from the standard
 // library and from gonum. It reads them from export data in the binary, so checking cells needs
-// neither a Go toolchain nor GOROOT.
+// neither a Go toolchain nor GOROOT. It is not meant for users.
 //
 // It also knows which exported members yaegi lacks. It never reads files.
 //

@@ -1,5 +1,5 @@
 // Package vm is farm's virtual machine for Go. It executes programs in the form of package
-// golang.org/x/tools/go/ssa.
+// golang.org/x/tools/go/ssa. It is not meant for users.
 //
 // Two kinds of Go code work together here. The program is the code of a user, which the VM
 // compiles to its own instructions. Native code is everything that is compiled into the farm

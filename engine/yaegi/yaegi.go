@@ -1,4 +1,4 @@
-// Package yaegi runs cells on the yaegi interpreter.
+// Package yaegi runs cells on the yaegi interpreter. It is not meant for users.
 //
 // It loads and runs code that package cell has checked and rewritten. It checks nothing itself, so
 // it must not get code from elsewhere. Interpreted code can end the process, for example by running

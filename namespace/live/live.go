@@ -1,5 +1,5 @@
 // Package live runs cells in live namespaces. A [Loaded] is a namespace that is loaded
-// into an engine.
+// into an engine. It is not meant for users.
 //
 // A Loaded caches the items of a stored namespace. It can be discarded at any time,
 // because the items contain everything. Run it in a process whose loss is acceptable: a

@@ -1,5 +1,5 @@
 // Package value encodes the variables of a namespace as canonical, self-describing bytes, and
-// decodes them.
+// decodes them. It is not meant for users.
 //
 // # Purpose
 //

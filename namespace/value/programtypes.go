@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"farm/internal/run/program/schema"
+	"farm/internal/program/schema"
 )
 
 // compiledType takes the place of a static type in a compiled program.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"farm/internal/run/program/schema"
+	"farm/internal/program/schema"
 )
 
 // Receiver is a struct of a compiled program whose fields are variables of a namespace. It serves farm's runtime for

@@ -1,6 +1,6 @@
 // Package apiconv converts requests of clients and workers into scheduler commands, and the
 // scheduler's state into answers for clients. Nodes and package taskstest share it, so that
-// both treat requests in the same way.
+// both treat requests in the same way. It is not meant for users.
 //
 // The package stores no state and never reads a clock. Its callers lock the state and pass the
 // current time.

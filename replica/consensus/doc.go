@@ -1,5 +1,5 @@
 // Package consensus replicates a log of commands among the members of a cluster and applies it to
-// a state machine. It wraps hashicorp/raft and prevents the library's known problems.
+// a state machine. It wraps hashicorp/raft and prevents the library's known problems. It is not meant for users.
 //
 // A [Raft] proposes commands and returns the state machine's result for each one. Many commands
 // share one log entry, and therefore one fsync and one round trip. A Raft also provides

@@ -1,4 +1,5 @@
 // Package memnode runs a node in memory. It exists for package farm/tasks/taskstest, which tests should use instead.
+// It is not meant for users.
 //
 // The node has the router, the service, the dispatcher and the scheduler of a real node. It has no raft, no files,
 // no keys and no worker of its own, and its clock can be set forward. It links none of the libraries for these, because

@@ -1,5 +1,5 @@
 // Package taskindex searches, counts and summarises the tasks of a node's state. The index is in
-// memory and is not replicated. It never changes the state and never reads a clock.
+// memory and is not replicated. It never changes the state and never reads a clock. It is not meant for users.
 //
 // Finished tasks are on disk and do not change. The index observes the scheduler, and keeps a small
 // row for each of them in a table. Tasks with the same scope, state and cause share a class, which

@@ -1,5 +1,5 @@
 // Package validate refuses mistaken requests before they reach the log. Each refusal names the value
-// and the rule or limit.
+// and the rule or limit. It is not meant for users.
 //
 // The scheduler has the same rules, because it cannot trust the log. Its texts are part of the replicated
 // state and can never change, so this package has the texts that users read. A generated test keeps

@@ -1,6 +1,6 @@
 // Package programs contains the benchmark programs. Each takes a size and returns a number that
 // depends on all its steps. The source is also a cell, so it only uses features that every engine
-// supports.
+// supports. It is not meant for users.
 package programs
 
 import (

@@ -1,5 +1,5 @@
 // Package packages lists the packages that a cell may import. It is separate from typeinfo because
-// the generator of typeinfo's data needs the lists, but not the data.
+// the generator of typeinfo's data needs the lists, but not the data. It is not meant for users.
 package packages
 
 import "strings"

@@ -1,5 +1,5 @@
 // Package gonum contains the packages of gonum.org/v1/gonum that cells can import, as native code:
-// matrices, statistics, distributions, optimisation, integration, interpolation and others.
+// matrices, statistics, distributions, optimisation, integration, interpolation and others. It is not meant for users.
 //
 // The generator of package stdlib writes the table from the gonum version in go.mod. Package
 // engine/typeinfo/packages defines which packages and members it contains. "make check-generate"

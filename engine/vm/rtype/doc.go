@@ -1,5 +1,5 @@
 // Package rtype contains all unsafe code of the virtual machine: access to memory, run-time types
-// and function values. No other package of the VM imports unsafe.
+// and function values. No other package of the VM imports unsafe. It is not meant for users.
 //
 // The package depends on the memory layout of run-time types, interfaces and function values, which
 // packages internal/abi and reflect define. It measures the sizes of run-time types in the running

@@ -1,5 +1,5 @@
 // Package stdlib contains the native packages that programs of the virtual machine can use: their
-// types, functions and variables, and the source of generic packages.
+// types, functions and variables, and the source of generic packages. It is not meant for users.
 //
 // The generator in folder gen writes all of it for the Go version in go.mod. "make check-generate"
 // fails if the files are out of date. The tables cost only binary size: nothing runs until a

@@ -18,7 +18,7 @@ func shared(more ...string) []string {
 // floors lists the folders of internal, from the lowest floor to the highest. Code imports only from its own floor and those
 // below. The first folder of a floor takes new packages. Most others keep their paths, because released signatures have their types.
 var floors = [][]string{
-	{"base", "wire"},
+	{"base", "program", "wire"},
 	{"work", "credential", "nsimport", "resources", "tables", "taskopts"},
 	{"command"},
 	{"run", "chunk", "leaderstream"},
@@ -29,7 +29,7 @@ var floors = [][]string{
 // comes before the rule of its group.
 var groups = []place{
 	{pkg: "internal/base/sys/...", uses: []string{"internal/base/sys/..."}, tests: []string{"internal/credential"}},
-	{pkg: "internal/base/net/...", uses: []string{"internal/base/net/..."}},
+	{pkg: "internal/base/net/...", uses: []string{"internal/base/net/...", "internal/base/sys/filelock"}},
 	{pkg: "internal/base/cron", uses: []string{"internal/base/zones"}},
 	{pkg: "internal/base/zones/...", uses: []string{"internal/base/zones"}},
 	{pkg: "internal/base/userpackage"},
@@ -37,13 +37,14 @@ var groups = []place{
 	{pkg: "internal/run/overlay", uses: []string{"scheduler", "internal/chunk", "internal/base/sys/budget"}},
 	{pkg: "internal/wire/...", uses: []string{"internal/wire"}},
 	{pkg: "internal/nsimport/..."},
+	{pkg: "internal/program/schema"},
 	{pkg: "internal/base/text", uses: []string{"api", "internal/wire/bulk"}},
 	{pkg: "internal/base/text/directjson", uses: []string{"internal/base/text/plainjson", "internal/base/userpackage"}, tests: []string{"namespace/value"}},
 	{pkg: "internal/base/text/...", uses: []string{"internal/base/text/unicode15", "internal/base/text/jsonfields"}},
 	{pkg: "internal/credential/...", uses: []string{"internal/base/net/...", "internal/base/sys/..."}},
 	{pkg: "internal/resources/...", uses: []string{"internal/resources", "internal/work/names"}},
 	{pkg: "internal/chunk/transfer", uses: []string{"api", "internal/chunk", "internal/chunk/chunkdir", "internal/base/sys/failpoint", "internal/base/sys/headroom", "internal/taskopts/batches", "internal/base/text", "internal/wire/bulk", "internal/command/argv"}},
-	{pkg: "internal/chunk/bundle", uses: []string{"internal/base/sys/datafolder", "internal/base/text/advice"}},
+	{pkg: "internal/chunk/bundle", uses: []string{"internal/base/sys/datafolder", "internal/base/sys/filelock", "internal/base/text/advice"}},
 	{pkg: "internal/chunk/chunkdir", uses: []string{"internal/chunk", "internal/base/sys/..."}},
 	{pkg: "internal/chunk/...", uses: []string{"internal/wire"}},
 	{pkg: "internal/taskopts/...", uses: []string{"api", "internal/resources", "internal/work/feature", "internal/work/label"}},
@@ -67,7 +68,7 @@ var groups = []place{
 	{pkg: "internal/front/jupyter/...", uses: shared("internal/front/jupyter/...", "internal/front/...", "internal/tables/...", "engine/cell", "namespace/...", "tasks"), tests: []string{"embedded", "internal/run/sandbox", "localfarm", "worker"}},
 	{pkg: "internal/front/datafile", uses: []string{"internal/tables/...", "internal/front/console", "internal/front/usage", "tasks", "internal/base/text/...", "internal/base/sys/atomicfile"}},
 	{pkg: "internal/front/...", uses: shared("internal/front/console", "tasks")},
-	{pkg: "internal/dev/...", uses: []string{"internal/dev/...", "internal/base/net/hosts", "internal/base/sys/clock"}},
+	{pkg: "internal/dev/...", uses: []string{"internal/dev/...", "internal/base/net/hosts", "internal/base/sys/clock", "internal/base/sys/filelock"}},
 }
 
 // places is the layout of farm outside internal. The first entry whose pattern matches a package applies.
@@ -91,10 +92,10 @@ var places = []place{
 	{pkg: "engine/internal/gosrc"},
 	{pkg: "engine/internal/lower", uses: []string{"engine/internal/gosrc", "engine/typeinfo", "engine/typeinfo/packages"}},
 	{pkg: "engine/...", uses: []string{"engine/...", "coord", "internal/wire/changes", "internal/nsimport", "internal/base/text/celljson", "internal/base/text/unicode15", "internal/base/sys/watchdog"}, tests: []string{"namespace", "namespace/live", "internal/base/sys/gcpace"}},
-	{pkg: "namespace/...", uses: []string{"namespace/...", "internal/run/program/schema", "engine/...", "internal/wire", "internal/wire/changes", "internal/taskopts", "internal/nsimport", "internal/base/text/celljson", "internal/base/text/unicode15", "internal/command/argv", "internal/base/text/plainjson", "internal/base/text/jsonfields", "internal/base/text/directjson", "internal/base/userpackage", "internal/run/checkpoint", "internal/work/finding", "internal/tables/records", "internal/run/subtask", "internal/base/sys/watchdog", "internal/base/sys/headroom"}},
+	{pkg: "namespace/...", uses: []string{"namespace/...", "internal/program/schema", "engine/...", "internal/wire", "internal/wire/changes", "internal/taskopts", "internal/nsimport", "internal/base/text/celljson", "internal/base/text/unicode15", "internal/command/argv", "internal/base/text/plainjson", "internal/base/text/jsonfields", "internal/base/text/directjson", "internal/base/userpackage", "internal/run/checkpoint", "internal/work/finding", "internal/tables/records", "internal/run/subtask", "internal/base/sys/watchdog", "internal/base/sys/headroom"}},
 	{pkg: "worker/internal/comparison", tests: []string{"localfarm"}},
-	{pkg: "worker/internal/...", uses: workerPart("worker/internal/...", "internal/run/program/protocol", "internal/run/program/schema", "namespace"), tests: []string{"embedded", "tasks", "worker", "internal/run/program/gobuild"}},
-	{pkg: "worker", uses: workerPart("worker/internal/...", "internal/run/program/schema", "namespace/...", "engine/cell")},
+	{pkg: "worker/internal/...", uses: workerPart("worker/internal/...", "internal/run/program/protocol", "internal/program/schema", "namespace"), tests: []string{"embedded", "tasks", "worker", "internal/run/program/gobuild"}},
+	{pkg: "worker", uses: workerPart("worker/internal/...", "internal/program/schema", "namespace/...", "engine/cell")},
 	{pkg: "tasks/taskstest", uses: shared("tasks", "tasks/internal/timeskip", "replica/memnode", "scheduler"), tests: []string{"tasks/...", "replica"}},
 	{pkg: "tasks/...", uses: shared("tasks/...", "internal/tables/records", "namespace/value", "internal/run/agent/...", "internal/leaderstream", "internal/leaderstream/relay", "internal/run/program/gobuild", "internal/run/program/protocol")},
 	{pkg: "localfarm", uses: shared("tasks", "scheduler", "internal/run/sandbox")},
@@ -112,7 +113,7 @@ var places = []place{
 	{pkg: "packaging/slurm", tests: []string{"localfarm", "tasks"}},
 	{pkg: "embedded", uses: shared("replica", "worker", "tasks"), tests: []string{"internal/run/sandbox"}},
 	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest", "internal/base/net/ports"}},
-	{pkg: "cmd/farm/internal/lineedit"},
+	{pkg: "cmd/farm/internal/lineedit", uses: []string{"internal/base/sys/durable"}},
 	{pkg: "cmd/...", uses: shared("cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "replica", "replica/monitor", "worker", "namespace", "tasks",
 		"internal/front/...", "internal/tables/...",
 		"internal/run/agent", "internal/leaderstream/...", "internal/run/program/gobuild", "internal/dev/released"), tests: []string{"tasks/taskstest/...", "internal/run/sandbox"}},

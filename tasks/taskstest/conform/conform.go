@@ -1,5 +1,5 @@
 // Package conform contains the tests that every farm must pass for its handlers. They run on the
-// farm in memory of package taskstest, and on real nodes.
+// farm in memory of package taskstest, and on real nodes. It is not meant for users.
 package conform
 
 import (

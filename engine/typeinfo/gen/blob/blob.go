@@ -1,5 +1,5 @@
 // Package blob creates the data of package typeinfo from the Go toolchain and the symbols of yaegi.
-// Only the generator and its test import it.
+// Only the generator and its test import it. It is not meant for users.
 package blob
 
 import (

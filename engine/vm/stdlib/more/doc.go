@@ -1,5 +1,5 @@
 // Package more contains native packages that cells cannot import, such as os and reflect. Only the
-// command that measures whole programs on the VM may use it.
+// command that measures whole programs on the VM may use it. It is not meant for users.
 package more
 
 import "farm/engine/vm/stdlib"

@@ -1,0 +1,110 @@
+package compat
+
+import (
+	"go/parser"
+	"go/token"
+	"go/types"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/exp/apidiff"
+)
+
+// isForUsers reports whether users import a package, or copy it. Package api has the messages of their clients.
+func isForUsers(path string) bool {
+	folder := strings.TrimPrefix(path, "farm/")
+	libraries := []string{"api", "backup", "coord", "dashboard", "embedded", "localfarm", "tasks", "tasks/taskstest"}
+	return slices.Contains(libraries, folder) || strings.HasPrefix(folder, "examples")
+}
+
+// notForUsers is in the documentation of every other package that users can import.
+const notForUsers = "It is not meant for users."
+
+// needed gives the reason for each exported name that the other packages have gained since the last release. Such a name
+// lasts for ever, so prefer an unexported name or an internal package. A new release empties the list.
+var needed = map[string][]string{
+	"the parts of a node are packages of their own, and read the state through these names": {
+		"fsm.Machine.BeginView", "fsm.Machine.EndView", "scheduler.State.Memory", "scheduler.State.PermitsSubtask",
+		"scheduler.TaskRecord.Places", "scheduler.TaskRecord.ReadCauses", "scheduler.TaskRecord.ReadEarlier",
+	},
+	"the leader proposes these commands, and waits for these feature levels": {
+		"scheduler.CountedMemory", "scheduler.RemovingCommits", "scheduler.SetMemory", "scheduler.Write.Drop",
+	},
+	"clients, workers and programs call these parts of the codec, which need its unexported plans": {
+		"namespace/value.ForeignJSON", "namespace/value.HiddenData", "namespace/value.IsVersionOf", "namespace/value.Replacement",
+		"namespace/value.Mode.ConvertKnownFields", "namespace/value.Mode.DecodeAndWarn", "namespace/value.Mode.EncodeAndWarn",
+		"namespace/value.Receiver.TakeWarnings", "namespace/value.Receiver.WatchGlobal",
+	},
+	"the worker passes these to a released function": {"namespace.Given.Variables", "namespace.Given.Warn"},
+	"the released fixture is one program, and the tests name these types": {
+		"chaos/methods/model.Address", "chaos/methods/model.Ledger", "chaos/methods/model.Owner", "chaos/methods/model.Posting",
+	},
+}
+
+// checkNewNames compares the new exported names outside the packages for users with the list of reasons.
+func checkNewNames(t *testing.T, old, current map[string]*types.Package) {
+	found := newNames(old, current)
+	listed := slices.Concat(slices.Collect(maps.Values(needed))...)
+	for _, name := range found {
+		if !slices.Contains(listed, name) {
+			t.Errorf("%s would last for ever, and no user needs it: hide it, or give the reason in names_test.go", name)
+		}
+	}
+	for _, name := range listed {
+		if !slices.Contains(found, name) {
+			t.Errorf("%s is not a new name: remove it from names_test.go", name)
+		}
+	}
+}
+
+// newNames returns the added names, fields and methods outside the packages for users, as "PACKAGE.NAME".
+func newNames(old, current map[string]*types.Package) (names []string) {
+	for path, p := range current {
+		if isForUsers(path) {
+			continue
+		}
+		before := old[path]
+		if before == nil {
+			before = types.NewPackage(path, p.Name())
+		}
+		for _, c := range apidiff.Changes(before, p).Changes {
+			if name, isAdded := strings.CutSuffix(c.Message, ": added"); isAdded {
+				name = strings.NewReplacer("(*", "", ")", "").Replace(name)
+				names = append(names, strings.TrimPrefix(path, "farm/")+"."+name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// checkPackageDocs checks that a package with exported names says when it is not for users.
+func checkPackageDocs(t *testing.T, current map[string]*types.Package) {
+	for path, p := range current {
+		hasNames := slices.ContainsFunc(p.Scope().Names(), token.IsExported)
+		if !hasNames || isForUsers(path) {
+			continue
+		}
+		if !strings.Contains(packageDoc(t, path), notForUsers) {
+			t.Errorf("the documentation of %s must say: %s", path, notForUsers)
+		}
+	}
+}
+
+func packageDoc(t *testing.T, path string) (text string) {
+	files, err := filepath.Glob(filepath.Join("..", strings.TrimPrefix(path, "farm/"), "*.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range files {
+		f, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.PackageClauseOnly|parser.ParseComments)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text += f.Doc.Text()
+	}
+	return text
+}
