@@ -15,12 +15,8 @@ import (
 	"farm/internal/program/schema"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/run/program/protocol"
-<<<<<<< HEAD
-	"farm/internal/run/program/schema"
 	"farm/internal/wire"
 	"farm/internal/wire/changes"
-=======
->>>>>>> 6563398a (Refuse new exported names that no user needs)
 	"farm/internal/wire/frame"
 	"farm/internal/work/kinds"
 	"farm/worker/internal/outcome"
