@@ -6,14 +6,16 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 )
 
-// step is a statement that runs repeatedly in some contexts. Steps with the same number of contexts share their variables.
+// step is a statement or a method that runs repeatedly in some contexts. Statements with the same number of contexts share their variables.
 type step struct {
 	title          string
 	Contexts, Runs int
 	Go, Python     stepCode
+	Method         *methodCall // instead of Go and Python
 }
 
 // stepCode is a step in one language. The expression Check must be true after all runs.
@@ -22,7 +24,7 @@ type stepCode struct{ Setup, Step, Check string }
 // randomFloats is a cell that makes a list of the given length.
 const randomFloats = "import \"math/rand\"\nlist := make([]float64, %d)\nfor i := range list { list[i] = rand.Float64() }\nn := 0"
 
-var steps = []step{
+var cellSteps = []step{
 	{title: "n++ in eight empty contexts", Contexts: 8, Runs: 25,
 		Go:     stepCode{"n := 0", "n++", "n == 25"},
 		Python: stepCode{"n = 0", "n += 1", "n == 25"}},
@@ -64,24 +66,47 @@ with cluster as client:
 print(json.dumps(medians))
 `
 
-// compareContexts measures steps on small and large contexts.
+// stepper is a contender whose command reads steps as JSON, and prints their median milliseconds.
+type stepper struct {
+	name    string
+	command func(ctx context.Context, dir string) (*exec.Cmd, error)
+}
+
+// compareContexts measures statements in small and large contexts.
 func (s *settings) compareContexts(ctx context.Context) error {
+	return s.compareSteps(ctx, cellSteps, stepper{"ipyparallel", func(ctx context.Context, dir string) (*exec.Cmd, error) {
+		cmd := command(ctx, dir, s.python, "-c", pythonSteps)
+		cmd.Env = append(cmd.Env, "IPYTHONDIR="+dir)
+		return cmd, nil
+	}})
+}
+
+// compareSteps measures each farm and the peer in turn. The command bench/internal/steps gets driverArgs after the farm.
+func (s *settings) compareSteps(ctx context.Context, steps []step, peer stepper, driverArgs ...string) error {
 	driver := filepath.Join(s.dir, "steps")
 	if _, err := output(command(ctx, "..", "go", "build", "-o", driver, "./internal/steps")); err != nil {
 		return err
 	}
+	var contenders []stepper
+	for _, farm := range s.farms {
+		contenders = append(contenders, stepper{farm.name, func(ctx context.Context, dir string) (*exec.Cmd, error) {
+			return command(ctx, dir, driver, append([]string{farm.path}, driverArgs...)...), nil
+		}})
+	}
+	contenders = append(contenders, peer)
 	var tables []*table
 	for _, x := range steps {
 		tables = append(tables, newTable(x.title, "median ms"))
 	}
 	for range s.rounds {
-		for _, farm := range s.farms {
-			if err := s.measureSteps(ctx, tables, farm.name, driver, farm.path); err != nil {
+		for _, c := range contenders {
+			medians, err := s.measureSteps(ctx, c, steps)
+			if err != nil {
 				return err
 			}
-		}
-		if err := s.measureSteps(ctx, tables, "ipyparallel", s.python, "-c", pythonSteps); err != nil {
-			return err
+			for i, t := range tables {
+				t.add(c.name, medians[i])
+			}
 		}
 	}
 	for _, t := range tables {
@@ -92,30 +117,29 @@ func (s *settings) compareContexts(ctx context.Context) error {
 	return nil
 }
 
-// measureSteps runs the command of a contender in a new folder, and adds one figure to each table.
-func (s *settings) measureSteps(ctx context.Context, tables []*table, contender, name string, args ...string) error {
+// measureSteps runs the command of a contender in a new folder, and returns one figure for each step.
+func (s *settings) measureSteps(ctx context.Context, c stepper, steps []step) ([]float64, error) {
 	dir, err := os.MkdirTemp(s.dir, "")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer os.RemoveAll(dir)
 	input, err := json.Marshal(steps)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	cmd := command(ctx, dir, name, args...)
+	cmd, err := c.command(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
 	cmd.Stdin = bytes.NewReader(input)
-	cmd.Env = append(cmd.Env, "IPYTHONDIR="+dir)
 	out, err := output(cmd)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var medians []float64
-	if json.Unmarshal(out, &medians) != nil || len(medians) != len(tables) {
-		return fmt.Errorf("%s has printed %q instead of its times", contender, out)
+	if json.Unmarshal(out, &medians) != nil || len(medians) != len(steps) {
+		return nil, fmt.Errorf("%s has printed %q instead of its times", c.name, out)
 	}
-	for i, t := range tables {
-		t.add(contender, medians[i])
-	}
-	return nil
+	return medians, nil
 }

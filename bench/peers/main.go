@@ -1,5 +1,5 @@
-// Command peers measures farm in turn with NATS JetStream, Python, ipyparallel and GNU parallel, and optionally with an older farm. It
-// checks all results, and prints medians and ratios. "make bench-peers" runs it.
+// Command peers measures farm in turn with NATS JetStream, Python, ipyparallel, Ray and GNU parallel, and optionally with an older farm.
+// It checks all results, and prints medians and ratios. "make bench-peers" runs it.
 //
 // It is a module of its own, so that farm does not depend on NATS.
 package main
@@ -44,8 +44,9 @@ func run(ctx context.Context) error {
 	flag.Func("farm", "`path` of the farm command", func(path string) error { return s.addFarm("farm", path) })
 	flag.Func("old", "`path` of an older farm command, for comparison", func(path string) error { return s.addFarm("old farm", path) })
 	flag.IntVar(&s.rounds, "rounds", 3, "number of measurements of each contender")
-	flag.StringVar(&s.python, "python", "python3", "`command` of a Python with ipyparallel and NumPy")
-	only := flag.String("only", "tasks,contexts,map,fold,records,program,commands,here,small,large,files,start", "cases to measure")
+	flag.StringVar(&s.python, "python", "python3", "`command` of a Python with NumPy, ipyparallel and Ray")
+	only := flag.String("only", "tasks,contexts,map,fold,records,program,commands,here,small,large,files,start",
+		"cases to measure; the further case methods needs root")
 	inFlight := flag.String("in-flight", "1,16,256,4096", "numbers of simultaneous tasks")
 	flag.Parse()
 	if len(s.farms) == 0 || s.rounds < 1 {
@@ -83,6 +84,8 @@ func (s *settings) measure(ctx context.Context, name string) (err error) {
 		return s.compareTasks(ctx)
 	case "contexts":
 		return s.compareContexts(ctx)
+	case "methods":
+		return s.compareMethods(ctx)
 	}
 	j, ok := jobs[name]
 	if !ok {

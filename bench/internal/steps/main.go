@@ -1,8 +1,10 @@
-// Command steps is farm's side of the case "contexts" of bench/peers. It starts a farm in the current folder with the farm
-// command that its argument names. Then it reads a list of steps as JSON, and prints the median milliseconds of each step.
+// Command steps is farm's side of the cases "contexts" and "methods" of bench/peers. It starts a farm in the current folder with the
+// farm command that its first argument names. Then it reads a list of steps as JSON, and prints the median milliseconds of each step.
+// With the folder of a package as a second argument, the steps call the methods of its type Actor.
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,10 +20,15 @@ import (
 	"farm/tasks"
 )
 
-// step is a cell that runs repeatedly in some contexts. Afterwards, the expression Check must be true.
+// step is a cell or a method that runs repeatedly in some contexts. Afterwards, the expression Check must be true, or the
+// last call must have returned Want.
 type step struct {
 	Contexts, Runs int
 	Go             struct{ Setup, Step, Check string }
+	Method         struct {
+		Setup, Step string
+		Want        int
+	}
 }
 
 func main() {
@@ -31,8 +38,8 @@ func main() {
 }
 
 func run() (err error) {
-	if len(os.Args) != 2 {
-		return errors.New("usage: steps FARM < STEPS")
+	if len(os.Args) != 2 && len(os.Args) != 3 {
+		return errors.New("usage: steps FARM [PACKAGE] < STEPS")
 	}
 	var steps []step
 	if err := json.NewDecoder(os.Stdin).Decode(&steps); err != nil {
@@ -50,31 +57,34 @@ func run() (err error) {
 		return err
 	}
 	defer client.Close()
+	measure := func(s step) (float64, error) { return s.measureCell(ctx, client) }
+	if len(os.Args) == 3 {
+		program, err := client.Build(ctx, os.Args[2], tasks.BuildOptions{})
+		if err != nil {
+			return err
+		}
+		measure = func(s step) (float64, error) { return s.measureMethod(ctx, client, program) }
+	}
 	medians := make([]float64, len(steps))
 	for i, s := range steps {
-		if medians[i], err = s.measure(ctx, client); err != nil {
-			return fmt.Errorf("%s: %w", s.Go.Step, err)
+		if medians[i], err = measure(s); err != nil {
+			return fmt.Errorf("%s: %w", cmp.Or(s.Go.Step, s.Method.Step), err)
 		}
 	}
 	return json.NewEncoder(os.Stdout).Encode(medians)
 }
 
-func (s step) measure(ctx context.Context, client *tasks.Client) (milliseconds float64, err error) {
-	names := make([]string, s.Contexts)
-	for i := range names {
-		names[i] = fmt.Sprintf("c%d-%d", s.Contexts, i)
-	}
-	view := client.View(names...)
+func (s step) measureCell(ctx context.Context, client *tasks.Client) (milliseconds float64, err error) {
+	view := s.view(client, fmt.Sprint("c", s.Contexts))
 	if _, err := view.Exec(ctx, s.Go.Setup); err != nil {
 		return 0, err
 	}
-	times := make([]float64, s.Runs)
-	for i := range times {
-		begun := time.Now()
-		if _, err := view.Exec(ctx, s.Go.Step); err != nil {
-			return 0, err
-		}
-		times[i] = time.Since(begun).Seconds() * 1000
+	milliseconds, err = s.median(func() error {
+		_, err := view.Exec(ctx, s.Go.Step)
+		return err
+	})
+	if err != nil {
+		return 0, err
 	}
 	results, err := view.Exec(ctx, s.Go.Check)
 	if err != nil {
@@ -84,6 +94,49 @@ func (s step) measure(ctx context.Context, client *tasks.Client) (milliseconds f
 		if string(r.Value) != "true" {
 			return 0, fmt.Errorf("%s is %s", s.Go.Check, r.Value)
 		}
+	}
+	return milliseconds, nil
+}
+
+func (s step) measureMethod(ctx context.Context, client *tasks.Client, program *tasks.Program) (milliseconds float64, err error) {
+	view := s.view(client, s.Method.Step)
+	if _, err := view.Run(ctx, program.Method("Actor."+s.Method.Setup)); err != nil {
+		return 0, err
+	}
+	var results []int
+	milliseconds, err = s.median(func() (err error) {
+		results, err = tasks.CallEach[int](ctx, view, program.Method("Actor."+s.Method.Step))
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	for _, got := range results {
+		if got != s.Method.Want {
+			return 0, fmt.Errorf("the last call has returned %d, not %d", got, s.Method.Want)
+		}
+	}
+	return milliseconds, nil
+}
+
+// view returns the contexts of the step. Their names begin with the prefix.
+func (s step) view(client *tasks.Client, prefix string) *tasks.View {
+	names := make([]string, s.Contexts)
+	for i := range names {
+		names[i] = fmt.Sprintf("%s-%d", prefix, i)
+	}
+	return client.View(names...)
+}
+
+// median calls a function for each run of the step, and returns its median time.
+func (s step) median(once func() error) (milliseconds float64, err error) {
+	times := make([]float64, s.Runs)
+	for i := range times {
+		begun := time.Now()
+		if err := once(); err != nil {
+			return 0, err
+		}
+		times[i] = time.Since(begun).Seconds() * 1000
 	}
 	slices.Sort(times)
 	return times[s.Runs/2], nil
