@@ -29,7 +29,7 @@ var limitTables = []struct {
 }{
 	{"Common limits", []limit{
 		{"size of a namespace", "scheduler.MaxNamespaceBytes", "bytes"},
-		{"a variable, or several that share memory, encoded", "namespace.DefaultMaxValue", "bytes"},
+		{"a variable, or several that share memory, encoded: 512 MiB of data with its types", "namespace.DefaultMaxValue", "bytes"},
 		{"pointers, slices and maps in a value that farm converts to another type", "namespace/value.DefaultMaxNodes", "number"},
 		{"changes of one task, encoded", "scheduler.MaxDeltaBytes", "bytes"},
 		{"namespaces, as far as they fit into the [memory of the nodes](../install.md#memory)", "scheduler.MaxNamespaces", "number"},
@@ -57,7 +57,7 @@ var limitTables = []struct {
 		{"retries of a task", "scheduler.MaxRetries", "number"},
 		{"wait before a retry", "scheduler.MaxBackoff", "time"},
 		{"time until a delay or deadline ends", "scheduler.MaxAhead", "time"},
-		{"workers that a task may lose while it runs, before farm parks it, without `--fail-after-losses`", "scheduler.MaxLosses", "number"},
+		{"lost workers that a task survives without `--fail-after-losses`; the next loss parks it", "scheduler.MaxLosses", "number"},
 		{"attempts in a row that stopping workers return without a checkpoint, before the task is a problem", "scheduler.circlingInVain", "number"},
 		{"the same with checkpoints", "scheduler.circlingAtAll", "number"},
 		{"tasks that one task waits for", "scheduler.MaxAfter", "number"},
