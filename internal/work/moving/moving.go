@@ -1,5 +1,5 @@
-// Package moving estimates what it costs to move a namespace to another worker. The scheduler and the workers
-// use the same estimate. It is a rule of the scheduler, so a change needs a new feature level.
+// Package moving estimates what it costs to move a namespace to another worker. A worker adds the time
+// that its own loads have taken. The estimate is a rule of the scheduler, so a change needs a new feature level.
 package moving
 
 const (

@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/wire/changes"
+	"farm/internal/work/moving"
 	"farm/internal/work/slow"
 )
 
@@ -40,6 +41,16 @@ func (ns *CachedNamespace) Loaded(key string, took time.Duration) changes.Cause 
 		ns.putLoad(key, variableLoad{took: took})
 	}
 	return cause
+}
+
+// moveTime estimates the time that another worker needs to load the namespace. Its size tells only the time of the transfer
+// and of plain lists: maps and small objects take up to a hundred times as long. So the measured loads count too.
+func (ns *CachedNamespace) moveTime() time.Duration {
+	total := time.Duration(moving.Cost(ns.ItemBytes))
+	for key := range ns.Large {
+		total += ns.loads[key].took
+	}
+	return total
 }
 
 func (ns *CachedNamespace) putLoad(key string, load variableLoad) {

@@ -1,10 +1,6 @@
 package attempts
 
-import (
-	"time"
-
-	"farm/internal/work/moving"
-)
+import "time"
 
 // candidate is something that can use a slot next: an attempt with a private namespace, or
 // a namespace with its first attempt.
@@ -133,7 +129,7 @@ func (t *Tracker) ReturnWaiting(before time.Time) {
 		ns := c.namespace
 		var stay time.Duration
 		if !t.Draining {
-			stay = time.Duration(moving.Cost(ns.ItemBytes))
+			stay = ns.moveTime()
 		}
 		if ns.canStart() && !(late(ns.queuedAt.Add(stay)) && late(ns.queue[0].Arrived.Add(stay))) {
 			return true

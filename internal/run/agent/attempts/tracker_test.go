@@ -8,6 +8,8 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk"
+	"farm/internal/wire/changes"
+	"farm/internal/work/slow"
 )
 
 // outbox records the messages to the leader as text.
@@ -126,6 +128,47 @@ func TestFollowersWaitAfterAFault(t *testing.T) {
 			t.Errorf("%s starts after %v", b.Task, ending)
 		}
 	}
+}
+
+func TestNamespaceWaitsForItsMeasuredLoad(t *testing.T) {
+	out, now := &outbox{}, time.Unix(1, 0)
+	tr := New(out, 1)
+	items := []*api.Item{{Key: "v/x", Value: make([]byte, 1e6)}, {Key: "v/y", Value: make([]byte, 1e6)}}
+	tr.Handle(assign(&api.Assign{Task: "t", Namespace: "n", Load: &api.Load{Version: 1, Items: items}}), now)
+	ns := tr.namespaces["n"]
+	ns.Loaded("v/x", 9*time.Second)
+	ns.Loaded("v/x", 700*time.Millisecond) // only the last load counts
+	ns.Loaded("v/y", 300*time.Millisecond)
+	ns.Loaded("v/missing", time.Hour)
+	tr.ReturnWaiting(now.Add(1019 * time.Millisecond)) // the size adds 20 ms
+	out.expect(t)
+	tr.ReturnWaiting(now.Add(1021 * time.Millisecond))
+	out.expect(t, "return t.1")
+}
+
+func TestLoadHasTheCauseOfItsVariable(t *testing.T) {
+	tr, now := New(&outbox{}, 1), time.Unix(1, 0)
+	arrive := func(task string, epoch uint64, load *api.Load, keys ...string) {
+		for _, key := range keys {
+			load.Items = append(load.Items, &api.Item{Key: key, Value: make([]byte, 1e6)})
+		}
+		tr.Handle(assign(&api.Assign{Task: task, Namespace: "n", Epoch: epoch, Load: load}), now)
+		tr.ReturnWaiting(time.Time{})
+	}
+	expect := func(key string, want changes.Cause) {
+		t.Helper()
+		if got := tr.namespaces["n"].Loaded(key, 0); got != want {
+			t.Errorf("%s is loaded with the cause %q, want %q", key, got, want)
+		}
+	}
+	arrive("a", 1, &api.Load{Version: 1}, "v/x", "v/y")
+	expect("v/x", slow.Arrived)
+	expect("v/x", changes.Decoded)
+	arrive("b", 1, &api.Load{Since: 1, Version: 2}, "v/x", "v/y")
+	expect("v/x", slow.Changed)
+	expect("v/y", slow.Arrived)
+	arrive("c", 2, &api.Load{Since: 2, Version: 3}, "v/x")
+	expect("v/x", slow.Moved)
 }
 
 // TestLargeNamespaceWaitsLonger checks that an attempt waits for the time of a move, unless the worker drains.
