@@ -15,8 +15,9 @@ func randomList(bytes int) string {
 	return fmt.Sprintf("x := make([]float64, %d); for i := range x { x[i] = float64(i*i) / 7 }", bytes/8)
 }
 
-func startContexts(b *testing.B) (*localfarm.Cluster, *tasks.Client) {
-	cluster, err := localfarm.Start(b.Context(), localfarm.ClusterOptions{Dir: b.TempDir(), Binary: buildFarm(b)})
+func startContexts(b *testing.B, options localfarm.ClusterOptions) (*localfarm.Cluster, *tasks.Client) {
+	options.Dir, options.Binary = b.TempDir(), buildFarm(b)
+	cluster, err := localfarm.Start(b.Context(), options)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -35,8 +36,12 @@ func startContexts(b *testing.B) (*localfarm.Cluster, *tasks.Client) {
 
 // timeCell runs a cell, and returns its task and its time in milliseconds.
 func timeCell(b *testing.B, client *tasks.Client, namespace, source string) (*tasks.Info, float64) {
+	return timeTask(b, client, tasks.Task{Namespace: namespace, Source: source})
+}
+
+func timeTask(b *testing.B, client *tasks.Client, t tasks.Task) (*tasks.Info, float64) {
 	begun := time.Now()
-	info, err := client.Run(b.Context(), tasks.Task{Namespace: namespace, Source: source})
+	info, err := client.Run(b.Context(), t)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -51,7 +56,7 @@ func reportTimes(b *testing.B, times []float64, unit string) {
 
 // BenchmarkContextSteps reads and changes one element of a large variable, in a function of its namespace.
 func BenchmarkContextSteps(b *testing.B) {
-	_, client := startContexts(b)
+	_, client := startContexts(b, localfarm.ClusterOptions{})
 	for _, s := range []struct{ name, setup, read, change string }{
 		{name: "list-25MB", setup: randomList(25e6), read: "x[7]", change: "x[7]++"},
 		{name: "list-250MB", setup: randomList(250e6), read: "x[7]", change: "x[7]++"},
@@ -79,7 +84,7 @@ func BenchmarkContextSteps(b *testing.B) {
 
 // BenchmarkContextResume kills the node that holds a list of 256 MB, and measures the next change of that list.
 func BenchmarkContextResume(b *testing.B) {
-	cluster, client := startContexts(b)
+	cluster, client := startContexts(b, localfarm.ClusterOptions{})
 	last, _ := timeCell(b, client, "c", randomList(256e6))
 	var times []float64
 	for b.Loop() {

@@ -20,14 +20,7 @@ func BenchmarkMethods(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	binary, err := localfarm.Build(b.TempDir())
-	must(b, err)
-	cluster, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: b.TempDir(), Binary: binary})
-	must(b, err)
-	defer func() { must(b, cluster.Stop()) }()
-	c, err := tasks.Options{Token: cluster.Token()}.Dial(ctx, cluster.Addrs()...)
-	must(b, err)
-	defer c.Close()
+	_, c := startContexts(b, localfarm.ClusterOptions{})
 	program, err := c.Build(ctx, "testdata/shard", tasks.BuildOptions{})
 	must(b, err)
 	milliseconds := func(b *testing.B, v *tasks.View, t tasks.Task) float64 {

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -94,7 +95,9 @@ func BenchmarkRestart(b *testing.B) {
 	b.ReportMetric(median(memory), "MiB")
 }
 
-// buildFarm builds the command, and keeps it away from the user's own farms.
+var givenFarm = flag.String("farm", "", "absolute `path` of the farm command; the default is this version")
+
+// buildFarm builds the command unless -farm names one, and keeps it away from the user's own farms.
 func buildFarm(t testing.TB) (binary string) {
 	t.Helper()
 	t.Setenv("FARM_CONFIG_DIR", t.TempDir())
@@ -103,6 +106,9 @@ func buildFarm(t testing.TB) (binary string) {
 		if err := os.Unsetenv(name); err != nil {
 			t.Fatal(err)
 		}
+	}
+	if *givenFarm != "" {
+		return *givenFarm
 	}
 	binary, err := localfarm.Build(t.TempDir())
 	if err != nil {
