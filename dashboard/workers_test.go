@@ -14,6 +14,14 @@ import (
 
 var manyWorkers = flag.Int("workers", PageRows+5, "number of further workers in TestManyWorkers; more than a page has")
 
+func TestSlowStepsOfATask(t *testing.T) {
+	b, f := newTab(t)
+	large := must(f.Run(t.Context(), tasks.Task{Namespace: "large", Source: "data := make([]byte, 2<<20)"}))(t)
+	defer func() { check(t, f.Namespace("large").Drop(t.Context())) }()
+	b.open("task?id=" + large.ID)
+	b.see("#facts", "encoded all of data (2MiB), because it is new")
+}
+
 func TestUsageOfTasksAndJobs(t *testing.T) {
 	b, f := newTab(t)
 	busy := must(f.Run(t.Context(), tasks.Task{Source: "b := make([]byte, 40<<20)\nfor i := 0; i < len(b); i += 64 {\n\tb[i] = 1\n}\nlen(b)"}))(t)

@@ -182,6 +182,7 @@ var limitTables = []struct {
 	}},
 	{"Namespaces", []limit{
 		{"variables of a namespace", "namespace.DefaultMaxVariables", "number"},
+		{"slow steps that a task records", "internal/wire/changes.MaxWholes", "number"},
 		{"declarations", "namespace.DefaultMaxDecls", "number"},
 		{"declarations and small values of a namespace, which are not in chunks", "scheduler.MaxWholeBytes", "bytes"},
 		{"changes of these by one task", "scheduler.MaxChangeBytes", "bytes"},

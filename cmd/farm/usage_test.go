@@ -23,3 +23,21 @@ func TestShowUsage(t *testing.T) {
 		}
 	}
 }
+
+func TestShowSlowSteps(t *testing.T) {
+	f := newFakeFarm(t)
+	f.tasks["t"] = &api.Task{Id: "t", Namespace: "n", State: "succeeded", Notice: "warning: namespace n is slow", Slow: []*api.SlowStep{
+		{Namespace: "n", Variable: "x", Bytes: 3 << 20, Cause: "moved"},
+		{Namespace: "other", Variable: "y", Bytes: 1 << 20, Cause: "later"},
+	}}
+	for command, want := range map[string]string{
+		"task show t": "slow       loaded all of x (3MiB), because the namespace has moved to another worker\n" +
+			"slow       loaded or encoded all of other.y (1MiB), with the cause \"later\"\n",
+		"task show --json t": `"slow":[{"namespace":"n","variable":"x","bytes":3145728,"cause":"moved","text":"loaded all of x`,
+		"logs t":             "farm: warning: namespace n is slow\n",
+	} {
+		if r := farmCommand(t.Context(), t, f, "", strings.Fields(command)...); strings.Count(r.out+r.err, want) != 1 {
+			t.Errorf("farm %s: %+v, want %q once", command, r, want)
+		}
+	}
+}
