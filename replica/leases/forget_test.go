@@ -2,8 +2,10 @@ package leases
 
 import (
 	"testing"
+	"time"
 
 	"farm/api"
+	"farm/internal/work/moving"
 	"farm/scheduler"
 )
 
@@ -39,4 +41,40 @@ func TestHolderForgetsAfterANewLeader(t *testing.T) {
 	l.step(&scheduler.Submit{ID: "drop", Namespace: "n", Kind: scheduler.Drop})
 	l.wantList("the holder forgets", links["holder"].forgotten, "n")
 	l.wantList("the other worker forgets", links["other"].forgotten)
+}
+
+func TestFormerHolderForgetsUnlessTheNamespaceReturns(t *testing.T) {
+	l := newLeader(t)
+	links, sessions := map[string]*forgetLink{"a": {}, "b": {}}, map[string]*Session{}
+	for _, worker := range []string{"a", "b"} {
+		l.step(&scheduler.WorkerUp{Worker: worker, Incarnation: 1, Slots: 1, Has: []string{worker}})
+		x, err := l.r.Open(l.s, &api.Hello{Worker: worker, Incarnation: 1}, links[worker], l.now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		sessions[worker] = x
+	}
+	runOn := func(id, worker string) {
+		l.step(&scheduler.Submit{ID: id, Namespace: "n", Kind: scheduler.Run, Options: &scheduler.TaskOptions{Needs: []string{worker}}})
+		n := l.s.Namespace("n")
+		l.step(&scheduler.Complete{Task: id, Attempt: 1, Worker: worker, Incarnation: 1, Epoch: n.Epoch, BaseVersion: n.Version, Status: scheduler.Success,
+			Delta: scheduler.Delta{Put: []scheduler.Item{{Key: id, Value: make([]byte, moving.LargeBytes/2)}}}})
+	}
+	pass := func(d time.Duration) {
+		l.now = l.now.Add(d)
+		for _, x := range sessions {
+			x.RecordMessage(&api.FromWorker{}, l.now)
+		}
+	}
+	runOn("1", "a")
+	runOn("2", "a")
+	runOn("3", "b")
+	pass(formerCopyTime - 1)
+	runOn("4", "a")
+	pass(formerCopyTime - 1)
+	l.wantList("b forgets early", links["b"].forgotten)
+	pass(formerCopyTime)
+	pass(formerCopyTime)
+	l.wantList("the holder forgets", links["a"].forgotten)
+	l.wantList("the former holder forgets", links["b"].forgotten, "n")
 }

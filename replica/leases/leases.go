@@ -137,6 +137,7 @@ func (r *Roster) SendEffects(s *scheduler.State, effects []scheduler.Effect) {
 		case scheduler.Assigned, scheduler.Resumed: // the Hello that has resumed an attempt can be older than this session
 			if t := e.Task.LiveAttempt(e.Attempt); t != nil { // the same entry may have revoked the attempt
 				x.assign(s, t)
+				r.noteHolder(x, s.Namespace(t.Home()))
 				if t.Cancelling { // it was revoked with an earlier task of its namespace before it could stop
 					x.stop(t.ID, t.Attempt)
 				}
@@ -244,7 +245,8 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 		old.link.End(ErrReplaced)
 	}
 	x := &Session{link: link, worker: h.Worker, incarnation: h.Incarnation, lastMessage: now, traceOf: r.TraceOf, pinned: r.Pinned,
-		versions: map[string]uint64{}, knownJobs: map[string]bool{}, assigned: map[string]uint32{}, began: map[string]uint32{}}
+		versions: map[string]uint64{}, knownJobs: map[string]bool{}, assigned: map[string]uint32{}, began: map[string]uint32{},
+		formerCopies: map[string]time.Time{}}
 	r.welcome(s, x, h)
 	x.hasHandlers = kinds.Hosted(h.Has)
 	x.sessionPatience = r.newPatience(s, h, now)
@@ -298,6 +300,8 @@ type Session struct {
 	offer *sessionOffer // nil if the state is known to have it
 	host  uint64        // see api.Hello.Host
 
+	formerCopies map[string]time.Time // when other workers got the large namespaces among versions
+
 	unconverted sync.Map // by task, for Commands: see noteUnconverted
 
 	sessionPatience
@@ -324,6 +328,7 @@ func (x *Session) RecordMessage(m *api.FromWorker, now time.Time) {
 	for _, ns := range m.Forgot {
 		delete(x.versions, ns)
 	}
+	x.forgetFormerCopies(now)
 	if m.Isolation != "" && len(m.Isolation) <= maxIsolation {
 		x.isolation = m.Isolation
 	}
@@ -473,8 +478,7 @@ func (x *Session) forgetNamespace(e *scheduler.Effect) {
 	_, hasCopy := x.versions[e.Namespace]
 	isHolder := x.worker == e.Worker && x.incarnation == e.Incarnation
 	if hasCopy || isHolder {
-		delete(x.versions, e.Namespace)
-		x.link.Push(&api.Instruction{Do: &api.Instruction_Forget{Forget: e.Namespace}})
+		x.forgetCopy(e.Namespace)
 	}
 }
 
