@@ -2,6 +2,7 @@ package worker
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,6 @@ import (
 	"os/signal"
 	"runtime"
 	"runtime/debug"
-	"runtime/metrics"
 	"strconv"
 	"strings"
 	"sync"
@@ -72,7 +72,7 @@ type host struct {
 	progress       func(done, total int) // safe for concurrent use
 	nextInput      func()                // announces each call of a function after the first
 	stuck          func(*response)       // sends the response if run cannot return; called by another goroutine
-	beforeStoring  func()                // see changes.Storing
+	gauge          *gcpace.Gauge         // can be nil
 	limits         childLimits
 
 	// checkpoint saves data as the checkpoint of an input, or loads that checkpoint if data is empty.
@@ -117,13 +117,13 @@ func runChild(start func(host) engine) int {
 // its requests.
 func answerRequests(start func(host) engine, l childLimits, denied []string) int {
 	c := &connection{out: os.NewFile(responseFD, "responses"), nextFrames: make(chan incoming), calls: checkpointCalls{replies: make(chan []byte, 1)}}
-	c.mayStore = make(chan struct{}, 1)
+	c.heapGoals = make(chan int64, 1)
+	gauge := gcpace.NewGauge(c.announce)
 	c.in = bufio.NewReaderSize(os.NewFile(requestFD, "requests"), frame.ReadAhead)
 	stuck := func(resp *response) { _ = c.send(frameResponse, resp.append) } // after that, the worker kills this process; if sending fails, the worker has ended
-	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, stuck: stuck, limits: l, checkpoint: c.checkpoint, beforeStoring: c.beforeStoring})
-	limits := runtimeLimits{usualMemory: l.memory, usualProcessors: runtime.GOMAXPROCS(0)}
-	var allocations gcpace.AllocationCounter
-	allocations.Take()
+	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, stuck: stuck, limits: l, checkpoint: c.checkpoint, gauge: gauge})
+	gauge.Zero()
+	usualProcessors, cpus := runtime.GOMAXPROCS(0), 0
 	if err := c.send(frameReady, func(b []byte) []byte { return frame.AppendStrings(b, denied) }); err != nil {
 		return exitOrphan
 	}
@@ -151,18 +151,23 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 			req.delta.Put = putItem(req.delta.Put, key, item)
 		}
 		c.large = nil
-		limits.apply(req.allotment)
+		if req.allotment.cpus != cpus {
+			cpus = req.allotment.cpus
+			req.allotment.useProcessors(usualProcessors)
+		}
 		ctx, cancel := context.WithCancel(context.Background())
 		c.lastInput = time.Now()
 		c.requestStarted(cancel)
+		gauge.Begin(cmp.Or(req.allotment.memory, l.memory), req.stored)
+		gauge.Limit(req.heapGoal)
 		resp := runRequest(ctx, e, req)
 		c.requestEnded()
 		cancel()
-		resp.allocated = allocations.Take()
+		resp.allocated = gauge.End()
+		resp.held = gauge.Held()
 		if err := c.respond(resp); err != nil {
 			return exitOrphan
 		}
-		c.tidyAfter(req, resp)
 	}
 }
 
@@ -229,10 +234,8 @@ type connection struct {
 	in  *bufio.Reader // requests; only one goroutine reads at a time
 	out *os.File      // responses and progress
 
-	large    map[string][]byte // items of the next request
-	heap     [2]metrics.Sample // for hasLargeHeap
-	mayStore chan struct{}     // gets a token for each frameMayStore
-	tidy     *time.Timer       // see tidyAfter
+	large     map[string][]byte // items of the next request
+	heapGoals chan int64        // gets the content of each frameHeapGoal
 
 	lastYield time.Time // time of the last call of the Go scheduler
 	lastInput time.Time // time of the request, or of the last frameNextInput
@@ -322,8 +325,8 @@ func (c *connection) watch() {
 			c.calls.putReply(f.body)
 			continue
 		}
-		if f.t == frameMayStore {
-			c.mayStore <- struct{}{}
+		if f.t == frameHeapGoal {
+			c.heapGoals <- wire.NewReader(f.body).Int()
 			continue
 		}
 		if f.t != frameCancel {

@@ -41,7 +41,7 @@ const (
 // Limits limits the resources of attempts. A field that is zero has its default value.
 type Limits struct {
 	// MemoryBytes is the memory of a child process while it runs a task that does not ask for memory, in
-	// bytes. The child gets a little more for the threads of each processor.
+	// bytes. The child gets more for its namespace, and a little for the threads of each processor.
 	MemoryBytes  int64
 	StackBytes   int           // stack of one goroutine in a child, in bytes
 	Timeout      time.Duration // running time of an attempt without its own timeout
@@ -50,7 +50,7 @@ type Limits struct {
 	ReturnAfter  time.Duration // time that an attempt waits for a slot before the worker returns it
 	DrainTimeout time.Duration // time that running attempts have after the end of Run's context
 	CacheBytes   int64         // memory for namespaces, in bytes; if it is full, unused ones are removed; the default grows with Setup.Memory
-	RecycleBytes int64         // a child with more resident memory is replaced, in bytes
+	RecycleBytes int64         // a child that holds more beside its namespace is replaced, in bytes
 	StartTimeout time.Duration // time that a child has to start
 	Patience     time.Duration // longest wait of the farm for an attempt while the worker is silent; 0: five minutes
 

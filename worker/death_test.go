@@ -141,36 +141,15 @@ func statOf(pid int) string {
 	return string(b)
 }
 
-// TestChildMemory checks that the worker measures the memory of a child correctly, and
-// replaces a child that exceeds the limit.
+// A child is replaced for the memory that it holds without a namespace, but not for its garbage.
 func TestChildMemory(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("there is no way to tell")
-	}
-	l := start(t, func(c *Setup) { c.Slots, c.Limits.RecycleBytes = 1, 1 })
+	l := start(t, func(c *Setup) { c.Slots, c.Limits.RecycleBytes = 1, 32<<20 })
 	l.onReport = settleReport
-	weigh := func() int64 {
-		l.w.agent.Lock()
-		defer l.w.agent.Unlock()
-		most := int64(0)
-		for _, c := range l.w.cells.children {
-			most = max(most, c.process.meter.Size().Resident)
+	for died, verb := range []string{"use", "leak"} {
+		l.send(l.inPrivate(verb, fmt.Sprint(verb, " ", 100<<20)))
+		l.report(verb, 1)
+		if s := l.w.Stats(); s.Died != uint64(died) || s.Failed != 0 {
+			t.Errorf("after %q: %+v", verb, s)
 		}
-		return most
-	}
-	l.send(l.inPrivate("a", "value 1"))
-	l.report("a", 1)
-	before := weigh()
-	l.send(l.inPrivate("b", fmt.Sprint("use ", 64<<20)))
-	l.report("b", 1)
-	if after := weigh(); before <= 0 || after < before+48<<20 {
-		t.Errorf("%d bytes, then %d", before, after)
-	}
-	for i := range memoryCheckInterval {
-		l.send(l.inPrivate(fmt.Sprint("c", i), "value 1"))
-		l.report(fmt.Sprint("c", i), 1)
-	}
-	if s := l.w.Stats(); s.Died != 1 || s.Failed != 0 {
-		t.Errorf("%+v", s)
 	}
 }

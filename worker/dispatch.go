@@ -59,12 +59,9 @@ func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 		if c.namespace != nil && c.namespace.Items == nil {
 			c.namespace = nil // the worker has removed the namespace
 		}
-		if c.room > 0 && c.loadMode(a.Namespace) == loadAll {
-			continue
-		}
 		rank := c.rank(a, hash)
 		better := rank < bestRank || rank == bestRank && c.lastUse < best.lastUse
-		if better && (c.lastUse == 0 || c.process.meter.Suits(a.Assign.GetResources().GetMemory())) {
+		if better && e.suits(c, a) {
 			best, bestRank = c, rank
 		}
 	}
@@ -126,10 +123,12 @@ func (c *child) Start(a *attempts.Attempt) {
 	}
 	e.occupy(c)
 	grant := c.attempt.Grant
-	req.allotment, req.units = allotment{int(grant.CPUs), grant.Memory, c.room}, grant.Units
-	c.limit = c.process.sizeLimit(req.allotment, e.cfg.Limits)
-	e.freeBookedMemory()
-	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), limit: c.limit, cpuBefore: c.process.meter.CPU()}
+	req.allotment, req.units = allotment{int(grant.CPUs), grant.Memory}, grant.Units
+	e.limitIdleMemory()
+	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), room: c.room, cpuBefore: c.process.meter.CPU()}
+	if req.mode != loadAll {
+		cr.held = c.held
+	}
 	c.attempt.Watch(c, c.process.output, cr.cpuBefore)
 	if ns := a.Namespace; ns != nil {
 		cr.namespaceBytes = ns.ItemBytes
@@ -172,7 +171,19 @@ func (e *cellExecutor) loadInto(req *request, ns *attempts.CachedNamespace, c *c
 	}
 	c.namespace = ns
 	c.contentID, c.declarationsHash = ns.Content, ns.DeclarationsHash
-	c.growRoom()
+}
+
+// loadMode returns the cheapest way to load a namespace, which can be nil, into the child.
+func (c *child) loadMode(ns *attempts.CachedNamespace) loadMode {
+	switch {
+	case ns == nil || c.namespace != ns:
+		return loadAll
+	case c.contentID == ns.Content:
+		return loadNothing
+	case ns.LastUpdate != nil && ns.LastUpdate.From == c.contentID:
+		return loadDelta
+	}
+	return loadAll
 }
 
 // putItem adds an item to a map, which can be nil, and returns the map.

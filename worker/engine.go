@@ -46,7 +46,7 @@ func newLiveEngine(h host) engine {
 	e := &liveEngine{programs: map[string]*foldProgram{}}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits:  namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
-		Storing: changes.Storing{InPlace: true, Before: h.beforeStoring, Notes: e.noteWhole},
+		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.noteWhole},
 		SaveCheckpoint: func(ctx context.Context, input int, data []byte) error {
 			_, err := h.checkpoint(ctx, input, data)
 			return err

@@ -19,13 +19,14 @@ type cellExecutor struct {
 	runContext  context.Context // ends after the agent has drained
 
 	// The agent's lock guards the fields below and everything that they refer to.
-	children  []*child
-	starting  int       // children that are starting
-	isolation string    // level of the children's confinement; empty before the first child started
-	retryAt   time.Time // no child starts earlier, because the last start failed
-	startErr  error     // nil unless starts keep failing, see startFailed
-	lastUse   uint64
-	stats     Stats // only the counters are used
+	children   []*child
+	starting   int       // children that are starting
+	isolation  string    // level of the children's confinement; empty before the first child started
+	retryAt    time.Time // no child starts earlier, because the last start failed
+	startErr   error     // nil unless starts keep failing, see startFailed
+	lastUse    uint64
+	mostCached int64 // greatest size of the agent's namespaces since returnCacheMemory has freed them
+	stats      Stats // only the counters are used
 }
 
 func newCellExecutor(shared runner.Shared, cfg Setup) *cellExecutor {
@@ -57,6 +58,7 @@ func (e *cellExecutor) Tick(now time.Time) {
 		}
 	}
 	e.retireVacated()
+	e.returnCacheMemory()
 	e.Agent.Unlock()
 	e.Base.Tick(now)
 }

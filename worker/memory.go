@@ -2,34 +2,38 @@ package worker
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"slices"
 
 	"farm/internal/base/sys/gcpace"
+	"farm/internal/run/agent/attempts"
 	"farm/internal/run/sandbox/confine"
-	"farm/namespace"
-	"farm/worker/internal/outcome"
+	"farm/internal/wire"
+	"farm/internal/wire/frame"
+	"farm/internal/work/slow"
 	"farm/worker/internal/subprocess"
 )
 
-// This file gives each attempt the memory and the processors that its task has asked for.
+// This file gives each attempt the memory and the processors that its task has asked for. The memory comes on top of the
+// room for the namespace, see subprocess.Room. A child with room serves only that namespace, and ends without it.
 //
 // An attempt has two limits. The worker watches its resident memory, and kills the child at the next tick after
 // it has exceeded its amount. The kernel limits the memory that the child has mapped, which stops most large allocations
 // at once; the worker finds the others. For a task that asks for memory this limit is higher than the first, because a
 // heap has gaps, and garbage that was never written.
 //
-// The Go runtime never unmaps its heap, so a lower limit does not take back what earlier attempts have used. An attempt
-// that asks for memory therefore runs only in a child that has hardly grown since its start. Other attempts can map their
-// memory in addition to those remains, because the runtime may find no gap in them that is large enough.
+// The Go runtime never unmaps its heap, and may find no gap in it that is large enough. So an attempt can map its memory
+// in addition to the remains of earlier ones. An attempt that asks for memory gets no child with more remains than its
+// namespace explains.
 
 // allotment is what the task of an attempt has asked for. A zero means the default.
 type allotment struct {
 	cpus   int
 	memory int64
-	room   int64 // is added to the default memory, see largenamespace.go
 }
 
 const (
@@ -37,6 +41,8 @@ const (
 	engineHeap = 24 << 20
 	// idleBytes is the resident memory that an idle child can hold for free, beyond that of an unused one.
 	idleBytes = 48 << 20
+	// storingFactor times the default memory is the further room for encoding variables that the code has just made.
+	storingFactor = 4
 )
 
 // memoryCeiling returns a number of bytes that no limit of a child exceeds, on a worker with this offer.
@@ -48,84 +54,153 @@ func memoryCeiling(offered int64) int64 {
 // processors returns the number of threads that run Go code in a child. usual applies if the task does not say.
 func (a allotment) processors(usual int) int { return cmp.Or(min(a.cpus, runtime.NumCPU()), usual) }
 
-// kernelLimit returns the bytes that the kernel lets the child map during an attempt.
-func (p *process) kernelLimit(a allotment, l Limits) int64 {
-	if a.memory > 0 {
-		return p.freshKernelLimit(a, l)
-	}
-	return p.freshKernelLimit(a, l) + p.meter.Remains()
+// useProcessors sets the number of threads that run Go code in this child.
+func (a allotment) useProcessors(usual int) {
+	debug.SetMaxThreads(maxThreads(runtime.NumCPU() + usual)) // threads outlast their attempt
+	runtime.GOMAXPROCS(a.processors(usual))
 }
 
-// freshKernelLimit is kernelLimit for an unused child.
-func (p *process) freshKernelLimit(a allotment, l Limits) int64 {
-	memory := l.MemoryBytes + a.room
+// mappable returns the bytes that the kernel lets an unused child map during an attempt.
+func (p *process) mappable(a allotment, l Limits) int64 {
+	memory := l.MemoryBytes
 	if a.memory > 0 {
 		memory = p.meter.Fresh.Mapped + subprocess.Mappable(a.memory)
 	}
 	return int64(confine.DataLimit(memory, a.processors(p.processors)))
 }
 
-// sizeLimit returns the size of the child beyond which the worker lets an attempt fail. The engine does not count.
-func (p *process) sizeLimit(a allotment, l Limits) subprocess.Size {
-	return p.meter.SizeLimit(a.memory, l.MemoryBytes+a.room, p.kernelLimit(a, l))
+// maxRoom returns the greatest room for a namespace with so many stored bytes.
+func (e *cellExecutor) maxRoom(stored int64) int64 { return subprocess.MaxRoom(stored, e.cfg.Memory) }
+
+// maxRemains returns the most mapped memory that loading and storing such a namespace can leave behind.
+func (e *cellExecutor) maxRemains(stored int64) int64 {
+	return subprocess.MaxRoom(2*stored, memoryCeiling(e.cfg.Memory)/2)
 }
 
-// limit sets the kernel's limit for the next attempt of a child, in bytes.
-func (p *process) limit(mapped int64) *outcome.Failure {
-	if mapped == p.mappable {
-		return nil
+// setRoom sets the limits of a busy child, and returns the memory limit for its Go runtime.
+func (c *child) setRoom(cr *childRequest, room int64) (goal int64, err error) {
+	p, a, l := c.process, cr.request.allotment, c.executor.cfg.Limits
+	kernel := p.mappable(a, l) + max(room, p.meter.Remains())
+	if kernel != p.kernelLimit {
+		if err := confine.SetDataLimit(p.cmd.Process, uint64(kernel)); err != nil {
+			return 0, fmt.Errorf("cannot set the memory limit of the cell's process: %w", err)
+		}
+		p.kernelLimit = kernel
 	}
-	if err := confine.SetDataLimit(p.cmd.Process, uint64(mapped)); err != nil {
-		return &outcome.Failure{Kind: outcome.Internal, Message: fmt.Sprintf("cannot set the memory limit of the cell's process: %v", err)}
+	limit := p.meter.SizeLimit(a.memory, l.MemoryBytes, room, kernel)
+	if p.limit.Load() == nil {
+		limit = p.meter.Tolerate(limit)
 	}
-	p.mappable = mapped
-	return nil
-}
-
-// footprint returns the memory of a child that its namespace can explain after an attempt. Replacing the child would not
-// free that memory for long.
-func (e *cellExecutor) footprint(cr *childRequest, resp *response) int64 {
-	const decoded = 64 // many small objects can need this many times the size of their item, with garbage
-	size, next := e.afterAttempt(cr, resp)
-	return min(decoded*size, e.cfg.Limits.MemoryBytes/2+next.room)
-}
-
-// afterAttempt estimates the size of the namespace after an attempt, and the allotment of a similar attempt in it.
-func (e *cellExecutor) afterAttempt(cr *childRequest, resp *response) (size int64, next allotment) {
-	size, next = max(cr.namespaceBytes, int64(namespace.Delta(resp.delta).Size())), cr.request.allotment
-	if cr.attempt != nil && cr.attempt.Namespace != nil {
-		next.room = max(next.room, e.roomFor(size))
-	}
-	return size, next
-}
-
-// bloated reports whether the attempt that has just ended leaves so much behind that the child must be replaced.
-func (e *cellExecutor) bloated(p *process, cr *childRequest, resp *response) bool {
-	_, next := e.afterAttempt(cr, resp)
-	return p.meter.Bloated(p.freshKernelLimit(next, e.cfg.Limits), DefaultRecycleBytes+e.footprint(cr, resp)) || !p.meter.Suits(next.memory)
-}
-
-// runtimeLimits are the limits of the Go runtime in a child.
-type runtimeLimits struct {
-	allotment
-	usualMemory     int64
-	usualProcessors int
-}
-
-// apply changes the limits for an attempt.
-func (r *runtimeLimits) apply(a allotment) {
-	if a == r.allotment {
-		return
-	}
-	r.allotment = a
+	p.limit.Store(&limit)
+	cr.widest = subprocess.Size{Resident: max(cr.widest.Resident, limit.Resident), Mapped: max(cr.widest.Mapped, limit.Mapped)}
 	if a.memory > 0 {
-		debug.SetMemoryLimit(engineHeap + gcpace.HeapGoal(a.memory))
-	} else {
-		debug.SetMemoryLimit(gcpace.HeapGoal(r.usualMemory + a.room))
+		return engineHeap + gcpace.HeapGoal(a.memory+room), nil
 	}
-	if n := a.processors(r.usualProcessors); n != runtime.GOMAXPROCS(0) {
-		debug.SetMaxThreads(maxThreads(runtime.NumCPU() + r.usualProcessors)) // threads outlast their attempt
-		runtime.GOMAXPROCS(n)
+	return gcpace.HeapGoal(l.MemoryBytes + room), nil
+}
+
+// exchange sets the limits of a child, and sends it the request.
+func (c *child) exchange(cr *childRequest, progress func(body []byte) error) result {
+	p, req := c.process, cr.request
+	arriving := req.itemBytes()
+	req.stored = max(cr.namespaceBytes, arriving) // a transaction has only the items of its request
+	var err error
+	req.heapGoal, err = c.setRoom(cr, min(cr.room+2*arriving, c.executor.cfg.Memory)) // the child copies items from their frame
+	if err != nil {
+		return result{response: brokenChild(err)}
+	}
+	p.enterPhase = func(body []byte) error { return c.enterPhase(cr, body) }
+	defer func() { p.enterPhase = nil }() // an idle child keeps no request
+	return p.exchange(req, cr.timeout, progress)
+}
+
+// errExceeded ends the exchange with a child that has used too much memory.
+var errExceeded = errors.New("the code has exceeded its memory")
+
+// enterPhase answers framePhase.
+func (c *child) enterPhase(cr *childRequest, body []byte) error {
+	e, p := c.executor, c.process
+	phase, held, err := subprocess.ReadPhase(body)
+	if err != nil {
+		return err
+	}
+	if _, exceeded := p.meter.Sample(*p.limit.Load()); exceeded { // a higher limit would hide it
+		return errExceeded
+	}
+	cr.hasStored = cr.hasStored || phase == gcpace.Storing
+	room := e.maxRoom(cr.request.stored)
+	if cr.hasStored { // the worker does not know the size of the new variables yet
+		room = min(room+storingFactor*max(cr.request.allotment.memory, e.cfg.Limits.MemoryBytes), e.cfg.Memory)
+	}
+	if phase == gcpace.Running {
+		p.meter.NoteRemains()
+		room = subprocess.Room(held, room)
+	}
+	goal, err := c.setRoom(cr, room)
+	if err != nil {
+		return err
+	}
+	b, _ := frame.End(wire.AppendInt(frame.Start(nil, frameHeapGoal), goal)) // it is small
+	_, err = p.link.Write(b)
+	return err
+}
+
+// announce is the child's side of framePhase.
+func (c *connection) announce(p gcpace.Phase, held int64) (goal int64) {
+	if c.send(framePhase, func(b []byte) []byte { return wire.AppendInt(append(b, byte(p)), held) }) != nil {
+		os.Exit(exitOrphan)
+	}
+	go c.watch()
+	return <-c.heapGoals
+}
+
+// isBloated reports whether an attempt has left more behind than its namespace explains, so that the child must be replaced.
+func (c *child) isBloated(a allotment, held, stored int64) bool {
+	e, p := c.executor, c.process
+	explained := e.maxRemains(stored)
+	return held > e.cfg.Limits.RecycleBytes+explained ||
+		p.meter.Bloated(p.mappable(a, e.cfg.Limits)+explained, DefaultRecycleBytes+explained) ||
+		!p.meter.Suits(a.memory, explained)
+}
+
+// suits reports whether an idle child can give an attempt its memory, and no more.
+func (e *cellExecutor) suits(c *child, a *attempts.Attempt) bool {
+	memory := a.Assign.GetResources().GetMemory()
+	if c.loadMode(a.Namespace) != loadAll {
+		return c.process.meter.Suits(memory, e.maxRemains(a.Namespace.ItemBytes))
+	}
+	return c.lastUse == 0 || c.room == 0 && c.process.meter.Suits(memory, 0)
+}
+
+// retireVacated ends the idle children whose namespaces are gone, or far too small for their room. The caller must hold the lock.
+func (e *cellExecutor) retireVacated() {
+	for _, c := range slices.Clone(e.children) {
+		if c.room == 0 || c.busy {
+			continue
+		}
+		if ns := c.namespace; ns == nil || ns.Items == nil || e.maxRoom(ns.ItemBytes) < c.room/2 {
+			e.retire(c)
+			e.startSpares()
+		}
+	}
+}
+
+// returnCacheMemory frees the items of removed namespaces once the cache has lost half of its size. An idle worker would
+// keep them for minutes. The caller must hold the lock.
+func (e *cellExecutor) returnCacheMemory() {
+	const worthwhile = 16 << 20
+	cached := e.Agent.Stats().NamespaceBytes
+	e.mostCached = max(e.mostCached, cached)
+	if e.mostCached >= 2*cached+worthwhile {
+		e.mostCached = cached
+		go debug.FreeOSMemory()
+	}
+}
+
+// noteLossForMemory records why the namespace of a child must be loaded again. The caller must hold the lock.
+func (c *child) noteLossForMemory() {
+	if c.namespace != nil {
+		c.namespace.Unload(slow.Memory)
 	}
 }
 
@@ -136,25 +211,33 @@ func (e *cellExecutor) makeRoom() {
 	}
 }
 
-// freeBookedMemory ends the largest idle children until the others fit into the memory that no attempt has
-// booked. It does nothing unless a running attempt has asked for memory. The caller must hold the lock.
-func (e *cellExecutor) freeBookedMemory() {
-	for e.MemoryIsBooked() {
+// limitIdleMemory ends the largest idle children until the rooms of the others fit into the offer. While a running attempt
+// has asked for memory, all that they hold must fit into the memory that no attempt has booked. The caller must hold the lock.
+func (e *cellExecutor) limitIdleMemory() {
+	free, size := e.cfg.Memory, func(c *child) int64 { return c.room }
+	if e.MemoryIsBooked() {
+		free = e.Agent.FreeMemory()
+		size = func(c *child) int64 {
+			return max(c.process.meter.Resident()-c.process.meter.Fresh.Resident-idleBytes, 0)
+		}
+	}
+	for {
 		var largest *child
 		var held, most int64
 		for _, c := range e.children {
 			if c.busy {
 				continue
 			}
-			n := max(c.process.meter.Resident()-c.process.meter.Fresh.Resident-idleBytes, 0)
+			n := size(c)
 			held += n
 			if n > most {
 				largest, most = c, n
 			}
 		}
-		if largest == nil || held <= e.Agent.FreeMemory() {
+		if largest == nil || held <= free {
 			return
 		}
+		largest.noteLossForMemory()
 		e.retire(largest)
 	}
 }

@@ -24,22 +24,18 @@ type child struct {
 	checking         bool // it is busy with a check of source
 	busy             bool
 	retired          bool
-	lastUse          uint64 // position of its last attempt among all attempts of the worker; 0 if it is unused
-	attempts         uint64
+	lastUse          uint64                    // position of its last attempt among all attempts of the worker; 0 if it is unused
 	declarationsHash uint64                    // hash of the declarations that it loaded last
 	namespace        *attempts.CachedNamespace // the namespace that it holds, nil if none
 	contentID        uint64
-	limit            subprocess.Size // of its running attempt
-	room             int64           // further memory for a large namespace, in bytes
+	held             int64 // bytes, as measured after its last attempt
+	room             int64 // for these bytes, see subprocess.Room
 }
 
 const (
 	// spareChildren is the number of unused children that are kept ready, so that a first
 	// cell does not wait for a new process.
 	spareChildren = 2
-	// memoryCheckInterval is the number of attempts after which a child's memory is
-	// checked.
-	memoryCheckInterval = 64
 	// restartDelay is the time between a failed start of a child and the next one.
 	restartDelay = time.Second
 )
@@ -171,9 +167,7 @@ func (e *cellExecutor) serveRequests(c *child) {
 		}
 		a := cr.attempt
 		p.output.Begin(subprocess.OutputOf(e.Agent, a.Attempt))
-		p.allowStoring = func() error { return c.allowStoring(cr) }
-		res := e.runAttempt(p, cr)
-		p.allowStoring = nil
+		res := e.runAttempt(c, cr)
 		a.Stdout, a.Stderr = p.output.End(res.death != nil)
 		a.Usage = e.inspect(c, cr, &res)
 		e.finish(c, cr, res)
@@ -187,15 +181,16 @@ func (e *cellExecutor) serveRequests(c *child) {
 func (e *cellExecutor) inspect(c *child, cr *childRequest, res *result) *api.Usage {
 	p := c.process
 	usage := p.measure(cr)
-	res.exceeded, res.room = p.meter.Exceeded(), cr.request.allotment.room
-	c.attempts++
-	switch {
-	case res.death != nil || res.response == nil:
-	case res.exceeded || e.bloated(p, cr, res.response):
+	res.exceeded = p.meter.Exceeded()
+	if res.death != nil || res.response == nil {
+		return usage
+	}
+	stored := cr.request.stored + int64(res.response.changedBytes()) // the namespace is no larger before or after the attempt
+	res.room = subprocess.Room(res.response.held, e.maxRoom(stored))
+	res.bloated = c.isBloated(cr.request.allotment, res.response.held, stored)
+	if res.exceeded || res.bloated {
 		res.response.retireChild = true
 		p.kill() // its memory must be free before the next attempt books it
-	case c.attempts%memoryCheckInterval == 0 && p.meter.Size().Resident > e.cfg.Limits.RecycleBytes+e.footprint(cr, res.response):
-		res.response.retireChild = true
 	}
 	return usage
 }
@@ -205,6 +200,7 @@ func (e *cellExecutor) occupy(c *child) {
 	e.lastUse++
 	c.busy, c.lastUse = true, e.lastUse
 	c.process.meter.Begin()
+	c.process.limit.Store(nil)
 }
 
 // release makes a child available after a request, or retires it. The caller must hold the lock.
@@ -216,13 +212,10 @@ func (e *cellExecutor) release(c *child, res result) {
 	}
 }
 
-// runAttempt sets the limits of a child, fetches what the attempt lacks, and runs it.
-func (e *cellExecutor) runAttempt(p *process, cr *childRequest) result {
-	a := cr.attempt
-	if f := p.limit(p.kernelLimit(cr.request.allotment, e.cfg.Limits)); f != nil {
-		return result{response: &response{failure: f, retireChild: true}}
-	}
-	exchange := func() result { return p.exchange(cr.request, cr.timeout, a.SendProgress) }
+// runAttempt fetches what an attempt lacks, and runs it.
+func (e *cellExecutor) runAttempt(c *child, cr *childRequest) result {
+	p, a := c.process, cr.attempt
+	exchange := func() result { return c.exchange(cr, a.SendProgress) }
 	p.checkpoints = subprocess.Relay{Agent: e.Agent, Attempt: a.Attempt}
 	defer func() { p.checkpoints = subprocess.Relay{} }()
 	switch res, ready := e.fetchInputs(p, cr); {

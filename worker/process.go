@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -35,8 +36,9 @@ type process struct {
 	reader         *procfs.Reader // nil before awaitReady, as is meter
 	meter          *subprocess.Meter
 	inherited      procfs.Inheritance
-	processors     int   // of an attempt that asks for none
-	mappable       int64 // the kernel's limit of the child, in bytes
+	processors     int                             // of an attempt that asks for none
+	kernelLimit    int64                           // bytes that the child can map
+	limit          atomic.Pointer[subprocess.Size] // beyond which the worker kills the child; nil before the limits of a request are set
 	grace          time.Duration
 	maxResponse    uint32          // maximum size of a response in bytes
 	responseMemory *outcome.Budget // memory for large responses
@@ -44,7 +46,7 @@ type process struct {
 	killsBefore    uint64          // result of memoryKills at the start
 	buf            []byte
 	checkpoints    subprocess.Relay
-	allowStoring   func() error // nil unless an attempt runs
+	enterPhase     func(body []byte) error // answers framePhase
 }
 
 // memoryKills is a variable, so that tests can count a kill.
@@ -55,7 +57,7 @@ var memoryKills = confine.MemoryKills
 func startProcess(command []string, l Limits, last int) (*process, error) {
 	p := &process{grace: l.Grace, maxResponse: uint32(maxResponse + l.DeltaBytes)}
 	p.processors = runtime.GOMAXPROCS(0)
-	p.mappable = p.freshKernelLimit(allotment{}, l)
+	p.kernelLimit = p.mappable(allotment{}, l)
 	p.cmd = exec.Command(command[0], command[1:]...)
 	p.cmd.Env = childEnvironment(l)
 	p.cmd.ExtraFiles = make([]*os.File, last-requestFD+1) // nil entries are closed in the child
@@ -153,7 +155,8 @@ type result struct {
 	unsent       bool
 	answered     bool  // the child has responded, so it has loaded the namespace of the request
 	exceeded     bool  // the attempt has used too much memory
-	room         int64 // as in its allotment
+	room         int64 // that the child needs after the attempt
+	bloated      bool  // see child.isBloated
 	interruption subprocess.Interruption
 	shortage     error // the *headroom.Error that has caused the failure of the response
 	ran          bool  // the code had begun before the shortage
@@ -244,11 +247,8 @@ func (p *process) awaitResponse(progress func(body []byte) error) (*response, er
 			if err := p.checkpoints.Add(p.link, frameCheckpointReply, body); err != nil {
 				return nil, err
 			}
-		case frameStoring:
-			if p.allowStoring == nil {
-				return nil, frame.ErrInvalid
-			}
-			if err := p.allowStoring(); err != nil {
+		case framePhase:
+			if err := p.enterPhase(body); err != nil {
 				return nil, err
 			}
 		case frameProgress:

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"farm/internal/nsimport"
-	"farm/internal/resources"
 	"farm/internal/run/agent/attempts"
 	"farm/internal/wire"
 	"farm/internal/wire/changes"
@@ -28,7 +27,7 @@ const (
 	frameCancel          = 2
 	frameCheckpointReply = 3
 	frameItem            = 4 // see largeitems.go
-	frameMayStore        = 5 // answers frameStoring
+	frameHeapGoal        = 5 // answers framePhase
 )
 
 // Types of frames from a child.
@@ -38,7 +37,7 @@ const (
 	frameProgress   = 3
 	frameNextInput  = 7 // the function is called with another input, see inputs.go
 	frameCheckpoint = 8 // see checkpoint.go
-	frameStoring    = 9 // see largenamespace.go
+	framePhase      = 9 // see memory.go
 )
 
 // delta is an encodable delta.
@@ -101,6 +100,8 @@ type request struct {
 	omitted []namespace.ItemName // large variables of which items, delta and imports have only the beginning
 
 	allotment allotment
+	heapGoal  int64               // memory limit of the Go runtime
+	stored    int64               // size of the namespaces, in bytes
 	units     map[string][]string // units of counted resources
 
 	task        string
@@ -138,11 +139,25 @@ type request struct {
 // valueBytes returns the size of the values in the frame of the request.
 func (req *request) valueBytes() int {
 	n := len(req.value) + subprocess.BlobBytes(req.inputs...) + subprocess.BlobBytes(req.encoded...)
-	n += itemBytes(req.items) + itemBytes(req.delta.Put) + itemBytes(req.files) + itemBytes(req.results)
+	return n + req.smallItemBytes() + itemBytes(req.files) + itemBytes(req.results)
+}
+
+// smallItemBytes returns the size of the items in the frame of the request.
+func (req *request) smallItemBytes() int {
+	n := itemBytes(req.items) + itemBytes(req.delta.Put)
 	for _, items := range req.imports {
 		n += itemBytes(items)
 	}
 	return n
+}
+
+// itemBytes returns the size of all items that the child gets with the request.
+func (req *request) itemBytes() int64 {
+	n := req.smallItemBytes()
+	for _, item := range req.large {
+		n += item.Size()
+	}
+	return int64(n)
 }
 
 func itemBytes(items map[string][]byte) int { return namespace.Delta{Put: items}.Size() }
@@ -178,7 +193,7 @@ func (req *request) append(b []byte) []byte {
 	b = wire.AppendBool(b, req.fit)
 	b = wire.AppendString(frame.AppendBlobs(b, req.encoded), req.inputType)
 	b = wire.AppendInt(wire.AppendInt(b, int64(req.allotment.cpus)), req.allotment.memory)
-	b = wire.AppendBool(wire.AppendInt(b, req.allotment.room), req.mayPatch)
+	b = wire.AppendBool(wire.AppendInt(wire.AppendInt(b, req.heapGoal), req.stored), req.mayPatch)
 	b = frame.AppendMap(b, req.units, frame.AppendStrings)
 	b = frame.AppendMap(b, req.resultTypes, wire.AppendString)
 	return frame.AppendItems(frame.AppendItems(b, req.results), req.missing)
@@ -204,8 +219,8 @@ func readRequest(body []byte) (*request, error) {
 	req.engine = r.String()
 	req.forFold, req.strict, req.fit = r.Bool(), r.Bool(), r.Bool()
 	req.encoded, req.inputType = frame.ReadBlobs(r), r.String()
-	req.allotment = allotment{int(r.Int()), r.Int(), r.Int()}
-	req.mayPatch = r.Bool()
+	req.allotment = allotment{int(r.Int()), r.Int()}
+	req.heapGoal, req.stored, req.mayPatch = r.Int(), r.Int(), r.Bool()
 	req.units = frame.ReadMap(r, func() []string { return frame.ReadStrings(r) })
 	req.resultTypes = frame.ReadMap(r, r.String)
 	req.results, req.missing = frame.ReadItems(r), frame.ReadItems(r)
@@ -218,6 +233,7 @@ type response struct {
 	failure     *outcome.Failure
 	retireChild bool  // the child must not be used again
 	allocated   int64 // bytes that the child has allocated for the request
+	held        int64 // see gcpace.Gauge
 	condition   nsimport.Condition
 	whole       []changes.Whole
 	// The code has not started because it lacks these namespaces or large values.
@@ -245,7 +261,7 @@ func (resp *response) append(b []byte) []byte {
 	for _, w := range resp.whole {
 		b = w.Append(b)
 	}
-	b = wire.AppendBool(b, resp.failure != nil)
+	b = wire.AppendBool(wire.AppendInt(b, resp.held), resp.failure != nil)
 	if f := resp.failure; f != nil {
 		b = wire.AppendString(b, f.Kind)
 		b = wire.AppendString(b, f.Text())
@@ -289,10 +305,11 @@ func (resp *response) changedBytes() int {
 
 func readResponse(body []byte) (*response, error) {
 	r := wire.NewReader(body)
-	resp := &response{retireChild: r.Bool(), allocated: min(max(r.Int(), 0), resources.MaxMemory), condition: readCondition(r)}
+	resp := &response{retireChild: r.Bool(), allocated: subprocess.ReadBytes(r), condition: readCondition(r)}
 	for range min(r.Count(), changes.MaxWholes) {
 		resp.whole = append(resp.whole, changes.ReadWhole(r))
 	}
+	resp.held = subprocess.ReadBytes(r)
 	if r.Bool() {
 		resp.failure = &outcome.Failure{Kind: r.String(), Message: r.String(), Stack: frame.ReadStrings(r), Permanent: r.Bool()}
 		resp.neededImports, resp.neededValues = frame.ReadStrings(r), readItemNames(r)

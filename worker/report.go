@@ -46,6 +46,12 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
 	a.Unwatch(cr.cpuBefore + time.Duration(a.Usage.Cpu))
+	if res.answered {
+		c.held, c.room = res.response.held, res.room
+	}
+	if res.bloated {
+		c.noteLossForMemory()
+	}
 	e.release(c, res)
 	if res.unsent && res.interruption == subprocess.NotInterrupted && a.State == attempts.Running {
 		a.Unstart() // the child had died while it was idle, and the attempt must not fail for that
@@ -85,7 +91,6 @@ func (e *cellExecutor) report(c *child, a *runner.Attempt, r attempts.Report, re
 	a.End(r)
 	if ns := a.Namespace; succeeded && ns != nil && c.namespace == ns {
 		c.contentID, c.declarationsHash = ns.Content, ns.DeclarationsHash
-		c.growRoom()
 	}
 }
 
@@ -137,7 +142,7 @@ func (e *cellExecutor) buildReport(a *runner.Attempt, res result) attempts.Repor
 
 // failureOf returns the reason why the attempt failed, or nil if it succeeded.
 func (e *cellExecutor) failureOf(a *runner.Attempt, res result) *outcome.Failure {
-	memory := cmp.Or(a.Assign.GetResources().GetMemory(), e.cfg.Limits.MemoryBytes+res.room>>20<<20) // whole MiB
+	memory := cmp.Or(a.Assign.GetResources().GetMemory(), e.cfg.Limits.MemoryBytes)
 	switch {
 	case res.exceeded && res.interruption != subprocess.Stopped:
 		return outcome.OutOfMemory(memory)
@@ -244,7 +249,10 @@ type childRequest struct {
 	check   *sourceCheck    // nil for an attempt
 	request *request
 	timeout time.Duration
-	limit   subprocess.Size
+
+	held, room int64           // of the child, for the namespace that it keeps
+	hasStored  bool            // the child has entered gcpace.Storing
+	widest     subprocess.Size // the greatest limit of the child during the request
 
 	cpuBefore      time.Duration                  // processor time of the child before the attempt
 	namespaceBytes int64                          // size of the namespace's items before the attempt

@@ -301,7 +301,7 @@ func TestLargeNamespaceKeepsItsChild(t *testing.T) {
 	for i := range 27 {
 		load.Items = append(load.Items, &api.Item{Key: fmt.Sprint("v/x", i), Parts: item.Parts})
 	}
-	for i := range memoryCheckInterval + 1 {
+	for i := range 3 {
 		task := fmt.Sprint("t", i)
 		l.send(l.inNamespace("s", 1, task, "append y 1", load))
 		wantLimit(t, l.report(task, 1), "")

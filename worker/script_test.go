@@ -63,8 +63,8 @@ type script struct {
 	items map[string][]byte
 }
 
-// used keeps the memory of the command "use" from the garbage collector.
-var used []byte
+// These variables keep the memory of the commands "use" and "leak" from the garbage collector.
+var used, leaked []byte
 
 func (s *script) restore(items map[string][]byte) error {
 	if _, bad := items["v/broken"]; bad {
@@ -226,6 +226,8 @@ func hostile(verb, rest string) {
 			b[i] = 1
 		}
 		used = b
+	case "leak": // number of bytes, which outlast the attempt
+		leaked = append(leaked, make([]byte, n)...)
 	case "garbage":
 		_, _ = syscall.Write(responseFD, []byte(strings.Repeat("\xff", 100)))
 	case "short": // a frame that never ends

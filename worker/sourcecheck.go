@@ -75,10 +75,13 @@ func (e *cellExecutor) startCheck(req *request, check *sourceCheck) (started boo
 		return false, nil
 	}
 	e.occupy(c)
-	req.allotment.room = c.room
-	c.checking, c.limit = true, c.process.sizeLimit(req.allotment, e.cfg.Limits)
+	c.checking = true
 	// Only the context limits the time.
-	c.requests <- &childRequest{check: check, request: req, timeout: taskopts.MaxAhead, limit: c.limit, cpuBefore: c.process.meter.CPU()}
+	cr := &childRequest{check: check, request: req, timeout: taskopts.MaxAhead, room: c.room, cpuBefore: c.process.meter.CPU()}
+	if c.namespace != nil {
+		cr.namespaceBytes = c.namespace.ItemBytes
+	}
+	c.requests <- cr
 	return true, nil
 }
 
@@ -98,12 +101,7 @@ func (e *cellExecutor) runCheck(c *child, cr *childRequest) {
 	p := c.process
 	stop := context.AfterFunc(cr.check.ctx, c.Discard)
 	p.output.Begin(func(bool, int64, []byte) {}) // only a crash message matters
-	var res result
-	if f := p.limit(p.kernelLimit(cr.request.allotment, e.cfg.Limits)); f != nil {
-		res.response = &response{failure: f, retireChild: true}
-	} else {
-		res = p.exchange(cr.request, cr.timeout, func([]byte) error { return frame.ErrInvalid })
-	}
+	res := c.exchange(cr, func([]byte) error { return frame.ErrInvalid })
 	p.output.End(res.death != nil)
 	e.inspect(c, cr, &res)
 	if res.response != nil {

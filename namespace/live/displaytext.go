@@ -23,6 +23,7 @@ func (t *tx) displayTexts(ctx context.Context, u *unit, res *ns.RunResult) {
 	if u == nil || res.JSON == nil || t.run.Call != "" || !t.inst.eng.CompiledSeesMethods() || !slices.ContainsFunc(u.Out, hasString) {
 		return
 	}
+	t.live.opt.Storing.Gauge.BeforeRunning()
 	limit := maxStringTime
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/2)

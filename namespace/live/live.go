@@ -28,7 +28,9 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"reflect"
 	"slices"
+	"strings"
 
 	"farm/engine/cell"
 	"farm/engine/vm"
@@ -36,6 +38,7 @@ import (
 	"farm/internal/run/subtask"
 	"farm/internal/wire/changes"
 	ns "farm/namespace"
+	"farm/namespace/internal/item"
 	"farm/namespace/value"
 )
 
@@ -178,7 +181,22 @@ func (l *Loaded) Restore(items ns.Items) error {
 // ns.ErrCorrupt and leaves an empty namespace.
 func (l *Loaded) Update(d ns.Delta) error {
 	l.apply(d)
+	for _, key := range d.Delete {
+		if name, isVar := strings.CutPrefix(key, item.VarPrefix); isVar {
+			l.releaseVar(name)
+		}
+	}
 	return l.resolveEnv()
+}
+
+// releaseVar drops the decoded value of a removed variable. An array stays, see releaseInvalid.
+func (c *engineCache) releaseVar(name string) {
+	for _, inst := range c.instances {
+		if v := inst.vars[name]; v != nil && v.v.Kind() != reflect.Array {
+			v.clear()
+		}
+		inst.tracker.Forget(name)
+	}
 }
 
 // resolveEnv finds the environment (the declarations) of the current items. Variables are

@@ -110,6 +110,7 @@ func (t *tx) runUnit(ctx context.Context, u *unit, input int, args func() error)
 	if err := t.loadVars(u); err != nil {
 		return err
 	}
+	t.live.opt.Storing.Gauge.BeforeRunning()
 	for _, v := range u.Out {
 		t.inst.vars[v.Name].clear()
 	}
@@ -209,6 +210,7 @@ func (t *tx) decode(name string, u *unit) error {
 		t.inst.tracker.Forget(n)
 		roots[i] = value.Root{Name: n, Type: v.Type, Value: s.v}
 	}
+	t.live.opt.Storing.Gauge.BeforeLoading(len(owner.Data))
 	codec := t.codec(u.Env, t.live.lim.variable)
 	if m, ok := codec.Engine.(*vmEngine); ok && len(u.Recaptured) > 0 {
 		codec.Engine = recapturer{m, u, t.inst}
@@ -266,9 +268,7 @@ func (t *tx) encodeChanges() error {
 	if len(roots) == 0 {
 		return nil
 	}
-	if before := t.live.opt.Storing.Before; before != nil {
-		before()
-	}
+	t.live.opt.Storing.Gauge.BeforeStoring()
 	t.inst.eng.Aliased()
 	if err := t.inst.tracker.Encode(t.codec(t.env, t.live.lim.variable), roots, t.storeUnit); err != nil {
 		return limitError("value of a variable", err)

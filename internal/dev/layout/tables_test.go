@@ -35,6 +35,7 @@ var groups = []place{
 	{pkg: "internal/base/userpackage"},
 	{pkg: "internal/wire/bulk", uses: []string{"api"}},
 	{pkg: "internal/run/overlay", uses: []string{"scheduler", "internal/chunk", "internal/base/sys/budget"}},
+	{pkg: "internal/wire/changes", uses: []string{"internal/wire", "internal/base/sys/gcpace"}},
 	{pkg: "internal/wire/...", uses: []string{"internal/wire"}},
 	{pkg: "internal/nsimport/..."},
 	{pkg: "internal/program/schema"},

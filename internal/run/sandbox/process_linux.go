@@ -218,6 +218,18 @@ func (p *Process) setFirstLimits() error {
 	return setLimits(p.Pid(), p.kernelLimits())
 }
 
+// SetLimits replaces the limits of the program. It keeps the memory that it has mapped.
+func (p *Process) SetLimits(l Limits) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before := p.limits
+	p.limits = l
+	if p.ended || l.Mapped == before.Mapped {
+		return nil
+	}
+	return setLimits(p.Pid(), []kernelLimit{{Resource: unix.RLIMIT_DATA, Value: l.Mapped}})
+}
+
 func (p *Process) mayStartThread() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -31,6 +31,9 @@ type Process struct{}
 // StartProgram fails on this system.
 func StartProgram(Program) (*Process, error) { return nil, errPrograms }
 
+// SetLimits does nothing on this system.
+func (*Process) SetLimits(Limits) error { return nil }
+
 // Pid does nothing on this system.
 func (*Process) Pid() int { return 0 }
 

@@ -32,13 +32,15 @@
 // A unit gets none while its outline would take a large part of the free memory.
 package changes
 
+import "farm/internal/base/sys/gcpace"
+
 // Storing adapts the way in which a live namespace stores its variables to the child of a worker.
 type Storing struct {
 	// InPlace lets a run overwrite the items that it patches, including their spare capacity. An item is then
 	// valid only until the next run.
 	InPlace bool
-	// Before, if set, is called when the code has ended and its variables are about to be encoded.
-	Before func()
+	// Gauge, if set, hears when a run loads variables, runs code, and stores variables.
+	Gauge *gcpace.Gauge
 	// Notes gets the large variables that a run loads or encodes as a whole.
 	Notes Notes
 }

@@ -251,7 +251,7 @@ func (x *execution) prepare() (err error) {
 	}
 	switch p := x.process; {
 	case p == nil:
-	case !p.usable(), !p.child.HasGrants(), p.receiver != nil && p.receiver.room != x.method.room:
+	case !p.usable(), !p.child.HasGrants(), !x.fitsNamespace(p.receiver):
 		x.dropProcess()
 	case p.tidy && !forOneCall:
 		x.request.Folder = protocol.FolderUnchanged
@@ -264,7 +264,7 @@ func (x *execution) prepare() (err error) {
 	p := &process{identity: x.identity}
 	if x.method != nil {
 		x.attempt.Unload(slow.NewProcess)
-		p.receiver = &receiver{room: x.method.room, held: heldItems{}, heldLarge: largeItems{}}
+		p.receiver = &receiver{room: x.maxRoom(), held: heldItems{}, heldLarge: largeItems{}}
 	}
 	defer func() {
 		if err != nil {
@@ -315,14 +315,14 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	if f != nil || err != nil {
 		p.kill()
 	}
-	used := p.meter.Measure(p.death, p.cpu, 0, x.sizeLimit())
+	used := p.meter.Measure(p.death, p.cpu, 0, x.sizeLimit(x.maxRoom()))
 	p.cpu += time.Duration(used.Cpu)
 	a.Usage.Cpu, a.Usage.PeakMemory = a.Usage.Cpu+used.Cpu, max(a.Usage.PeakMemory, used.PeakMemory)
 	// The sandbox misses a short peak. A peak that the heap cannot explain consists of mapped files.
 	if f == nil && err == nil && p.meter.Exceeded() && p.meter.AllocatedBytes() > x.memory {
 		f = outcome.OutOfMemory(x.memory)
 	}
-	p.grown = p.meter.Resident()-p.meter.Fresh.Resident > x.cfg.Limits.RecycleBytes || p.death == nil && !p.meter.Suits(x.identity.memory)
+	p.grown = p.meter.Resident()-p.meter.Fresh.Resident > x.cfg.Limits.RecycleBytes || p.death == nil && !p.meter.Suits(x.identity.memory, 0)
 	if spent || f != nil || !x.mayLast(p) {
 		p.kill()
 	}

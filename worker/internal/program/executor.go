@@ -34,6 +34,7 @@ type Limits struct {
 	MemoryBytes  int64         // for a task that does not ask for memory
 	StackBytes   int           // of one goroutine, unless the memory of the task permits more
 	RecycleBytes int64         // a process that has grown by more is not used again
+	RoomBytes    int64         // greatest memory for the namespace of a process, and for the namespaces of all waiting processes
 	ValueBytes   int           // of one variable
 	DeltaBytes   int64         // that one call can change in its namespace
 	Timeout      time.Duration // for a task without its own
@@ -88,7 +89,7 @@ func (e *Executor) Run(ctx context.Context) {
 // Tick implements agent.Service. It also ends processes that have waited too long or do not rest.
 func (e *Executor) Tick(now time.Time) {
 	e.Agent.Lock()
-	e.dropIdle(func(p *process) bool { return p.hasExpired(now) })
+	e.dropIdle(func(p *process) bool { return e.hasExpired(p, now) })
 	e.Agent.Unlock()
 	e.Base.Tick(now)
 }

@@ -127,6 +127,11 @@ func (c *exchange) sendField() error {
 		}
 		c.attempt.Unload(slow.Changed, key)
 		parts, size = large.Chunks(), large.Size()
+		if c.receiver.measures { // the process cannot ask while it receives, and announces the end of its loading
+			if err := c.setRoom(c.maxRoom()); err != nil {
+				return err
+			}
+		}
 	}
 	m.lacking = m.lacking[1:]
 	c.receiver.held[key], c.receiver.heldLarge[key] = item, large

@@ -37,19 +37,13 @@ const (
 	maxBinds = 2
 	// maxDescription is the greatest size of a FrameBind, in bytes.
 	maxDescription = 1 << 20
-	// roomPerByte is the further memory of a process for each byte of its namespace: for the stored form, the decoded value
-	// and the next stored form.
-	roomPerByte = 3
-	// roomStep is the precision of that memory, in bytes. The limits of a process never change, so a namespace that changes by
-	// a step gets a new process.
-	roomStep = 256 << 20
 )
 
 // methodCall is the part of an execution that only the call of a method has.
 type methodCall struct {
 	fields
 	declarations uint64        // hash of the namespace's declarations at the start
-	room         int64         // further memory that the process needs, in bytes
+	storedBytes  int64         // size of the namespace at the start
 	arguments    *api.Manifest // nil unless they are attached
 	binds        int           // of the present exchange
 	succeeded    bool          // the process assumes that its changes count
@@ -58,7 +52,8 @@ type methodCall struct {
 // receiver is what the worker knows about the namespace in a process.
 type receiver struct {
 	namespace *attempts.CachedNamespace // of its last attempt; the agent's lock guards the content
-	room      int64
+	room      int64                     // see room.go
+	measures  bool                      // the process has announced a phase
 	binding   schema.Binding
 	held      heldItems
 	heldLarge largeItems
@@ -69,10 +64,9 @@ type receiver struct {
 
 // beginMethod makes the execution a call of a method. The caller must hold the lock.
 func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
-	x.method = &methodCall{declarations: ns.DeclarationsHash, room: roomPerByte * ns.ItemBytes / roomStep * roomStep}
+	x.method = &methodCall{declarations: ns.DeclarationsHash, storedBytes: ns.ItemBytes}
 	x.method.items, x.method.smallBytes = maps.Clone(ns.Items), ns.SmallBytes
 	x.method.large = maps.Clone(ns.Large)
-	x.memory += x.method.room
 	x.identity.namespace, x.identity.receiver = ns.Name, kinds.ReceiverOf(x.request.Call)
 	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes}
 	if work := x.attempt.Work; work.IsMessage {
@@ -118,6 +112,8 @@ func (c *exchange) handleMethod(t byte, body []byte) error {
 		return c.bind(body)
 	case t == protocol.FrameLoad:
 		return c.sendField()
+	case t == protocol.FramePhase:
+		return c.enterPhase(body)
 	case t == protocol.FrameStore:
 		return c.takeChange(body)
 	case t == protocol.FrameWhole:

@@ -8,6 +8,7 @@ import (
 	"farm/api"
 	"farm/internal/base/sys/openfiles"
 	"farm/internal/run/program/protocol"
+	"farm/worker/internal/subprocess"
 )
 
 // Limits of the processes that wait for a task. The caller of each function in this file must hold the agent's lock.
@@ -77,6 +78,7 @@ func (e *Executor) putIdle(p *process) {
 	e.idle = append(e.idle, p)
 	surplus := e.surplus(p)
 	e.dropIdle(func(p *process) bool { return e.Closing() || p == surplus })
+	e.limitRooms()
 	e.freeBookedMemory()
 }
 
@@ -102,13 +104,15 @@ func (e *Executor) surplus(newest *process) *process {
 	return nil
 }
 
-// hasExpired reports whether a process has waited too long, does not rest, or has a namespace that the worker has removed.
-func (p *process) hasExpired(now time.Time) bool {
+// hasExpired reports whether a process has waited too long, does not rest, or has a namespace that is gone or has shrunk.
+func (e *Executor) hasExpired(p *process, now time.Time) bool {
 	waited, used := now.Sub(p.idleSince), p.meter.CPU()-p.cpu
 	if p.receiver == nil {
 		return waited > IdleTime || used > idleCPU
 	}
-	return waited > receiverPatience*IdleTime || used > receiverPatience*idleCPU || p.receiver.namespace.Items == nil
+	ns := p.receiver.namespace
+	vacated := ns.Items == nil || p.receiver.isOversized(subprocess.MaxRoom(ns.ItemBytes, e.cfg.Limits.RoomBytes))
+	return waited > receiverPatience*IdleTime || used > receiverPatience*idleCPU || vacated
 }
 
 // freeBookedMemory ends large waiting processes, unless they fit into the memory that no attempt has booked.

@@ -1,7 +1,6 @@
 package program
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math/bits"
@@ -73,22 +72,21 @@ func (x *execution) start(p *process) (err error) {
 	if err != nil {
 		return err
 	}
-	processors := cmp.Or(min(p.identity.cpus, runtime.NumCPU()), runtime.GOMAXPROCS(0))
 	setting := protocol.Setting{Main: x.request.Call == "", StackBytes: x.stackBytes(), ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true,
-		ExactReplies: true, ReadsWhole: true}
+		ExactReplies: true, ReadsWhole: true, Memory: x.memory}
 	p.killsBefore = confine.MemoryKills()
 	p.child, err = sandbox.StartProgram(sandbox.Program{
 		Path: p.executable.Path,
 		Args: append([]string{subject}, x.attempt.Work.Argv...),
 		Env: []string{protocol.Variable + "=" + setting.String(), "TZ=UTC", "TMPDIR=" + p.folder.Scratch(), "HOME=" + home,
-			fmt.Sprint("GOMAXPROCS=", processors), fmt.Sprint("GOMEMLIMIT=", gcpace.HeapGoal(x.memory))},
+			fmt.Sprint("GOMAXPROCS=", x.processors()), fmt.Sprint("GOMEMLIMIT=", gcpace.HeapGoal(x.memory+x.maxRoom()))},
 		Folders: []string{p.folder.Path(), p.folder.Temp()},
 		Grants:  x.grants,
 		Stdout:  pipes.Stdout, Stderr: pipes.Stderr,
 		Files:     []*os.File{pipes.Requests, pipes.Responses},
 		FileBytes: x.cfg.FileBytes,
 		Plain:     x.cfg.Plain != nil,
-		Limits:    sandbox.Limits{Memory: x.sizeLimit().Resident, Mapped: int64(confine.DataLimit(x.sizeLimit().Mapped, processors))},
+		Limits:    x.sandboxLimits(x.maxRoom()),
 	})
 	if err := pipes.Started(err); err != nil {
 		return err
@@ -119,14 +117,6 @@ func (x *execution) explain(err error, p *process) error {
 		return runner.Unfit(f)
 	}
 	return err
-}
-
-// runtimeBytes is about the memory that the Go runtime maps before a program allocates anything.
-const runtimeBytes = 64 << 20
-
-// sizeLimit returns the size of the process beyond which the attempt fails.
-func (x *execution) sizeLimit() subprocess.Size {
-	return subprocess.Size{Resident: x.memory + subprocess.Slack(x.memory), Mapped: runtimeBytes + subprocess.Mappable(x.memory)}
 }
 
 // maxStackBytes is the greatest stack that the Go runtime permits.

@@ -100,13 +100,25 @@ func (m *Meter) Resident() int64 { return m.floor + m.unread }
 // Remains returns the bytes that ended attempts have mapped.
 func (m *Meter) Remains() int64 { return max(m.mapped-m.Fresh.Mapped, 0) }
 
+// NoteRemains adds what the present attempt has mapped so far to Remains.
+func (m *Meter) NoteRemains() { m.mapped = m.Size().Mapped }
+
 // SizeLimit returns the size of the child beyond which the worker lets an attempt fail. asked is the memory for which
 // its task has asked; usual applies if that is 0. kernel is the kernel's limit. An unused child does not count.
-func (m *Meter) SizeLimit(asked, usual, kernel int64) Size {
+func (m *Meter) SizeLimit(asked, usual, room, kernel int64) Size {
 	if asked > 0 {
-		return Size{m.Fresh.Resident + asked + Slack(asked), kernel}
+		return Size{m.Fresh.Resident + asked + Slack(asked) + room, kernel}
 	}
-	return Size{m.Fresh.Resident + usual, m.Fresh.Mapped + kernel}
+	return Size{m.Fresh.Resident + usual + room, m.Fresh.Mapped + kernel}
+}
+
+// Tolerate raises the first limit of an attempt above the garbage that the child has not returned yet.
+func (m *Meter) Tolerate(limit Size) Size {
+	if m.Resident() > limit.Resident {
+		m.resetPeak(m.Resident())
+		limit.Resident = max(limit.Resident, m.Resident()+Slack(0))
+	}
+	return limit
 }
 
 // Sample measures a busy child, and reports whether it exceeds the limit of its attempt.
@@ -123,9 +135,10 @@ func (m *Meter) Sample(limit Size) (size Size, exceeded bool) {
 // Exceeded reports whether the child has been beyond the limit of the current attempt.
 func (m *Meter) Exceeded() bool { return m.exceeded.Load() }
 
-// Suits reports whether an attempt that asks for this much memory would get it in the child, and no more.
-func (m *Meter) Suits(memory int64) bool {
-	return memory == 0 || m.Size().Mapped-m.Fresh.Mapped <= min(Slack(memory)/2, maxRemains)
+// Suits reports whether an attempt that asks for this much memory would get it in the child, and no more. The
+// namespace of the child explains so many mapped bytes.
+func (m *Meter) Suits(memory, explained int64) bool {
+	return memory == 0 || m.Size().Mapped-m.Fresh.Mapped <= min(Slack(memory)/2, maxRemains)+explained
 }
 
 // Bloated reports whether the child has mapped more than the kernel's limit, or whether the attempt that has just ended

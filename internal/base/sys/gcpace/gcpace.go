@@ -1,4 +1,4 @@
-// Package gcpace sets the pace of the garbage collector.
+// Package gcpace sets the pace of the garbage collector, and measures the memory that a process holds (see [Gauge]).
 //
 // Nodes, and the child processes that run cells, allocate a lot of short-lived memory and
 // keep little of it. By default, Go collects garbage each time the heap has doubled, so a

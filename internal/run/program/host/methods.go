@@ -61,6 +61,7 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 	if c.values == 0 {
 		resp.Type = protocol.NoValue
 	}
+	s.state.gauge.BeforeRunning()
 	task := &Task{Request: req}
 	current.Store(task)
 	var r protocol.Result
@@ -80,6 +81,7 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 		}
 	}
 	s.state.failed = r.Error != ""
+	s.state.measure()
 	dirty := s.checkFolder(task, true)
 	resp.Results, resp.Tidy = []protocol.Result{r}, !dirty
 	resp.Spent = !quiet || s.leftBehind(dirty, true)

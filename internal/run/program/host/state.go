@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"farm/engine/typeinfo/packages"
+	"farm/internal/base/sys/gcpace"
 	"farm/internal/run/program/protocol"
 	"farm/internal/wire"
 	"farm/internal/wire/changes"
@@ -25,6 +26,7 @@ import (
 type state struct {
 	*value.Receiver
 	tracker value.Tracker
+	gauge   *gcpace.Gauge         // can be nil
 	units   map[string]value.Unit // by their first names
 	adopted []string              // schema.Binding.New
 	bound   int                   // number of types in the last schema
@@ -36,7 +38,7 @@ func newState(receiver reflect.Type, valueBytes int) (*state, error) {
 	if err != nil {
 		return nil, explainField(receiver, err)
 	}
-	return &state{Receiver: r, tracker: value.Tracker{Notes: noteWhole}, units: map[string]value.Unit{}}, nil
+	return &state{Receiver: r, tracker: value.Tracker{Notes: noteWhole}, gauge: newGauge(), units: map[string]value.Unit{}}, nil
 }
 
 // noteWhole tells the worker about a slow step.
@@ -153,6 +155,7 @@ func (s *state) decode(stale map[string]bool) error {
 		}
 	}
 	for _, u := range units {
+		s.gauge.BeforeLoading(len(u.Data))
 		began := time.Now()
 		if err := s.Decode(u, slices.Contains(s.adopted, u.Names[0])); err != nil {
 			const remedy = "keep the old field beside a new one, or discard its value with the type struct{} and the tag `farm:\"-\"`, " +
@@ -166,6 +169,7 @@ func (s *state) decode(stale map[string]bool) error {
 
 // store sends the changed fields to the worker. After an error it has sent nothing.
 func (s *state) store() error {
+	s.gauge.BeforeStoring()
 	if err := s.tracker.Encode(s.Codec, s.Roots, s.storeUnit); err != nil {
 		return explainField(s.Pointer.Type().Elem(), err)
 	}

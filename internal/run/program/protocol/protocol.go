@@ -53,6 +53,8 @@ const (
 	// Setting.ExactReplies, that JSON can follow them, for the options.
 	FrameSend  = 13
 	FrameWhole = 14 // a changes.Whole; there is no reply. It needs Setting.ReadsWhole
+	// FramePhase has a gcpace.Phase and the bytes that the process holds; the reply has its limit for the Go runtime. It needs Setting.Memory.
+	FramePhase = 15
 )
 
 // Events in FrameTemp.
@@ -98,17 +100,19 @@ type Setting struct {
 	ExactReplies bool
 	// ReadsWhole reports whether the worker knows FrameWhole.
 	ReadsWhole bool
+	// Memory is that of each task, in bytes. It is 0 unless the worker knows FramePhase.
+	Memory int64
 }
 
 // String returns the value of Variable.
 func (s Setting) String() string {
-	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting, s.EndsContexts, s.ReadsTemp, s.ExactReplies, s.ReadsWhole)
+	return fmt.Sprint(s.Main, s.StackBytes, s.ReadsOptions, s.Lasting, s.EndsContexts, s.ReadsTemp, s.ExactReplies, s.ReadsWhole, s.Memory)
 }
 
 // ParseSetting is the opposite of String. It ignores what a later worker appends.
 func ParseSetting(text string) (s Setting, ok bool) {
 	const required = 2 // an earlier worker sets no further fields
-	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp, &s.ExactReplies, &s.ReadsWhole)
+	n, _ := fmt.Sscan(text, &s.Main, &s.StackBytes, &s.ReadsOptions, &s.Lasting, &s.EndsContexts, &s.ReadsTemp, &s.ExactReplies, &s.ReadsWhole, &s.Memory)
 	return s, n >= required
 }
 

@@ -33,9 +33,14 @@ func TestBytesOfVersion1(t *testing.T) {
 	if got, ok := ParseSetting("true 8"); !ok || got != (Setting{Main: true, StackBytes: 8}) {
 		t.Errorf("the setting of a released worker: %+v, %v", got, ok)
 	}
-	setting := Setting{Main: true, StackBytes: 8, ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true, ExactReplies: true}
-	if got, ok := ParseSetting("true 8 true true true true true later"); !ok || got != setting || setting.String() != "true 8 true true true true true" {
-		t.Errorf("%+v, %v", got, ok)
+	setting := Setting{Main: true, StackBytes: 8, ReadsOptions: true, Lasting: true, EndsContexts: true, ReadsTemp: true, ExactReplies: true,
+		ReadsWhole: true, Memory: 9}
+	const text = "true 8 true true true true true true 9"
+	if got, ok := ParseSetting(text + " later"); !ok || got != setting {
+		t.Errorf("the setting of a later worker: %+v, %v", got, ok)
+	}
+	if got := setting.String(); got != text {
+		t.Errorf("the setting is %q, want %q", got, text)
 	}
 }
 

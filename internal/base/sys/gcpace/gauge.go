@@ -1,0 +1,180 @@
+package gcpace
+
+import (
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+)
+
+// Phase is what the process of a namespace does. Its memory limit depends on that. The numbers are part of the
+// protocol of programs.
+type Phase byte
+
+// The phases.
+const (
+	Running Phase = 0 // the user's code runs
+	Loading Phase = 1 // farm decodes variables
+	Storing Phase = 2 // farm encodes variables
+)
+
+const (
+	// Less stored data, and less new memory, need no limit of their own for Loading and Storing.
+	smallStoredBytes = 64 << 10
+	smallNewBytes    = 4 << 20
+
+	maxUnmeasured = 64 << 20 // see Gauge.measure
+
+	// Small steps allocate too little to start a collection, so the garbage of a large step would stay for minutes.
+	largeStepBytes = 16 << 20    // allocated by a large step
+	tidyDelay      = time.Second // time without a large step after which the process returns its garbage
+)
+
+// WithGarbage returns the memory that a process can use for held bytes before its Gauge collects the garbage.
+func WithGarbage(held int64) int64 { return held + held/2 }
+
+// Gauge measures the memory that a process holds for its namespace: the stored form, the values, and the records
+// that find their changes. The worker adds that memory to the limit of each task. Use NewGauge.
+// The methods whose names begin with Before accept a nil Gauge.
+type Gauge struct {
+	// announce tells the worker that a phase begins, and returns the memory limit for the Go runtime.
+	announce func(p Phase, held int64) (goal int64)
+
+	memory    int64 // of the present task
+	stored    int64 // size of its namespace
+	phase     Phase
+	loaded    int64 // stored bytes that the task has decoded
+	goal      int64
+	empty     int64 // memory in use without a namespace
+	measured  int64 // memory in use after the last collection by the gauge, or less
+	announced int64 // the result of Held that the worker has heard last
+	allocated int64 // by all earlier tasks
+	samples   [4]metrics.Sample
+	tidy      *time.Timer
+}
+
+// NewGauge returns the gauge of a process that has no namespace yet.
+func NewGauge(announce func(p Phase, held int64) (goal int64)) *Gauge {
+	g := &Gauge{announce: announce, samples: [4]metrics.Sample{{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/heap/allocs:bytes"}}}
+	g.Zero()
+	return g
+}
+
+// Zero excludes the present memory from all measurements.
+func (g *Gauge) Zero() {
+	r := g.read()
+	g.empty, g.measured, g.allocated = r.inUse, r.inUse, r.allocated
+}
+
+// reading has the figures of the Go runtime, in bytes.
+type reading struct {
+	retained  int64 // taken from the system
+	inUse     int64 // the part of it that has objects or garbage
+	allocated int64 // since the start
+}
+
+func (g *Gauge) read() reading {
+	metrics.Read(g.samples[:])
+	value := func(i int) int64 { return int64(g.samples[i].Value.Uint64()) }
+	retained := value(0) - value(1)
+	return reading{retained: retained, inUse: retained - value(2), allocated: value(3)}
+}
+
+// measure updates the measurement. A collection takes time for all objects, so it waits until the heap has grown by
+// a part of its size, and by more than the worker tolerates beside the memory of a task.
+func (g *Gauge) measure() reading {
+	r := g.read()
+	tolerated := min(16<<20+g.memory/32, maxUnmeasured)
+	if r.inUse <= g.empty+WithGarbage(g.Held())+tolerated {
+		g.measured = min(g.measured, r.inUse)
+		return r
+	}
+	runtime.GC()
+	r = g.read()
+	g.measured = r.inUse
+	return r
+}
+
+// Held returns the last measurement, in bytes.
+func (g *Gauge) Held() int64 { return max(g.measured-g.empty, 0) }
+
+// Begin starts a task with the given memory, in a namespace with so many stored bytes.
+func (g *Gauge) Begin(memory, stored int64) {
+	g.memory, g.stored, g.phase, g.loaded = memory, stored, Running, 0
+}
+
+// Limit sets the memory limit of the Go runtime for the task that has begun.
+func (g *Gauge) Limit(goal int64) {
+	shrinks := goal < g.goal
+	g.setGoal(goal)
+	if shrinks && g.read().retained > goal { // the worker tolerates this garbage until the next phase
+		debug.FreeOSMemory()
+		g.enter(Running)
+	}
+}
+
+func (g *Gauge) setGoal(goal int64) {
+	if goal != g.goal {
+		g.goal = goal
+		debug.SetMemoryLimit(goal)
+	}
+}
+
+func (g *Gauge) enter(p Phase) {
+	g.phase, g.announced = p, g.Held()
+	g.setGoal(g.announce(p, g.announced))
+}
+
+// BeforeLoading gets the memory for decoding so many stored bytes.
+func (g *Gauge) BeforeLoading(stored int) {
+	if g == nil {
+		return
+	}
+	g.loaded += int64(stored)
+	if g.phase != Loading && g.loaded >= smallStoredBytes {
+		g.enter(Loading)
+	}
+}
+
+// BeforeStoring gets the memory for encoding the variables.
+func (g *Gauge) BeforeStoring() {
+	if g == nil || g.phase == Storing {
+		return
+	}
+	if g.stored >= smallStoredBytes || g.read().allocated-g.allocated >= smallNewBytes {
+		g.enter(Storing)
+	}
+}
+
+// BeforeRunning ends the phases Loading and Storing, and announces a measurement that has grown.
+func (g *Gauge) BeforeRunning() {
+	if g == nil {
+		return
+	}
+	if g.phase != Running || g.Held() > g.announced {
+		g.Settle()
+	}
+}
+
+// Settle measures the process, and begins the phase Running with the result.
+func (g *Gauge) Settle() {
+	if g.measure().retained > g.measured+HeapGoal(g.memory) { // the lower limit would end the process
+		debug.FreeOSMemory()
+	}
+	g.enter(Running)
+}
+
+// End measures the process after a task, and returns the bytes that the task has allocated.
+func (g *Gauge) End() (allocated int64) {
+	total := g.measure().allocated
+	allocated, g.allocated = total-g.allocated, total
+	switch {
+	case allocated < largeStepBytes:
+	case g.tidy == nil:
+		g.tidy = time.AfterFunc(tidyDelay, debug.FreeOSMemory)
+	default:
+		g.tidy.Reset(tidyDelay)
+	}
+	return allocated
+}

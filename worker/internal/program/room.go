@@ -1,0 +1,107 @@
+package program
+
+import (
+	"runtime"
+
+	"farm/internal/base/sys/gcpace"
+	"farm/internal/run/program/protocol"
+	"farm/internal/run/sandbox"
+	"farm/internal/run/sandbox/confine"
+	"farm/internal/wire"
+	"farm/internal/work/slow"
+	"farm/worker/internal/subprocess"
+)
+
+// A method gets its memory on top of the room for its namespace, as a cell does; see subprocess.Room. A process starts with
+// the greatest room. A program of an earlier release measures nothing, and keeps that room.
+
+// runtimeBytes is about the memory that the Go runtime maps before a program allocates anything.
+const runtimeBytes = 64 << 20
+
+// maxRoom returns the greatest room for the namespace of the attempt, or 0 if it has none.
+func (x *execution) maxRoom() int64 {
+	if x.method == nil {
+		return 0
+	}
+	return subprocess.MaxRoom(x.method.storedBytes+x.method.changedBytes, x.cfg.Limits.RoomBytes)
+}
+
+// sizeLimit returns the size of a process with this room beyond which the attempt fails. A process cannot unmap
+// what loading has mapped, so the greatest room applies to the mapped memory.
+func (x *execution) sizeLimit(room int64) subprocess.Size {
+	return subprocess.Size{Resident: x.memory + subprocess.Slack(x.memory) + room, Mapped: runtimeBytes + subprocess.Mappable(x.memory+max(room, x.maxRoom()))}
+}
+
+// sandboxLimits is sizeLimit for the sandbox.
+func (x *execution) sandboxLimits(room int64) sandbox.Limits {
+	limit := x.sizeLimit(room)
+	return sandbox.Limits{Memory: limit.Resident, Mapped: int64(confine.DataLimit(limit.Mapped, x.processors()))}
+}
+
+// processors returns the number of threads that run Go code in the process.
+func (x *execution) processors() int {
+	if x.identity.cpus == 0 {
+		return runtime.GOMAXPROCS(0)
+	}
+	return min(x.identity.cpus, runtime.NumCPU())
+}
+
+// setRoom changes the limits of the process.
+func (c *exchange) setRoom(room int64) error {
+	c.receiver.room = room
+	return c.child.SetLimits(c.sandboxLimits(room))
+}
+
+// enterPhase answers protocol.FramePhase.
+func (c *exchange) enterPhase(body []byte) error {
+	phase, held, err := subprocess.ReadPhase(body)
+	if err != nil {
+		return err
+	}
+	room := c.maxRoom()
+	if phase == gcpace.Running {
+		room = subprocess.Room(held, room)
+	}
+	c.receiver.measures = true
+	if err := c.setRoom(room); err != nil {
+		return err
+	}
+	return c.link.Reply(protocol.FrameReply, wire.AppendInt(nil, gcpace.HeapGoal(c.memory+room)), nil)
+}
+
+// isOversized reports whether a namespace with this greatest room has shrunk so much that the process holds mostly garbage.
+func (r *receiver) isOversized(maxRoom int64) bool { return r.measures && maxRoom < r.room/2 }
+
+// fitsNamespace reports whether the room of a process suits the namespace of the attempt.
+func (x *execution) fitsNamespace(r *receiver) bool {
+	if r == nil {
+		return true
+	}
+	outgrown := !r.measures && x.maxRoom() > 2*r.room+x.cfg.Limits.MemoryBytes
+	return !outgrown && !r.isOversized(x.maxRoom())
+}
+
+// limitRooms ends the processes that have waited longest, until the measured rooms of the others fit into Limits.RoomBytes.
+// The caller must hold the lock.
+func (e *Executor) limitRooms() {
+	var sum int64
+	for _, p := range e.idle {
+		sum += p.measuredRoom()
+	}
+	e.dropIdle(func(p *process) bool {
+		room := p.measuredRoom()
+		if room == 0 || sum <= e.cfg.Limits.RoomBytes {
+			return false
+		}
+		sum -= room
+		p.receiver.namespace.Unload(slow.Memory)
+		return true
+	})
+}
+
+func (p *process) measuredRoom() int64 {
+	if p.receiver == nil || !p.receiver.measures {
+		return 0
+	}
+	return p.receiver.room
+}

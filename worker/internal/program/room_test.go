@@ -1,0 +1,37 @@
+package program_test
+
+import (
+	"testing"
+
+	"farm/tasks"
+)
+
+// The namespace grows to twice the memory of its calls.
+func TestNamespaceExplainsTheMemoryOfItsProcess(t *testing.T) {
+	u := use(t, sample)
+	call := func(method string, args ...any) *tasks.Info {
+		task := u.program.Method(method, args...)
+		task.Namespace, task.Memory = "table", 96<<20
+		return u.run(task)
+	}
+	process := func(method string, args ...any) (id int) {
+		t.Helper()
+		info := call(method, args...)
+		u.must(info.Err())
+		u.must(info.Decode(&id))
+		return id
+	}
+	first := process("Table.Add")
+	for i := range 7 {
+		if process("Table.Add") != first {
+			t.Fatalf("row %d has needed a new process", i+2)
+		}
+	}
+	if process("Table.Use", 80) != first {
+		t.Error("a call within its memory has needed a new process")
+	}
+	u.expectFailure(call("Table.Use", 2000), "memory", "out of memory: limit 96 MiB")
+	if loaded := process("Table.Use", 80); process("Table.Use", 80) != loaded {
+		t.Error("the process that has loaded the namespace was replaced")
+	}
+}

@@ -1,0 +1,24 @@
+package main
+
+import (
+	"bytes"
+	"os"
+)
+
+// Table needs 24 bytes of memory for each stored byte.
+type Table struct{ Rows [][][]int }
+
+// Add adds a row of 24 MB, and returns the ID of the process.
+func (t *Table) Add() int {
+	t.Rows = append(t.Rows, make([][]int, 1_000_000))
+	return os.Getpid()
+}
+
+// Use uses so many MiB, and returns the ID of the process.
+func (t *Table) Use(mib int) int {
+	ballast = bytes.Repeat([]byte{1}, mib<<20)
+	ballast = nil
+	return os.Getpid()
+}
+
+var ballast []byte

@@ -1,0 +1,43 @@
+package subprocess
+
+import (
+	"farm/internal/base/sys/gcpace"
+	"farm/internal/resources"
+	"farm/internal/wire"
+)
+
+// A task gets its memory on top of the room of its process, which is the memory of the namespace. The process measures
+// that memory with a gcpace.Gauge. Nothing can be measured while farm loads or stores variables, so these phases get the
+// greatest room.
+
+const (
+	// maxExpansion is the most memory that one stored byte can explain. It is no estimate: it limits what a process gains by
+	// a leak or a lie. A list of tiny maps comes closest.
+	maxExpansion = 128
+	// minRoom is the least measurement that counts, in bytes. The caches of an engine can take as much.
+	minRoom = 16 << 20
+)
+
+// MaxRoom returns the greatest room for a namespace with so many stored bytes, on a worker that offers this much memory.
+func MaxRoom(stored, offered int64) int64 { return min(maxExpansion*stored, offered) }
+
+// Room returns the room in which the code of a task runs, if its process claims to hold so many bytes.
+func Room(held, maxRoom int64) int64 {
+	if min(held, maxRoom) < minRoom {
+		return 0
+	}
+	return min(gcpace.WithGarbage(held), maxRoom)
+}
+
+// ReadPhase decodes the frame with which a child announces a phase.
+func ReadPhase(body []byte) (p gcpace.Phase, held int64, err error) {
+	r := wire.NewReader(body)
+	p, held = gcpace.Phase(r.Byte()), ReadBytes(r)
+	if p > gcpace.Storing {
+		return 0, 0, wire.ErrCorrupt
+	}
+	return p, held, r.Done()
+}
+
+// ReadBytes reads an amount of memory that a child claims.
+func ReadBytes(r *wire.Reader) int64 { return min(max(r.Int(), 0), resources.MaxMemory) }

@@ -1,0 +1,142 @@
+//go:build linux
+
+package worker
+
+import (
+	"fmt"
+	"testing"
+
+	"farm/api"
+)
+
+// notebook runs cells in one namespace of a worker with real children and a small default memory.
+type notebook struct {
+	*leader
+	name  string
+	load  *api.Load            // for the next cell
+	items map[string]*api.Item // as the farm would have them
+}
+
+func startNotebook(t *testing.T) *notebook {
+	l := startOffering(t, func(c *Setup) {
+		withRealChildren(c)
+		c.Parts, c.Slots, c.Limits.MemoryBytes = newMemoryParts(), 1, 256*mib
+	})
+	return &notebook{leader: l, name: "s", load: loadOf(0, 0), items: map[string]*api.Item{}}
+}
+
+// run runs a cell that asks for so much memory, and returns its report.
+func (n *notebook) run(memory int64, source string) *api.Complete {
+	n.t.Helper()
+	c := n.ask(memoryOf(memory), source, func(a *api.Assign) {
+		a.Namespace, a.Epoch, a.Load, a.MayAttachArguments = n.name, 1, n.load, true
+	})
+	n.awaitStats("the answer", func(s Stats) bool { return s.Unsettled == 0 })
+	n.load = nil
+	for _, it := range c.Put {
+		n.items[it.Key] = it
+	}
+	return c
+}
+
+func (n *notebook) mustRun(memory int64, source string) {
+	n.t.Helper()
+	if e := n.run(memory, source).Outcome.Error; e != nil {
+		n.t.Fatalf("%s: %v", source, e)
+	}
+}
+
+// move removes the namespace, and waits until its child has ended. The next cell loads the stored items.
+func (n *notebook) move() {
+	n.t.Helper()
+	died := n.w.Stats().Died
+	n.send(&api.Instruction{Do: &api.Instruction_Forget{Forget: n.name}})
+	n.awaitStats("the end of the child", func(s Stats) bool { return s.Died > died })
+	n.load = loadOf(1, 0)
+	for _, it := range n.items {
+		n.load.Items = append(n.load.Items, it)
+	}
+}
+
+// wantLoads checks how often a child has got the whole namespace.
+func (n *notebook) wantLoads(want uint64) {
+	n.t.Helper()
+	if got := n.w.Stats().Restored; got != want {
+		n.t.Errorf("the namespace was loaded %d times, want %d", got, want)
+	}
+}
+
+// Each shape needs many times its stored size, and more than the cells that read it ask for.
+func TestNamespaceExplainsItsMemory(t *testing.T) {
+	for name, source := range map[string]string{
+		"map":      "x := map[int][80]string{}; for i := range 50_000 { x[i] = [80]string{} }",
+		"slices":   "x := make([][]int, 3_000_000)",
+		"pointers": "x := make([]*[80]string, 50_000); for i := range x { x[i] = new([80]string) }",
+		"strings":  "x := make([]string, 4_000_000)",
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startNotebook(t)
+			read := func() {
+				for _, memory := range []int64{16 * mib, 16 * mib, 0, 2048 * mib} {
+					n.mustRun(memory, "len(x)")
+				}
+			}
+			n.mustRun(0, source)
+			read()
+			n.wantLoads(1)
+			n.move()
+			read()
+			n.wantLoads(2)
+		})
+	}
+}
+
+func TestCellHasItsMemoryBesideTheVariablesOfEarlierCells(t *testing.T) {
+	const variables, work = 4, "len(bytes.Repeat([]byte{1}, 150<<20))"
+	n := startNotebook(t)
+	n.mustRun(0, `import "bytes"`)
+	for i := range variables {
+		n.mustRun(0, fmt.Sprintf("x%d := make([][]int, 4_000_000)", i)) // 96 MB, of which 4 MB are stored
+	}
+	n.mustRun(0, work)
+	n.wantLoads(1)
+	n.move()
+	for i := range variables {
+		n.mustRun(0, fmt.Sprintf("len(x%d)", i))
+	}
+	n.mustRun(0, work)
+	n.wantLoads(2)
+}
+
+// Loading and storing may use the whole offer, but the code around them may not.
+func TestCodeDoesNotGetTheRoomForLoading(t *testing.T) {
+	const runaway = "len(x) + len(make([]byte, 1<<30))"
+	n := startNotebook(t)
+	n.mustRun(0, "x := make([]int, 10_000_000)")
+	n.move()
+	wantLimit(t, n.run(0, runaway), "256 MiB")
+	wantLimit(t, n.run(32*mib, runaway), "32 MiB")
+	n.mustRun(0, "len(x)")
+	wantLimit(t, n.run(0, runaway), "256 MiB")
+}
+
+func TestChildOfAShrunkNamespaceEnds(t *testing.T) {
+	n := startNotebook(t)
+	n.mustRun(0, "x := make([]int, 10_000_000)")
+	n.mustRun(0, "x = nil")
+	n.awaitStats("the end of the child", func(s Stats) bool { return s.Died == 1 })
+}
+
+func TestIdleNamespacesFitIntoTheOffer(t *testing.T) {
+	n := startNotebook(t)
+	n.w.agent.Lock()
+	n.w.cells.cfg.Memory = 200 * mib // the room of one namespace
+	n.w.agent.Unlock()
+	for _, name := range []string{"a", "b", "c"} {
+		n.name, n.load = name, loadOf(0, 0)
+		n.mustRun(0, "x := make([]int, 10_000_000)")
+	}
+	if died := n.w.Stats().Died; died != 1 {
+		t.Errorf("%d children have ended, want 1", died)
+	}
+}
