@@ -256,6 +256,9 @@ const (
 	// lastingHolders is the level from which the loss of a worker leaves its idle namespaces as they are. See
 	// namespace_holder.go.
 	lastingHolders = 7
+	// thriftyAllocations is the level from which a returned task looks for a worker with more time than it has needed, and from which
+	// machinePause applies. See task_needed.go and task_allocation.go.
+	thriftyAllocations = 7
 )
 
 // RaiseLevel raises the feature level.

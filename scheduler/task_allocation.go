@@ -17,6 +17,27 @@ func isAllocationLabel(need string, level uint64) bool {
 	return level >= allocationLabels && strings.HasPrefix(need, allocationNeed)
 }
 
+// isAllocation reports whether --slurm has started the worker, and so starts another one for a task that waits.
+func (w *Worker) isAllocation() bool {
+	return slices.ContainsFunc(w.Has, func(has string) bool { return strings.HasPrefix(has, allocationNeed) })
+}
+
+// machinePause is the least backoff of an input that fails in an allocation before its job has a result. All allocations can be
+// on one broken machine, and the client needs this time to take them out of use.
+const machinePause = 5 * second
+
+// pauseForAnotherMachine returns the least backoff of a task whose attempt has just failed.
+func (s *State) pauseForAnotherMachine(t *TaskRecord) int64 {
+	if s.Level < thriftyAllocations || t.Options == nil {
+		return 0
+	}
+	inAllocations := slices.ContainsFunc(t.Options.Needs, func(need string) bool { return isAllocationLabel(need, s.Level) })
+	if j := s.talliedJob(t); inAllocations && j != nil && j.Tallies.Sum().Done == 0 {
+		return machinePause
+	}
+	return 0
+}
+
 // withAllocationLabel keeps a subtask of a job in the allocations of its parent, unless it asks for labels or a handler itself.
 func (s *State) withAllocationLabel(c *Submit, parent *TaskRecord) *Submit {
 	if c.Job == "" || parent.Options == nil {

@@ -46,7 +46,7 @@ func (s *State) limitsOf(t *TaskRecord) placement.Demand {
 	j := s.jobs[t.Job]
 	d := placement.Demand{JobLimit: j.limitOf(t), Share: j.shareOf(t, s.Level)}
 	if o := t.Options; o != nil {
-		d.Queue, d.Key, d.Request = o.Queue, o.Key, o.Requires.request()
+		d.Queue, d.Key, d.Request = o.Queue, o.Key, t.request()
 	}
 	return d
 }
@@ -76,6 +76,7 @@ func (s *State) assignCandidates() (barred bool) {
 		t := next.Owner.(*TaskRecord)
 		n := s.namespaces.get(t.Home())
 		prefer := placement.Preference{Holder: s.workers.holder(n), Alone: t.suspect(s.Level), Unwanted: t.setbacks().workers()}
+		prefer.Until = t.neededUntil(s.Clock)
 		switch w := s.preferHolder(n, t, s.placement.Take(next, prefer), prefer); {
 		case w == nil:
 		case s.health.hold(t, w):

@@ -238,8 +238,11 @@ func (s *State) returnAttempts(c *Return) Result {
 			if s.endIfCancelling(t) {
 				continue
 			}
-			s.countReturn(w, t)
+			isCutShort := s.countReturn(w, t)
 			s.requeueWithSuccessors(t)
+			if isCutShort {
+				s.noteNeeded(w, t)
+			}
 		}
 	}
 	return Result{Code: OK}

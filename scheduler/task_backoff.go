@@ -49,6 +49,7 @@ func (s *State) retryAfterBackoff(t *TaskRecord) {
 	if s.fullBackoffs {
 		wait = t.fullBackoff()
 	}
+	wait = max(wait, s.pauseForAnotherMachine(t))
 	if wait > 0 {
 		t.NotBefore = s.Clock + wait
 	}

@@ -19,8 +19,9 @@ const cutShortAfter = second / 2
 
 // cutShort counts the attempts of a task that stopping workers have returned, or that ended as Disturbed. Both numbers end at circlingAtAll.
 type cutShort struct {
-	all    uint8
-	inVain uint8 // those since the last one that saved a checkpoint
+	all     uint8
+	inVain  uint8 // those since the last one that saved a checkpoint
+	insists bool  // the task waits for a worker with the time in Timing.needed
 }
 
 // Circling reports whether so many workers have stopped during the attempts of the task that it may never finish.
@@ -29,11 +30,11 @@ func (t *TaskRecord) Circling() bool {
 	return c.inVain >= circlingInVain || c.all >= circlingAtAll
 }
 
-// countReturn counts the current attempt of a task if its worker returns it because the worker stops.
-func (s *State) countReturn(w *Worker, t *TaskRecord) {
+// countReturn counts the current attempt of a task if its worker returns it because the worker stops, and reports whether it has.
+func (s *State) countReturn(w *Worker, t *TaskRecord) bool {
 	ran := s.Clock - t.Began()
 	if s.Level < Resources || !w.Drain || ran < cutShortAfter || s.follows(t) {
-		return
+		return false
 	}
 	s.checkpoints.countCutShort(t)
 	if seconds := (ran + second/2) / second; t.Circling() {
@@ -41,6 +42,7 @@ func (s *State) countReturn(w *Worker, t *TaskRecord) {
 	} else {
 		t.addCause(fmt.Sprintf("returned: its worker stopped when it had run for %d s", seconds))
 	}
+	return true
 }
 
 // countCutShort counts the current attempt of a task as one that its worker has cut short.

@@ -110,7 +110,11 @@ func (s *State) returnFaulted(t *TaskRecord, c *Complete) {
 	}
 	t.addCause("returned: " + cause)
 	t.ready = s.Clock
+	w := s.workers.get(t.Worker)
 	s.requeueWithSuccessors(t)
+	if c.Status == Disturbed {
+		s.noteNeeded(w, t)
+	}
 }
 
 // avoided returns the rules with which a live task avoids workers.

@@ -62,9 +62,14 @@ func (t *TaskRecord) requires() *Requirements {
 func (s *State) setInputs(t *TaskRecord, n uint64) {
 	if r := t.requires().ForInputs(n); r != t.requires() {
 		t.Options.Requires = r
-		if t.placing.Joined() {
-			s.placement.SetRequest(&t.placing, r.request())
-		}
+		s.updateRequest(t)
+	}
+}
+
+// updateRequest tells the placement of a change in the request of a task that is not running.
+func (s *State) updateRequest(t *TaskRecord) {
+	if t.placing.Joined() {
+		s.placement.SetRequest(&t.placing, t.request())
 	}
 }
 

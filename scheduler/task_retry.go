@@ -71,7 +71,7 @@ func (s *State) retry(c *Retry) Result {
 	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished, t.NotBefore = 0, 0, false, nil, 0, 0
 	t.LargeResult = nil
 	if t.Options != nil {
-		t.Options.cutShort = cutShort{}
+		t.Options.cutShort, t.Options.needed = cutShort{}, 0
 		s.blobs.files.release(t.Options.files, 0)
 		t.Options.files = nil
 	}

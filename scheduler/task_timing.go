@@ -30,6 +30,7 @@ type Timing struct {
 	// The fields below are part of the state. Commands do not have them.
 
 	cutShort  cutShort // beside AfterWhen, so that the options take less memory
+	needed    uint32   // seconds, see task_needed.go
 	endStates string   // a byte with the state of each task in After when it ended, see task_dependency.go
 	request   *string  // ID of the last request that retried the task, or nil; a pointer takes less memory
 	resent    int64    // time from TaskRecord.Started until the worker received the attempt, if it was sent again
@@ -47,6 +48,7 @@ const (
 	optRequest  = 31
 	optCutShort = 32
 	optResent   = 33
+	optNeeded   = 34
 )
 
 // Limits of times.
@@ -92,6 +94,9 @@ func (o *Timing) write(w *optionWriter) {
 		w.put(optCutShort, append(w.room[:0], o.cutShort.all, o.cutShort.inVain))
 	}
 	whole(optResent, o.resent)
+	if o.needed > 0 {
+		w.put(optNeeded, wire.AppendBool(wire.AppendUint(w.room[:0], uint64(o.needed)), o.cutShort.insists))
+	}
 }
 
 // set decodes the option with a tag. It returns false if the option is not in Timing.
@@ -114,7 +119,9 @@ func (o *Timing) set(tag uint64, r *wire.Reader) bool {
 	case optRequest:
 		o.request = new(string(r.Fixed(len(r.Rest()))))
 	case optCutShort:
-		o.cutShort = cutShort{r.Byte(), r.Byte()}
+		o.cutShort.all, o.cutShort.inVain = r.Byte(), r.Byte()
+	case optNeeded:
+		o.needed, o.cutShort.insists = uint32(r.Uint()), r.Bool()
 	case optResent:
 		o.resent = r.Int()
 	default:
@@ -127,6 +134,7 @@ func (o *Timing) set(tag uint64, r *wire.Reader) bool {
 func (o *Timing) clone() Timing {
 	c := *o
 	c.After, c.cutShort, c.resent = slices.Clone(o.After), cutShort{}, 0
+	c.needed = 0
 	return c
 }
 
@@ -141,7 +149,7 @@ func (o *Timing) allowed() Result {
 		return refuse(Invalid, "the time at which a task is to start is out of range")
 	case o.Keep != 0 && (o.Keep < MinKeep || o.Keep > MaxKeep):
 		return refuse(Invalid, "a finished task is kept for %d seconds to %d days", MinKeep/second, MaxKeep/second/24/3600)
-	case o.endStates != "" || o.request != nil || o.cutShort != cutShort{} || o.resent != 0:
+	case o.endStates != "" || o.request != nil || o.resent != 0, o.cutShort != cutShort{} || o.needed != 0:
 		return refuse(Invalid, "the task comes with options that are not its client's")
 	}
 	return o.checkAfter()

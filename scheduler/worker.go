@@ -157,6 +157,7 @@ func (s *State) workerUp(c *WorkerUp) Result {
 	if c.Host != 0 && s.Level >= SickMachines {
 		s.health.setHost(w, c.Host)
 	}
+	s.offerWholeLifetime(w)
 	return Result{Code: OK}
 }
 

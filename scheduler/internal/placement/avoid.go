@@ -242,13 +242,14 @@ func (p *Placement) regroup(set *needsSet) (changed bool) {
 
 // insteadOf returns another worker for a candidate that prefers not to run on the chosen one, or else that one.
 // It takes the one with the most free slots, and the first by ID among equals.
-func (p *Placement) insteadOf(chosen *Worker, t *Task, unwanted []string) *Worker {
-	if !slices.Contains(unwanted, chosen.ID) {
+func (p *Placement) insteadOf(chosen *Worker, t *Task, prefer Preference) *Worker {
+	isUnwanted := func(w *Worker) bool { return w.end() < prefer.Until || slices.Contains(prefer.Unwanted, w.ID) }
+	if !isUnwanted(chosen) {
 		return chosen
 	}
 	best := chosen
 	consider := func(w *Worker, hasRoom bool) {
-		if !hasRoom || slices.Contains(unwanted, w.ID) {
+		if !hasRoom || isUnwanted(w) {
 			return
 		}
 		if best == chosen || w.freeSlots() > best.freeSlots() || w.freeSlots() == best.freeSlots() && w.ID < best.ID {

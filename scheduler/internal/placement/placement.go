@@ -128,6 +128,7 @@ type Preference struct {
 	Alone  bool    // the task must run alone
 	// Unwanted has the IDs of workers that get the task only if no other one has room.
 	Unwanted []string
+	Until    int64 // log time before which a worker that ends is unwanted too
 }
 
 // Take chooses the worker for the result of Next, and dequeues the task. It returns nil if no worker
@@ -147,7 +148,7 @@ func (p *Placement) Take(t *Task, prefer Preference) (w *Worker) {
 			return nil
 		}
 	}
-	w = p.insteadOf(w, t, prefer.Unwanted)
+	w = p.insteadOf(w, t, prefer)
 	p.Dequeue(t)
 	return w
 }

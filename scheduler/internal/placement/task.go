@@ -85,6 +85,9 @@ func (t *Task) Served() bool {
 	return sub.needs.served && sub.request == nil || sub.server != nil
 }
 
+// Fits reports whether a worker meets the needs of the task, which must have joined.
+func (t *Task) Fits(w *Worker) bool { return w.fits(t.bucket.subqueue.needs.needs) }
+
 func (t *Task) group() *workerGroup { return t.bucket.subqueue.needs.group }
 
 // ---- candidates ----

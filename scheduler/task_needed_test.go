@@ -1,0 +1,153 @@
+package scheduler
+
+import (
+	"math/rand/v2"
+	"strconv"
+	"testing"
+
+	"farm/internal/dev/seeds"
+)
+
+const minute = 60 * second
+
+var inAllocation = []string{allocationNeed + "a"}
+
+// newEndingScene returns a scene without workers.
+func newEndingScene(t *testing.T, level uint64) *scene {
+	s := newScene(t, 1)
+	s.do(&RaiseLevel{Level: level})
+	s.do(&WorkerLost{Worker: "w", Incarnation: 1})
+	return s
+}
+
+func (s *scene) startEnding(worker string, lifetime int64, has []string) {
+	s.do(&WorkerUp{Worker: worker, Incarnation: 1, Slots: 1, Has: has, Offer: Offer{Ends: s.Clock + lifetime}})
+	s.reload()
+}
+
+// leave lets a worker return its attempts and end.
+func (s *scene) leave(worker string) {
+	c := &Return{Worker: worker, Incarnation: 1}
+	for _, t := range s.Assigned(worker) {
+		c.Attempts = append(c.Attempts, AttemptRef{t.ID, t.Attempt})
+	}
+	s.do(&DrainWorker{Worker: worker, Drain: true})
+	s.do(c)
+	s.do(&WorkerLost{Worker: worker, Incarnation: 1, Guess: true})
+}
+
+// runsOn returns the worker of a running task, or "".
+func (s *scene) runsOn(id string) string {
+	if t := s.Task(id); t.State == Running {
+		return t.Worker
+	}
+	return ""
+}
+
+// The task has run for an hour. The worker "a" has 30 minutes left, and "b" has two hours.
+func TestWorkerForAReturnedTask(t *testing.T) {
+	for name, c := range map[string]struct {
+		level           uint64
+		has             []string
+		losses          int32
+		saves, signal   bool
+		lacksLongWorker bool
+		want            string
+	}{
+		"earlier level":           {level: thriftyAllocations - 1, has: inAllocation, want: "a"},
+		"preference":              {want: "b"},
+		"no better worker":        {lacksLongWorker: true, want: "a"},
+		"allocation":              {has: inAllocation, want: "b"},
+		"no better allocation":    {has: inAllocation, lacksLongWorker: true},
+		"signal to all processes": {has: inAllocation, signal: true, lacksLongWorker: true},
+		"checkpoint":              {has: inAllocation, saves: true, want: "a"},
+		"restart file":            {has: inAllocation, losses: noLossLimit, lacksLongWorker: true, want: "a"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if c.level == 0 {
+				c.level = thriftyAllocations
+			}
+			s := newEndingScene(t, c.level)
+			s.startEnding("w", 60*minute, c.has)
+			s.do(&Submit{ID: "t", Kind: Run, Options: &TaskOptions{FailAfterLosses: c.losses}})
+			s.startEnding("a", 90*minute, c.has)
+			if !c.lacksLongWorker {
+				s.startEnding("b", 180*minute, c.has)
+			}
+			s.wait(60 * minute)
+			if c.saves {
+				s.do(s.saving("t", 1, "progress"))
+			}
+			if c.signal {
+				s.do(&Complete{Task: "t", Attempt: 1, Worker: "w", Incarnation: 1, Status: Disturbed, Cause: "signal"})
+			}
+			s.leave("w")
+			s.reload()
+			if got := s.runsOn("t"); got != c.want {
+				t.Errorf("the task runs on %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+// Allocations come and go. A task starts only where it has more time than in its last attempt, or in a new allocation, and it
+// never waits beside such a worker.
+func TestReturnedTaskAmongAllocations(t *testing.T) {
+	for seed := range seeds.Range(30, 300) {
+		s, random := newEndingScene(t, thriftyAllocations), rand.New(rand.NewPCG(seed, 0))
+		s.do(&Submit{ID: "t", Kind: Run})
+		var needed, began int64
+		for step := range 40 {
+			before, fresh := s.runsOn("t"), ""
+			s.wait(int64(1+random.IntN(20)) * minute)
+			if workers := s.Workers(); len(workers) > 0 && random.IntN(2) == 0 {
+				leaving := workers[random.IntN(len(workers))].ID
+				if leaving == before {
+					needed = max(needed, s.Clock-began)
+				}
+				s.leave(leaving)
+			} else {
+				fresh = "n" + strconv.Itoa(step)
+				s.startEnding(fresh, int64(30+random.IntN(200))*minute, inAllocation)
+			}
+			switch now := s.runsOn("t"); {
+			case now == "" && fresh != "":
+				t.Fatalf("seed %d: the task waits beside the new allocation %s", seed, fresh)
+			case now == "":
+				for _, w := range s.Workers() {
+					if w.Offer.Ends-s.Clock > needed+needed/10+2*second {
+						t.Fatalf("seed %d: the task waits beside %s", seed, w.ID)
+					}
+				}
+			case now != before:
+				left := s.Worker(now).Offer.Ends - s.Clock
+				if fresh != "" {
+					needed = min(needed, left-2*freshTime)
+				}
+				if needed > 0 && left <= needed {
+					t.Fatalf("seed %d: the task has needed %d s, and %s has %d s left", seed, needed/second, now, left/second)
+				}
+				began = s.Clock
+			}
+		}
+	}
+}
+
+func TestFirstFailuresInAllocationsPause(t *testing.T) {
+	for level, want := range map[uint64]TaskState{thriftyAllocations - 1: Running, thriftyAllocations: Queued} {
+		s := newEndingScene(t, level)
+		s.startEnding("w", 60*minute, inAllocation)
+		s.do(&OpenJob{ID: "j"})
+		submit := func(id string) {
+			s.do(&Submit{ID: id, Job: "j", Kind: Run, Inputs: 1, Retries: 1, Options: &TaskOptions{Needs: inAllocation}})
+		}
+		submit("first")
+		s.end("first", Failure)
+		s.wantState("first", want)
+		s.wait(machinePause)
+		s.end("first", Success)
+		submit("later")
+		s.end("later", Failure)
+		s.wantState("later", Running)
+	}
+}
