@@ -259,6 +259,8 @@ func testFleets(c cluster) {
 	for name, test := range map[string]func(user){
 		"generations": testGenerations, "endings": testEndings, "mistakes": testMistakes, "long": testLongInput, "offer": testOffer,
 		"fold": testFold, "cells": testCells, "kmeans": testKMeans, "neighbours": testNeighbours, "subtasks": testSubtasks,
+		"sick": testOnlyBrokenMachine, "lone": testNoOtherMachine, "solver": testRestartFile, "staggered": testStaggered, "unfit": testUnfitOptions,
+		"inside": testInsideSbatch,
 	} {
 		c.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -55,6 +55,9 @@ NodeName=broken NodeAddr=127.0.0.1 Port=7002 CPUs=4 Weight=2
 NodeName=last NodeAddr=127.0.0.1 Port=7003 CPUs=4 Weight=3
 NodeName=one NodeAddr=127.0.0.1 Port=7004 CPUs=1
 NodeName=whole NodeAddr=127.0.0.1 Port=7005 CPUs=2 Gres=gpu:2
+NodeName=sick NodeAddr=127.0.0.1 Port=7020 CPUs=8 Weight=1
+NodeName=well NodeAddr=127.0.0.1 Port=7021 CPUs=8 Weight=2
+PartitionName=pair Nodes=sick,well
 PartitionName=all Nodes=main Default=YES
 PartitionName=short Nodes=first,broken,last
 PartitionName=urgent Nodes=last PriorityTier=2
@@ -148,7 +151,7 @@ func (c cluster) start() {
 	c.daemon("munged", "munged", "--foreground", "--key-file", c.dir+"/munge.key", "--socket", c.dir+"/munge.socket", "--pid-file", c.dir+"/munge.pid", "--seed-file", c.dir+"/munge.seed")
 	c.await("munged listens", func() bool { _, err := os.Stat(c.dir + "/munge.socket"); return err == nil })
 	c.daemon("slurmctld", "slurmctld", "-D")
-	for _, node := range []string{"main", "first", "broken", "last", "one", "whole"} {
+	for _, node := range []string{"main", "first", "broken", "last", "one", "whole", "sick", "well"} {
 		c.daemon(node, "unshare", "--uts", "sh", "-c", `hostname "$0" && exec slurmd -D -N "$0"`, node)
 	}
 	c.await("Slurm is ready", func() bool { return c.run("sinfo", "--noheader", "--format", "%T") == "idle" })
@@ -180,6 +183,7 @@ func TestSlurm(t *testing.T) {
 	if *inside != "" {
 		c := cluster{t, *inside}
 		c.start()
+		t.Run("outage", func(t *testing.T) { testOutage(newUser(cluster{t, c.dir}, "outage")) }) // alone, because it stops the controller
 		t.Run("script", func(t *testing.T) {
 			t.Parallel()
 			testAllocations(cluster{t, c.dir})

@@ -63,7 +63,7 @@ var groups = []place{
 	{pkg: "internal/front/assist", uses: shared("internal/front/console", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
 	{pkg: "internal/tables/records", uses: []string{"internal/base/text/...", "internal/base/text/jsonfit"}, tests: []string{"internal/tables/codecs", "namespace/value"}}, // package tasks links it
 	{pkg: "internal/tables/...", uses: []string{"internal/tables/...", "internal/base/text/...", "internal/base/sys/atomicfile"}},
-	{pkg: "internal/front/remote/...", uses: []string{"internal/front/remote/...", "internal/front/usage", "internal/credential", "internal/base/net/hosts", "internal/resources",
+	{pkg: "internal/front/remote/...", uses: []string{"internal/front/remote/...", "internal/front/usage", "internal/credential", "internal/base/net/hosts", "internal/resources", "internal/resources/offer",
 		"internal/work/kinds", "internal/work/waiting", "internal/work/wording", "tasks"}, tests: []string{"internal/base/net/slowlink", "internal/work/names", "tasks/taskstest"}},
 	{pkg: "internal/front/httpapi", uses: shared("internal/front/console", "internal/front/view", "tasks"), tests: []string{"internal/front/jupyter/protocol", "localfarm"}},
 	{pkg: "internal/front/jupyter/...", uses: shared("internal/front/jupyter/...", "internal/front/...", "internal/tables/...", "engine/cell", "namespace/...", "tasks"), tests: []string{"embedded", "internal/run/sandbox", "localfarm", "worker"}},

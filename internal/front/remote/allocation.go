@@ -24,11 +24,15 @@ type allocation struct {
 	overdue   atomic.Bool // its worker was not ready in time
 
 	// Only the allocator uses these fields.
-	joined    bool // the farm lists its worker
-	dismissed bool // its machine is broken
+	joined    bool      // the farm lists its worker
+	dismissed bool      // its machine is broken or doubted
+	drained   bool      // its machine is doubted
+	ends      time.Time // of the lifetime of its worker; zero without one
 
 	// serve sets these fields.
 	err     error
+	limits  slurm.Limits
+	readyAt time.Time
 	yield   slurm.Yield
 	revoked bool // a preemption or a cancellation has ended it
 }
@@ -39,11 +43,15 @@ func (a *allocation) worker() string { return a.Node() + "-" + a.ID() }
 // serve waits for the grant until ctx ends, runs the worker until that ends, and releases the allocation.
 func (f *Fleet) serve(ctx context.Context, a *allocation) {
 	defer func() {
-		if err := a.Release(); err != nil {
-			f.notify(Notice{Level: slog.LevelWarn, Text: err.Error()})
+		warn := func(err error) { f.notify(Notice{Level: slog.LevelWarn, Text: err.Error()}) }
+		if err := a.Release(f.draining, warn); err != nil {
+			warn(err)
 		}
 	}()
 	a.err = a.Await(ctx)
+	if a.err == nil && a.Node() == f.doubtedNode() { // its worker would take the retries at once
+		a.err = errDoubted
+	}
 	if a.err != nil {
 		return
 	}
@@ -53,9 +61,10 @@ func (f *Fleet) serve(ctx context.Context, a *allocation) {
 	if err != nil && f.draining.Err() == nil {
 		h.tell(slog.LevelWarn, "its worker may not know the end and the memory of allocation %s: %v", a.ID(), err)
 	}
+	a.limits = limits
 	h.process = func(ctx context.Context) *exec.Cmd { return a.Step(ctx, limits, f.binary.command()) }
 	ended, yield := make(chan struct{}), make(chan slurm.Yield)
-	go func() { yield <- slurm.Watch(f.draining, f.nodes.client, a.worker(), limits, ended) }()
+	go func() { yield <- slurm.Watch(f.draining, f.nodes.client, a.worker(), ended) }()
 	last, err := h.session()
 	h.overdue()
 	close(ended)

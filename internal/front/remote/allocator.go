@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,13 +55,18 @@ type allocator struct {
 	askedAt time.Time // for the reason of a pending allocation
 	told    map[string]time.Time
 	broken  []string // machines on which the job only fails
+
+	hasDoubted bool // see doubt.go
 }
 
 // startAllocations begins to submit allocations.
 func (f *Fleet) startAllocations() {
 	cfg := f.cfg.Slurm
 	x := &allocator{Fleet: f, farm: f.nodes.client, policy: slurm.Policy{Max: cfg.Max}, over: make(chan *allocation), told: map[string]time.Time{},
-		shape: slurm.Shape{Labels: cfg.Labels, Slots: cfg.Options.LeastCPUs()}}
+		shape: slurm.Shape{Options: cfg.Options, Labels: cfg.Labels, Slots: cfg.Options.LeastCPUs()}}
+	if text := slurm.IgnoredCluster(); text != "" {
+		x.tell(slog.LevelWarn, "%s", text)
+	}
 	go func() {
 		defer close(f.ended)
 		if err := x.run(); err != nil {
@@ -150,7 +156,7 @@ func (x *allocator) measure() error {
 		return x.measureJob(ctx)
 	}
 	demand, err := slurm.Measure(ctx, x.farm, &x.shape)
-	x.needed = demand.Workers
+	x.noteDemand(demand)
 	if demand.Misfit != "" {
 		x.tell(slog.LevelWarn, "some tasks get no allocation, because they need a worker with %s", demand.Misfit)
 	}
@@ -164,13 +170,22 @@ func (x *allocator) measureJob(ctx context.Context) error {
 	}
 	x.findBroken(ctx, j)
 	x.dismissBroken(ctx, j)
+	x.findDoubted(ctx, j)
+	x.followDoubt(ctx, j)
 	demand, err := slurm.MeasureJob(ctx, x.farm, &x.shape, j, x.cfg.Slurm.Inputs)
-	x.needed = demand.Workers
+	x.noteDemand(demand)
 	if demand.Misfit != "" && j.Running == 0 {
 		x.policy.Stop(fmt.Errorf("the job does not fit its allocations: it needs a worker with %s", demand.Misfit))
 		x.drain()
 	}
 	return err
+}
+
+func (x *allocator) noteDemand(d slurm.Demand) {
+	x.needed = d.Workers
+	if d.Unasked != "" {
+		x.tell(slog.LevelWarn, "the options of --slurm ask for too little, unless the cluster gives more: the work needs %s", d.Unasked)
+	}
 }
 
 // learnWorkers looks at the workers that have just connected.
@@ -185,7 +200,7 @@ func (x *allocator) learnWorkers(ctx context.Context) error {
 	}
 	for _, w := range status.Workers {
 		if a := x.allocationOf(w.ID); a != nil && isNew(a) && w.Offers.CPUs > 0 {
-			a.joined = true
+			a.joined, a.ends = true, w.Ends
 			x.shape.Learn(w, time.Now())
 		}
 	}
@@ -228,16 +243,18 @@ func (x *allocator) noteRefusal(err error) {
 // judge tells the policy how an allocation has ended.
 func (x *allocator) judge(a *allocation) {
 	x.noteAccepted(a)
+	outlasting := a.yield.Outlasting(a.readyAt, cmp.Or(a.ends, a.limits.End), a.revoked)
 	switch {
-	case x.draining.Err() != nil, errors.Is(a.err, context.Canceled), a.dismissed:
+	case x.draining.Err() != nil, errors.Is(a.err, context.Canceled), errors.Is(a.err, errDoubted), a.dismissed, a.drained:
 	case errors.Is(a.err, slurm.ErrSeveralNodes):
 		x.policy.Stop(a.err)
 	case a.Node() == "" && a.excludes && len(x.live) == 0:
 		x.policy.AvoidNone()
 	case a.Node() == "", errors.Is(a.err, slurm.ErrUnclaimed):
 		x.noteRefusal(a.err)
-	case a.yield.Outlasting != "":
-		x.policy.Stop(fmt.Errorf("task %s outlasts every allocation: give Slurm a longer --time, or let the task save checkpoints", a.yield.Outlasting))
+	case outlasting != "":
+		x.policy.Stop(fmt.Errorf("task %s outlasts every allocation: give Slurm a longer --time; if the task continues from a restart file of its own, "+
+			"submit it with --fail-after-losses N to permit N allocations", outlasting))
 	case a.yield.Finished, a.yield.Began && a.err == nil:
 		x.policy.Useful()
 		if a.err != nil {

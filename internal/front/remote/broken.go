@@ -44,10 +44,17 @@ func (x *allocator) dismissBroken(ctx context.Context, j *tasks.Job) {
 	for _, a := range x.live {
 		switch {
 		case a.dismissed, !slices.Contains(x.broken, a.Node()):
-		case !a.ready.Load():
-			a.dismissed = slurm.Cancel(a.ID()) == nil
-		case onlyFails(j, a):
-			a.dismissed = x.farm.StopWorker(ctx, a.worker()) == nil
+		case !a.ready.Load(), onlyFails(j, a):
+			x.dismiss(ctx, a)
 		}
+	}
+}
+
+// dismiss ends a granted allocation, without counting it as useless.
+func (x *allocator) dismiss(ctx context.Context, a *allocation) {
+	if a.ready.Load() {
+		a.dismissed = x.farm.StopWorker(ctx, a.worker()) == nil
+	} else {
+		a.dismissed = slurm.Cancel(a.ID()) == nil
 	}
 }

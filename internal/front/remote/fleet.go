@@ -92,6 +92,7 @@ type Fleet struct {
 	ended     chan struct{} // closed when no host has a worker any more
 	err       error         // see Err
 	reason    atomic.Value  // see PendingReason
+	doubted   atomic.Value  // see doubtedNode
 }
 
 // Start begins to start the workers. They run until Close, even if ctx ends.

@@ -254,6 +254,7 @@ func (h *host) follow(e tunnel.Event) {
 		h.pause = pauseMin
 		h.expect(h.name, false)
 		if h.allocation != nil {
+			h.allocation.readyAt = time.Now()
 			h.allocation.ready.Store(true)
 		}
 		h.ready(h.name, e.Text)

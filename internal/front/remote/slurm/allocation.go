@@ -12,13 +12,9 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"syscall"
-	"time"
 )
 
 const (
-	// releaseTimeout is the time that salloc has to give its allocation back.
-	releaseTimeout = 15 * time.Second
 	// maxWords limits the lines of salloc that an error quotes.
 	maxWords = 12
 
@@ -61,6 +57,7 @@ type Allocation struct {
 func Submit(o Options, avoided []string) (*Allocation, error) {
 	a := &Allocation{granted: make(chan struct{}), exited: make(chan struct{})}
 	a.salloc = salloc(o.excluding(avoided), "/bin/sh", "-c", holder, claimSeconds)
+	a.salloc.Env = withBatchDefaults(a.salloc.Env)
 	output, err := a.salloc.StdoutPipe()
 	if err != nil {
 		return nil, err
@@ -78,7 +75,9 @@ func Submit(o Options, avoided []string) (*Allocation, error) {
 		err = a.guard.Start()
 	}
 	if err != nil {
-		return nil, errors.Join(err, a.Release())
+		ended, end := context.WithCancel(context.Background())
+		end()
+		return nil, errors.Join(err, a.Release(ended, func(error) {}))
 	}
 	return a, nil
 }
@@ -149,26 +148,4 @@ func (a *Allocation) Await(ctx context.Context) error {
 		return fmt.Errorf("salloc has ended (%v)", a.salloc.ProcessState)
 	}
 	return errors.New(strings.Join(a.words, "; "))
-}
-
-// Release ends the allocation, whether it is pending or running. It fails if Slurm may still have the job.
-func (a *Allocation) Release() error {
-	_ = a.input.Close()
-	if a.Node() == "" {
-		_ = a.salloc.Process.Signal(syscall.SIGTERM) // it may have ended
-	}
-	late := time.AfterFunc(releaseTimeout, func() { _ = a.salloc.Cancel() })
-	<-a.exited
-	late.Stop()
-	if a.guard.Process != nil {
-		_ = a.guard.Process.Kill()
-		_ = a.guard.Wait() // it was killed
-	}
-	if a.salloc.ProcessState.Success() || a.id == "" {
-		return nil
-	}
-	if err := Cancel(a.id); err != nil {
-		return fmt.Errorf(`allocation %s may still exist, and "scancel %[1]s" ends it: %w`, a.id, err)
-	}
-	return nil
 }

@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,10 +19,11 @@ import (
 // sampled is the number of tasks of a group that Measure lists if the oldest one does not fit.
 const sampled = 200
 
-// Shape describes the workers of a fleet. Until one has joined, only the labels are certain.
+// Shape describes the workers of a fleet. Until one has joined, only the labels and the time limit are certain.
 type Shape struct {
-	Labels map[string]string
-	Slots  int // at least 1
+	Options Options
+	Labels  map[string]string
+	Slots   int // at least 1
 
 	worker   *tasks.WorkerStatus // with the largest offers so far; nil before the first
 	lifetime time.Duration       // the longest so far
@@ -58,7 +60,12 @@ func (s *Shape) lacks(t *tasks.Info) string {
 	}
 	w, o := s.worker, t.Options
 	switch {
-	case w == nil || o == nil:
+	case o == nil:
+		return ""
+	case w == nil:
+		if limit := s.Options.timeLimit(); limit > 0 && o.Duration >= limit {
+			return fmt.Sprintf("a lifetime above %v, but the time limit is %v", o.Duration, limit)
+		}
 		return ""
 	case t.Kind != "" && t.Kind != string(kinds.Cell) && !slices.Contains(w.Allows, t.Kind):
 		return "--allow " + kinds.Name(t.Kind).Plural()
@@ -108,6 +115,8 @@ type Demand struct {
 	Workers int // that could start fitting work at once
 	// Misfit names a need of waiting work that neither the fleet nor another worker meets. It can be empty.
 	Misfit string
+	// Unasked names a need of waiting work for which the options do not ask, until the first worker has joined. It can be empty.
+	Unasked string
 }
 
 // LacksWorker reports whether a further worker could end a cause of waiting.
@@ -126,6 +135,9 @@ func (d *Demand) add(ctx context.Context, farm *tasks.Client, s *Shape, id strin
 	switch {
 	case lack == "":
 		d.Workers += s.workersFor(t, copies)
+		if stuck && s.worker == nil && t.Options != nil {
+			d.Unasked = cmp.Or(d.Unasked, s.Options.mayLack(t.Options))
+		}
 	case stuck && t.Handler == "":
 		d.Misfit = lack
 	}

@@ -118,13 +118,18 @@ func (o Options) LeastCPUs() int {
 	return number("--cpus-per-task", "-c") * number("--ntasks", "-n")
 }
 
-// excluding returns options that also exclude some nodes, unless the user names the nodes or has them in a file.
+// CanExclude reports whether farm can keep allocations from a node. It cannot if the user names the nodes, or has them in a file.
+func (o Options) CanExclude() bool {
+	own, _ := o.value("--exclude", "-x")
+	return !o.hasAny("--nodelist", "-w") && !strings.Contains(own, "/")
+}
+
+// excluding returns options that also exclude some nodes, if that is possible.
 func (o Options) excluding(nodes []string) Options {
-	own, has := o.value("--exclude", "-x")
-	_, namesNodes := o.value("--nodelist", "-w")
-	if len(nodes) == 0 || namesNodes || strings.Contains(own, "/") {
+	if len(nodes) == 0 || !o.CanExclude() {
 		return o
 	}
+	own, has := o.value("--exclude", "-x")
 	if has {
 		nodes = append([]string{own}, nodes...)
 	}

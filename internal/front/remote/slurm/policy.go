@@ -121,6 +121,9 @@ func (p *Policy) Avoid(node string, now time.Time) {
 	p.avoided[node] = now
 }
 
+// Pardon is the opposite of Avoid.
+func (p *Policy) Pardon(node string) { delete(p.avoided, node) }
+
 // AvoidNone must follow if the avoided nodes may be the only ones that fit.
 func (p *Policy) AvoidNone() { clear(p.avoided) }
 

@@ -16,25 +16,50 @@ const (
 	watchedTasks = 16
 	// endMargin is the time before the end of an allocation in which its worker returns its attempts.
 	endMargin = 30 * time.Second
+	// An attempt has had a whole allocation if it has begun in the first fiftieth of it, within these limits.
+	leastStartMargin, longestStartMargin = time.Second, 30 * time.Second
 )
 
 // Yield is the use that a farm has had of a worker.
 type Yield struct {
 	Finished bool // an attempt has run to its end
 	Began    bool // an attempt has run for some time
-	// Outlasting is a task that keeps starting again, and for which most of this allocation was not enough. It can be empty.
-	Outlasting string
+
+	ended time.Time
+	cut   []cutAttempt
+}
+
+// cutAttempt is the last attempt of a task that keeps starting again, and that may not do so any longer.
+type cutAttempt struct {
+	task    string
+	started time.Time // by the clock of this machine
+}
+
+// Outlasting returns a task for which the whole lifetime of the worker was not enough, or "". The end is zero without a limit.
+func (y Yield) Outlasting(ready, end time.Time, revoked bool) string {
+	early := end.Sub(y.ended)
+	isPreempted := revoked && early > 0 // that says nothing about the length of a task
+	if end.IsZero() || early > endMargin || isPreempted {
+		return ""
+	}
+	margin := min(max(end.Sub(ready)/50, leastStartMargin), longestStartMargin)
+	for _, a := range y.cut {
+		if a.started.Sub(ready) <= margin {
+			return a.task
+		}
+	}
+	return ""
 }
 
 // Watch follows a worker until the channel is closed. The farm does not list the attempts that a worker has returned, so Watch looks
 // at the running ones, at growing intervals. If the farm does not answer, the worker has done nothing.
-func Watch(ctx context.Context, farm *tasks.Client, worker string, limits Limits, ended <-chan struct{}) Yield {
+func Watch(ctx context.Context, farm *tasks.Client, worker string, ended <-chan struct{}) Yield {
 	granted := time.Now()
 	var long []*tasks.Info
 	for {
 		select {
 		case <-ended:
-			return yieldOf(ctx, farm, worker, long, granted, limits)
+			return yieldOf(ctx, farm, worker, long)
 		case <-time.After(max(time.Since(granted)/10, leastWork)):
 		}
 		asking, cancel := context.WithTimeout(ctx, askTimeout)
@@ -48,27 +73,30 @@ func Watch(ctx context.Context, farm *tasks.Client, worker string, limits Limits
 }
 
 // yieldOf examines a worker that has just ended, and the long attempts with which it was last seen.
-func yieldOf(ctx context.Context, farm *tasks.Client, worker string, long []*tasks.Info, granted time.Time, limits Limits) Yield {
+func yieldOf(ctx context.Context, farm *tasks.Client, worker string, long []*tasks.Info) Yield {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	y := Yield{Began: len(long) > 0}
-	if timeline, err := farm.Attempts(ctx, tasks.AttemptFilter{Worker: worker}); err == nil {
-		y.Finished = slices.ContainsFunc(timeline.Attempts, func(a tasks.AttemptSpan) bool { return a.Outcome != "running" && a.Outcome != "lost" })
-	}
-	if time.Until(limits.End) > endMargin { // a preemption says nothing about the length of a task
+	y := Yield{Began: len(long) > 0, ended: time.Now()}
+	timeline, err := farm.Attempts(ctx, tasks.AttemptFilter{Worker: worker})
+	if err != nil {
 		return y
 	}
-	for _, t := range long {
-		if time.Since(t.Started) > time.Since(granted)/2 && isCircling(ctx, farm, t.ID) {
-			y.Outlasting = t.ID
-			break
+	skew := time.Since(timeline.Time)
+	y.Finished = slices.ContainsFunc(timeline.Attempts, func(a tasks.AttemptSpan) bool { return a.Outcome != "running" && a.Outcome != "lost" })
+	for _, seen := range long {
+		if t, err := farm.Get(ctx, seen.ID); err == nil && isCircling(t) && !mayGoOn(t, seen.Attempt) {
+			y.cut = append(y.cut, cutAttempt{seen.ID, seen.Started.Add(skew)})
 		}
 	}
 	return y
 }
 
 // isCircling reports whether the scheduler has counted several attempts of a task that were cut short without a checkpoint.
-func isCircling(ctx context.Context, farm *tasks.Client, id string) bool {
-	t, err := farm.Get(ctx, id)
-	return err == nil && t.Finished.IsZero() && wording.Circling(wording.LastCause(t.Causes))
+func isCircling(t *tasks.Info) bool {
+	return t.Finished.IsZero() && wording.Circling(wording.LastCause(t.Causes))
+}
+
+// mayGoOn reports whether the user has permitted a task to use a further worker after some attempts.
+func mayGoOn(t *tasks.Info, attempts int) bool {
+	return t.Options != nil && (t.Options.FailAfterLosses == tasks.NeverFail || attempts < t.Options.FailAfterLosses)
 }
