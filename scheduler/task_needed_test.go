@@ -122,7 +122,7 @@ func TestReturnedTaskAmongAllocations(t *testing.T) {
 			case now != before:
 				left := s.Worker(now).Offer.Ends - s.Clock
 				if fresh != "" {
-					needed = min(needed, left-2*freshTime)
+					needed = min(needed, s.Worker(fresh).Offer.Ends-s.Clock-2*freshTime)
 				}
 				if needed > 0 && left <= needed {
 					t.Fatalf("seed %d: the task has needed %d s, and %s has %d s left", seed, needed/second, now, left/second)
