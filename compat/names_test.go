@@ -38,8 +38,10 @@ var needed = map[string][]string{
 		"namespace/value.Mode.ConvertKnownFields", "namespace/value.Mode.DecodeAndWarn", "namespace/value.Mode.EncodeAndWarn",
 		"namespace/value.Receiver.TakeWarnings", "namespace/value.Receiver.WatchGlobal",
 	},
-	"engines and programs learn through this field which variables were encoded as a whole": {"namespace/value.Tracker.Notes"},
-	"the worker passes these to a released function":                                        {"namespace.Given.Variables", "namespace.Given.Warn"},
+	"engines and programs load their variables through a tracker, which tells their worker about slow steps": {
+		"namespace/value.Receiver.Tracker", "namespace/value.Tracker.Decode", "namespace/value.Tracker.Notes",
+	},
+	"the worker passes these to a released function": {"namespace.Given.Variables", "namespace.Given.Warn"},
 	"the released fixture is one program, and the tests name these types": {
 		"chaos/methods/model.Address", "chaos/methods/model.Ledger", "chaos/methods/model.Owner", "chaos/methods/model.Posting",
 	},

@@ -268,11 +268,8 @@ func (t *thread) funcTarget(ft *vmType, p rtype.Pointer) target {
 			return target{b.code.compiled(), fn}
 		}
 	}
-	if _, declared := t.machine.nativeNames.Load(p); !declared {
-		t.machine.journal.Doubt() // a native closure can have captured any map
-	}
 	sig := ft.goType.Underlying().(*types.Signature)
-	c := &funcCode{machine: t.machine, native: t.machine.nativeCaller(rtype.Value(ft.runtimeType, rtype.PointerTo(&p)), sig, nil, writesArguments), isAdapter: rtype.IsAdapter(p)}
+	c := &funcCode{machine: t.machine, native: t.machine.nativeCaller(rtype.Value(ft.runtimeType, rtype.PointerTo(&p)), sig, nil), isAdapter: rtype.IsAdapter(p)}
 	c.ready.Store(true)
 	return target{code: c}
 }

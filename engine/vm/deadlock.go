@@ -120,7 +120,7 @@ func (t *thread) stopWhileWaiting() {
 
 // withDeadline implements the functions of package context that return a context with a deadline.
 func withDeadline(m *Machine, fn *ssa.Function) nativeFunc {
-	call := m.nativeCaller(m.symbols.Func("context", fn.Name()), fn.Signature, nil, writesArguments)
+	call := m.nativeCaller(m.symbols.Func("context", fn.Name()), fn.Signature, nil)
 	return func(t *thread, pregs, nregs rtype.Pointer) {
 		call(t, pregs, nregs)
 		if ctx, ok := interfaceAt(pregs, 0, true).(context.Context); ok {

@@ -29,7 +29,7 @@ func argRegisters(params []*shape, recv *shape) []regs {
 }
 
 // directCallerOf returns the directCaller for a function of a common type. It returns nil for other
-// types. No parameter may lead to a map, because the journal does not see these calls.
+// types.
 func directCallerOf(fn any) directCaller {
 	switch f := fn.(type) {
 	case func(float64) float64:

@@ -37,7 +37,6 @@
 //   - blockorder.go, branches.go, fuse.go, fusefloat.go, liveness.go and regalloc.go: optimisations
 //   - bytecode.go and interpreter.go: the instructions and their execution
 //   - panics.go, deadlock.go and mapraces.go: panics, deadlocks and unsynchronised maps
-//   - mapwrites.go: the journal of writes to maps
 //   - nativecalls.go, directcalls.go and funcvalues.go: calls between the program and native code
 //   - intrinsics.go, runtimefuncs.go, sortfuncs.go and syncfuncs.go: native functions that the VM
 //     replaces by its own

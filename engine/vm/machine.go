@@ -13,7 +13,6 @@ import (
 	"golang.org/x/tools/go/ssa"
 
 	"farm/engine/vm/rtype"
-	"farm/internal/wire/changes"
 )
 
 // Symbols finds the exported members of the native packages that a program may import.
@@ -67,7 +66,6 @@ type Machine struct {
 	symbols Symbols
 	prog    *ssa.Program
 	types   typeTable
-	journal changes.Journal
 
 	mu        sync.Mutex
 	funcCodes map[*ssa.Function]*funcCode

@@ -153,9 +153,6 @@ func (f *funcCompiler) compileMapUpdate(x *ssa.MapUpdate) {
 			if t.run.mapUses.Load() != nil {
 				defer t.beginMapUse(mp, true)()
 			}
-			if t.machine.journal.Watching() {
-				mt.noteWrite(t, mp, pregs, nregs, key)
-			}
 			to := mt.assignSlot(mp, pregs, nregs, key)
 			if mt.elemIs64Bits {
 				*rtype.As[uint64](to) = *rtype.At[uint64](nregs, elem.num*8)
@@ -170,9 +167,6 @@ func (f *funcCompiler) compileMapUpdate(x *ssa.MapUpdate) {
 		if t.run.mapUses.Load() != nil {
 			defer t.beginMapUse(mp, true)()
 		}
-		if t.machine.journal.Watching() {
-			mt.noteWrite(t, mp, pregs, nregs, key)
-		}
 		rtype.MapAssign(mt.runtimeType, mp, t.operandMemory(mt.key.shape, pregs, nregs, key, 0), t.operandMemory(mt.elem.shape, pregs, nregs, elem, 1))
 	})
 }
@@ -185,9 +179,6 @@ func (f *funcCompiler) compileMapAdd(mt *mapType, m int32, key regs, v int32, t 
 			if t.run.mapUses.Load() != nil {
 				defer t.beginMapUse(mp, true)()
 			}
-			if t.machine.journal.Watching() {
-				mt.noteWrite(t, mp, pregs, nregs, key)
-			}
 			*rtype.As[float64](mt.assignSlot(mp, pregs, nregs, key)) += *rtype.At[float64](nregs, v)
 		})
 		return
@@ -196,9 +187,6 @@ func (f *funcCompiler) compileMapAdd(mt *mapType, m int32, key regs, v int32, t 
 		mp := *rtype.At[rtype.Pointer](pregs, m)
 		if t.run.mapUses.Load() != nil {
 			defer t.beginMapUse(mp, true)()
-		}
-		if t.machine.journal.Watching() {
-			mt.noteWrite(t, mp, pregs, nregs, key)
 		}
 		*rtype.As[uint64](mt.assignSlot(mp, pregs, nregs, key)) += *rtype.At[uint64](nregs, v)
 	})
@@ -238,9 +226,6 @@ func (f *funcCompiler) compileDelete(x, key ssa.Value) {
 		if t.run.mapUses.Load() != nil {
 			defer t.beginMapUse(*rtype.At[rtype.Pointer](pregs, m), true)()
 		}
-		if t.machine.journal.Watching() {
-			mt.noteWrite(t, *rtype.At[rtype.Pointer](pregs, m), pregs, nregs, k)
-		}
 		kv := rtype.Value(mt.key.runtimeType, t.operandMemory(mt.key.shape, pregs, nregs, k, 0))
 		if v := mapValue(mt, pregs, m); !v.IsNil() {
 			v.SetMapIndex(kv, reflect.Value{})
@@ -257,9 +242,6 @@ func (f *funcCompiler) compileClear(x ssa.Value) {
 		f.emitGoFunc(func(t *thread, pregs, _ rtype.Pointer) {
 			if t.run.mapUses.Load() != nil {
 				defer t.beginMapUse(*rtype.At[rtype.Pointer](pregs, v.ptr*8), true)()
-			}
-			if log := t.machine.journal.LogOf(*rtype.At[rtype.Pointer](pregs, v.ptr*8)); log != nil {
-				log.AddAll()
 			}
 			if m := mapValue(mt, pregs, v.ptr*8); !m.IsNil() {
 				m.Clear()

@@ -41,9 +41,9 @@ func (m *Machine) bindNative(c *funcCode) nativeFunc {
 		panic(&compileError{msg: "the vm engine does not offer the function or method " + name, refused: fn.Signature.Recv() == nil})
 	}
 	if r := fn.Signature.Recv(); r != nil {
-		return m.nativeCaller(v, fn.Signature, m.typeOf(r.Type()).shape, mapAccessOf(obj))
+		return m.nativeCaller(v, fn.Signature, m.typeOf(r.Type()).shape)
 	}
-	return m.nativeCaller(v, fn.Signature, nil, mapAccessOf(obj))
+	return m.nativeCaller(v, fn.Signature, nil)
 }
 
 // foreignMethods has the methods that read the Value of a json.UnsupportedValueError and the Root of a template. Cells cannot
@@ -90,7 +90,7 @@ func (m *Machine) nativeMethodCode(rt reflect.Type, name string, sig *types.Sign
 	}
 	c := &funcCode{machine: m, native: m.methodIntrinsic(rt, name)}
 	if c.native == nil {
-		c.native = m.nativeCaller(x.Func, sig, recv, writesArguments)
+		c.native = m.nativeCaller(x.Func, sig, recv)
 	}
 	c.ready.Store(true)
 	return c
@@ -111,7 +111,7 @@ func (m *Machine) methodIntrinsic(rt reflect.Type, name string) nativeFunc {
 // nativeCaller returns a function that calls fn with package reflect, or directly if its type is
 // common. recv is the shape of the receiver, which comes after the other arguments, or nil for a
 // function.
-func (m *Machine) nativeCaller(fn reflect.Value, sig *types.Signature, recv *shape, access mapAccess) nativeFunc {
+func (m *Machine) nativeCaller(fn reflect.Value, sig *types.Signature, recv *shape) nativeFunc {
 	params, results := m.tupleShapes(sig.Params()), m.tupleShapes(sig.Results())
 	ft := fn.Type()
 	first := 0
@@ -136,9 +136,6 @@ func (m *Machine) nativeCaller(fn reflect.Value, sig *types.Signature, recv *sha
 		}
 		if recv != nil {
 			in[0] = valueFromRegs(ft.In(0), recv, pregs, nregs, at)
-		}
-		if access == writesArguments {
-			m.journal.Expose(in)
 		}
 		out := call(in)
 		at = regs{}
@@ -242,7 +239,6 @@ func (m *Machine) callFromGo(callee target, sig *types.Signature, in []reflect.V
 		panic(stopPanic{})
 	}
 	defer m.callbacks.Add(-1)
-	m.journal.Expose(in) // the function can store a map there
 	t := m.threads.Get().(*thread)
 	t.isCallback, t.run, t.callbackPanic = true, r, m.callbackPanics.take()
 	at := regs{}
@@ -265,7 +261,6 @@ func (m *Machine) callFromGo(callee target, sig *types.Signature, in []reflect.V
 		at = at.plus(s.size)
 	}
 	t.release()
-	m.journal.Expose(res)
 	return res
 }
 

@@ -153,7 +153,6 @@ func (t *tx) setFromJSON(ctx context.Context, v cell.Var, to reflect.Value, j []
 		}
 		if long := hasLongNumber(j); long {
 			d.UseNumber()
-			t.inst.tracker.Journal.Doubt() // floatNumbers also writes the maps that a method puts into the value
 			defer func() { floatNumbers(into.Elem()) }()
 		}
 		decoded = d.Decode(into.Interface()) == nil

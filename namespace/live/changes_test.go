@@ -1,11 +1,13 @@
 package live
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,6 +17,7 @@ import (
 	"farm/internal/dev/seeds"
 	"farm/internal/wire/changes"
 	ns "farm/namespace"
+	"farm/namespace/internal/item"
 )
 
 // usualBlockBytes is the setting outside tests.
@@ -137,6 +140,30 @@ var writeFamilies = []writeFamily{
 		count()
 		steps[0], steps[1] = two, two
 		steps[0], steps[1] = one, one`},
+	{name: "growth", setup: `type Node struct { Key int; Left, Right *Node; Words []string }
+		var tree, spare *Node
+		rows, index, queue := map[string]*Node{}, map[int][]int{}, []*Node{}
+		func insert(at **Node, n *Node) {
+			for *at != nil { if n.Key < (*at).Key { at = &(*at).Left } else { at = &(*at).Right } }
+			*at = n
+		}
+		func find(k int) *Node { n := tree; for k > 0 && n.Left != nil { n = n.Left; k-- }; return n }
+		for i := 0; i < 20; i++ { insert(&tree, &Node{Key: i * 7 % 20}); rows[key(i)] = &Node{}; index[i] = []int{i} }`, writes: `insert(&tree, &Node{Key: I})
+		find(I%3).Right = nil
+		if l := tree.Left; l != nil { tree.Left = l.Right; l.Right = tree; tree = l }
+		rows[key(N)] = &Node{Key: N}
+		rows[key(I)] = &Node{Words: []string{key(N)}}
+		delete(rows, key(I))
+		if n := rows[key(I)]; n != nil { n.Left = rows[key(J)]; n.Words = append(n.Words, "w") }
+		index[I] = append(index[I], N); index[N] = []int{J}
+		if len(index[I]) > 0 { index[I] = index[I][1:] }
+		delete(index, J)
+		queue = append(queue, &Node{Key: N}, &Node{Key: I})
+		if len(queue) > 0 { queue = queue[1:] }
+		spare = rows[key(I)]; delete(rows, key(I))
+		rows[key(J)] = spare
+		spare = nil
+		runtime.GC()`},
 	{name: "libraries", vmOnly: true, setup: `import "text/template"
 		m, query, x := map[string]int{}, url.Values{}, make([]int, 20)
 		holder := struct{ M map[string]int }{map[string]int{}}
@@ -185,6 +212,8 @@ func (f writeFamily) check(t *testing.T, engine string, seed uint64) {
 	warm, cold := newOn(t, engine, LoadOptions{Storing: changes.Storing{InPlace: seed != 2}}), newOn(t, engine, LoadOptions{})
 	defer warm.Close()
 	defer cold.Close()
+	reader := New(LoadOptions{})
+	defer reader.Close()
 	writes := strings.Split(f.writes, "\n")
 	for _, l := range []*Loaded{warm, cold} {
 		mustRun(t, l, writeImports+"fail := false")
@@ -198,19 +227,72 @@ func (f writeFamily) check(t *testing.T, engine string, seed uint64) {
 			source += "\n" + writes[random.IntN(len(writes))]
 		}
 		choice := fmt.Appendf(nil, "[%d,%d,%d,%d]", random.IntN(20), random.IntN(20), step+1, random.IntN(8))
-		for _, inst := range cold.instances {
-			for _, v := range inst.vars {
-				v.item = nil
-			}
+		forgetValues(cold)
+		if random.IntN(10) == 0 {
+			forgetValues(warm)
 		}
-		if got, want := runWrite(t, warm, source, choice), runWrite(t, cold, source, choice); got != want {
+		got, want := runWrite(t, warm, source, choice), ""
+		withoutOutlines(func() { want = runWrite(t, cold, source, choice) })
+		if got != want {
 			t.Errorf("the error is %q, want %q", got, want)
 		}
-		sameItems(t, warm.Items(), cold.Items())
+		sameItems(t, encodedAgain(t, reader, warm.Items(), cold.Items()), cold.Items())
 		if t.Failed() {
 			t.Fatalf("step %d with %s: %s", step, choice, source)
 		}
 	}
+}
+
+// forgetValues makes the next run decode its variables.
+func forgetValues(l *Loaded) {
+	for _, inst := range l.instances {
+		for _, v := range inst.vars {
+			v.item = nil
+		}
+	}
+}
+
+// withoutOutlines calls a function while all variables are encoded completely.
+func withoutOutlines(f func()) {
+	defer func(before int) { changes.BlockBytes = before }(changes.BlockBytes)
+	changes.BlockBytes = 1 << 30
+	f()
+}
+
+// sameValues is like sameItems, but allows other numbers for the objects of variables.
+func sameValues(t *testing.T, a, b ns.Items) {
+	t.Helper()
+	a, b = renumbered(t, a, b)
+	sameItems(t, a, b)
+}
+
+// renumbered returns two namespaces with complete encodings of the variables whose bytes differ.
+func renumbered(t *testing.T, a, b ns.Items) (_, _ ns.Items) {
+	t.Helper()
+	l := New(LoadOptions{})
+	defer l.Close()
+	return encodedAgain(t, l, a, b), encodedAgain(t, l, b, a)
+}
+
+// encodedAgain returns items after a live namespace has decoded and completely encoded the variables that differ from other items.
+func encodedAgain(t *testing.T, l *Loaded, items, other ns.Items) ns.Items {
+	t.Helper()
+	var source []string
+	for key := range items {
+		if name, isVar := strings.CutPrefix(key, item.VarPrefix); isVar && other[key] != nil && !bytes.Equal(items[key], other[key]) {
+			source = append(source, "_ = "+name)
+		}
+	}
+	if len(source) == 0 {
+		return items
+	}
+	slices.Sort(source)
+	forgetValues(l)
+	if err := l.Restore(items.Clone()); err != nil {
+		t.Fatal(err)
+	}
+	withoutOutlines(func() { mustRun(t, l, strings.Join(source, "\n")) })
+	return l.Items().Clone()
 }
 
 // runWrite runs statements with a choice of numbers, and returns the text of the error.
@@ -231,33 +313,6 @@ func runWrite(t *testing.T, l *Loaded, source string, choice []byte) string {
 		t.Fatalf("%s: %v", source, err)
 	}
 	return text(err)
-}
-
-func TestCompiledCodeRaisesDoubt(t *testing.T) {
-	var l *Loaded
-	doubt := false
-	l = New(LoadOptions{Progress: func(int, int) { doubt = l.instances[0].tracker.Journal.TakeDoubt() }})
-	defer l.Close()
-	mustRun(t, l, `import ("encoding/json"; "errors"; "farm"; "fmt"; "sort"; "sync"; "time")
-		type Counts map[int]int
-		func (Counts) Error() string { return "" }
-		type Wrapper struct{ error }
-		func (Wrapper) Unwrap() error { return m }
-		func (Wrapper) Is(error) bool { return true }
-		var m = Counts{1: 2}`)
-	for source, want := range map[string]bool{
-		`fmt.Sprint(m); json.Marshal(m); sort.Ints(nil); time.Now().Unix()`: false,
-		`json.Unmarshal(nil, new(struct{ Names []string }))`:                false,
-		`json.Unmarshal(nil, new(struct{ Values []any }))`:                  true,
-		`f := sync.OnceFunc(func() {}); farm.Progress(0, 1); f()`:           true,
-		`errors.Is(Wrapper{}, m)`:                                           true,
-		`errors.Unwrap(Wrapper{})`:                                          true,
-	} {
-		mustRun(t, l, "{ "+source+"; farm.Progress(1, 1) }")
-		if doubt != want {
-			t.Errorf("%s: doubt is %v, want %v", source, doubt, want)
-		}
-	}
 }
 
 // The references of the unit keep their order, but the last node is no longer reachable.
@@ -307,6 +362,12 @@ var largeShapes = []struct {
 	{name: "growing map", size: 1_000_000, setup: `x := map[int]int{}; for i := range N { x[i] = i }`, read: `fmt.Sprint(x[7])`, change: `x[len(x)] = 1`},
 	{name: "map of structs", size: 1_000_000, setup: `x := map[int]Row{}; for i := range N { x[i] = Row{"a", i} }`, read: `x[7]`, change: `x[7] = Row{"b", x[7].N + 1}`},
 	{name: "map of pointers", size: 1_000_000, setup: `x := map[int]*Row{}; for i := range N { x[i] = &Row{"a", i} }`, read: `x[7]`, change: `x[7].N++`},
+	{name: "growing table", size: 1_000_000, setup: `x := map[string]*Row{}; for i := range N { x["row"+strconv.Itoa(i)] = &Row{"a", i} }`, read: `x["row7"]`, change: `x["row"+strconv.Itoa(len(x))] = &Row{"b", 1}`},
+	{name: "replaced row", size: 1_000_000, setup: `x := map[int]*Row{}; for i := range N { x[i] = &Row{strings.Repeat("a", 100), i} }`, read: `x[7]`, change: `x[7] = &Row{"b", x[7].N + 1}`},
+	{name: "tree", size: 1_000_000, setup: `type Node struct { Row; Next [2]*Node }
+		var x struct { Root *Node; Size int }
+		func insert() { at := &x.Root; x.Size++; for k := x.Size; k > 1; k /= 2 { at = &(*at).Next[k%2] }; *at = &Node{Row: Row{"node", x.Size}} }
+		for range N { insert() }`, read: `x.Root.N`, change: `insert()`},
 	{name: "matrix", size: 3_125_000, setup: `x := make([][]float64, N/1000); for i := range x { x[i] = make([]float64, 1000) }`, read: `x[7][7]`, change: `x[7][7]++`},
 	{name: "struct", size: 3_125_000, setup: `x := &struct{ n int; w []float64 }{w: make([]float64, N)}`, read: `time.Duration(x.w[7])`, change: `x.n++; x.w[7]++`},
 	{name: "log", size: 1_000_000, setup: `var x []Row; for i := range N { x = append(x, Row{"line", i}) }`, read: `x[7]`, change: `x = append(x, Row{"new", 1})`},
@@ -315,7 +376,7 @@ var largeShapes = []struct {
 // shapeSource returns a cell that sets up a shape and declares the functions read and change.
 func shapeSource(shape, size int) string {
 	s := largeShapes[shape]
-	return "import (\"fmt\"; \"strconv\"; \"time\")\ntype Row struct { Name string; N int }\nconst N = " + strconv.Itoa(size) + "\n" +
+	return "import (\"fmt\"; \"strconv\"; \"strings\"; \"time\")\ntype Row struct { Name string; N int }\nconst N = " + strconv.Itoa(size) + "\n" +
 		s.setup + "\nfunc read() any { return " + s.read + " }\nfunc change() { " + s.change + " }"
 }
 
@@ -415,7 +476,8 @@ func BenchmarkLargeSteps(b *testing.B) {
 func BenchmarkLargeRewrites(b *testing.B) {
 	for _, s := range []struct{ name, setup, step string }{
 		{"list", "x := make([]float64, 3_125_000)", "x[0]++; for n := 1; n < len(x); n *= 2 { copy(x[n:], x[:n]) }"},
-		{"new pointer", "x := map[int]*int{}; for i := range 200_000 { x[i] = new(int) }", "x[len(x)] = new(int)"},
+		{"all entries", "x := map[int]int{}; for i := range 200_000 { x[i] = i }", "for k := range x { x[k]++ }"},
+		{"all objects", "x := map[int]*int{}; for i := range 200_000 { x[i] = new(int) }", "for k := range x { x[k] = new(int) }"},
 	} {
 		b.Run(s.name, func(b *testing.B) {
 			l := New(inPlace)

@@ -123,9 +123,6 @@ func newInstance(name string, comp *cell.Compiler, opt LoadOptions) (*instance, 
 	if err != nil {
 		return nil, err
 	}
-	if m, ok := inst.eng.(*vmEngine); ok {
-		inst.tracker.Journal = m.parts.Journal()
-	}
 	return inst, nil
 }
 

@@ -66,7 +66,7 @@ func runKeptCases(t *testing.T, list []keptCase) {
 				if c.Err != "" || string(c.JSON) != string(w.JSON) {
 					t.Fatalf("cell %d:\n%s\nwarm %s, cold %s, %s", i, src, w.JSON, c.JSON, c.Err)
 				}
-				sameItems(t, warm.Items(), c.After)
+				sameValues(t, warm.Items(), c.After)
 				c.Delta.Apply(items)
 				if got := strings.NewReplacer(`\u003c`, "<", `\u003e`, ">").Replace(string(w.JSON)); i == len(x.cells) && got != x.want {
 					t.Errorf("%s, want %s", got, x.want)

@@ -99,7 +99,7 @@ func warmEqualsRestored(t *testing.T, engine string, o *processPool) {
 				if string(w.JSON) != string(c.JSON) || string(w.Value) != string(c.Value) {
 					t.Errorf("cell %d:\n%s\nwarm: %s\ncold: %s", i, src, w.JSON, c.JSON)
 				}
-				sameItems(t, warm.Items(), c.After)
+				sameValues(t, warm.Items(), c.After)
 				if werr != nil {
 					sameItems(t, warm.Items(), before)
 				}
@@ -109,7 +109,7 @@ func warmEqualsRestored(t *testing.T, engine string, o *processPool) {
 					return
 				}
 				c.Delta.Apply(items)
-				sameItems(t, items, warm.Items())
+				sameValues(t, items, warm.Items())
 			}
 		})
 	}

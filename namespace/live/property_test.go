@@ -106,7 +106,8 @@ func failuresChangeNothing(t *testing.T, engine string) {
 				if err != nil || err2 != nil || string(got.JSON) != string(want.JSON) {
 					r.Fatalf("%s\n%s, %v; alone: %s, %v", src, got.JSON, err, want.JSON, err2)
 				}
-				equalItems(r, l.Items(), alone.Items())
+				a, b := renumbered(t, l.Items(), alone.Items())
+				equalItems(r, a, b)
 				continue
 			}
 			f := rapid.SampledFrom(failing).Draw(r, "failure")

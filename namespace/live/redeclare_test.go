@@ -45,7 +45,7 @@ func (s *session) run(src string) (string, error) {
 		s.t.Fatalf("%s:\nwarm: %s %v\ncold: %s %v", src, w.JSON, werr, c.JSON, cerr)
 	}
 	c.Delta.Apply(s.items)
-	sameItems(s.t, s.warm.Items(), s.items)
+	sameValues(s.t, s.warm.Items(), s.items)
 	var got string
 	if json.Unmarshal(w.JSON, &got) != nil {
 		got = string(w.JSON)

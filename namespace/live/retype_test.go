@@ -89,7 +89,7 @@ func typeChanges(t *testing.T, engine string) {
 					t.Fatalf("%s:\nwarm: %s %v\ncold: %s %v", src, w.JSON, werr, c.JSON, cerr)
 				}
 				c.Delta.Apply(items)
-				sameItems(t, warm.Items(), items)
+				sameValues(t, warm.Items(), items)
 				if got := string(w.JSON) + text(werr); i == len(x.cells)-1 && got != x.want {
 					t.Errorf("\n got %s\nwant %s", got, x.want)
 				} else if i < len(x.cells)-1 && werr != nil {

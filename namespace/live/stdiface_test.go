@@ -67,7 +67,7 @@ func typesInStandardInterfaces(t *testing.T, engine string) {
 				if c.Err != "" || string(c.JSON) != string(w.JSON) {
 					t.Fatalf("cell %d:\n%s\nwarm %s, cold %s, %s", i, src, w.JSON, c.JSON, c.Err)
 				}
-				sameItems(t, warm.Items(), c.After)
+				sameValues(t, warm.Items(), c.After)
 				c.Delta.Apply(items)
 				var got, want any
 				_, _ = json.Unmarshal(w.JSON, &got), json.Unmarshal([]byte(x.want), &want)

@@ -113,7 +113,7 @@ u, err := url.Parse("https://me:pw@example.org/a?b=c")`, `[]any{u.Host, u.User.U
 					t.Errorf("%s: %s %v, want %s", n, r.JSON, err, x.want)
 				}
 			}
-			sameItems(t, l.Items(), cold.Items())
+			sameValues(t, l.Items(), cold.Items())
 		})
 	}
 }

@@ -27,7 +27,7 @@ func generatedCells(t *testing.T, engine string) {
 		if string(w.JSON) != string(c.JSON) {
 			t.Errorf("cell %d:\n%s\nwarm: %s\ncold: %s", i, src, w.JSON, c.JSON)
 		}
-		sameItems(t, warm.Items(), cold.Items())
+		sameValues(t, warm.Items(), cold.Items())
 		w.Delta.Apply(items)
 		if t.Failed() {
 			t.Fatalf("cell %d:\n%s", i, src)

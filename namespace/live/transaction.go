@@ -216,7 +216,13 @@ func (t *tx) decode(name string, u *unit) error {
 		codec.Engine = recapturer{m, u, t.inst}
 	}
 	began := time.Now()
-	if err := codec.Decode(owner.Data, roots); err != nil {
+	decode := t.inst.tracker.Decode
+	isRedeclared := func(n string) bool { return u.storage(n).Name != n }
+	changesCode := len(u.Recaptured)+len(u.TypeChanges) > 0
+	if changesCode || slices.ContainsFunc(names, isRedeclared) || t.run.Discard { // no later encoding could begin with this item
+		decode = value.Codec.Decode
+	}
+	if err := decode(codec, owner.Data, roots); err != nil {
 		return t.resetUnfit(names, u, fmt.Errorf("%w: value of %s: %w", ns.ErrCorrupt, strings.Join(names, ", "), err))
 	}
 	t.live.opt.Storing.Notes.Decoded(names[0], len(owner.Data), began)

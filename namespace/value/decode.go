@@ -10,6 +10,7 @@ import (
 	"unsafe"
 
 	"farm/internal/base/sys/headroom"
+	"farm/internal/wire/changes"
 )
 
 // reader reads encoded bytes. Its methods panic with a *CorruptError. The exported functions turn
@@ -127,27 +128,33 @@ func Decode(data []byte, roots []Root, lim CodecLimits) error {
 // Decode sets the roots only after it has read all of data. After an error they are unchanged.
 // The error is a *CorruptError, a *ChangedError or a *LimitError. The memory used is bounded by a
 // multiple of len(data).
-func (c Codec) Decode(data []byte, roots []Root) (err error) {
+func (c Codec) Decode(data []byte, roots []Root) error {
+	_, err := c.decode(data, roots)
+	return err
+}
+
+// decode is Decode that also returns its decoder. The decoder is nil for a small value of a basic type.
+func (c Codec) decode(data []byte, roots []Root) (d *decoder, err error) {
 	lim := c.Limits.withDefaults()
 	if len(data) > lim.MaxBytes {
-		return &LimitError{"MaxBytes", lim.MaxBytes, len(data)}
+		return nil, &LimitError{"MaxBytes", lim.MaxBytes, len(data)}
 	}
 	for i := range roots {
 		if !roots[i].Value.CanAddr() {
-			return fmt.Errorf("value: root %q is not addressable", roots[i].Name)
+			return nil, fmt.Errorf("value: root %q is not addressable", roots[i].Name)
 		}
 	}
 	defer recoverError(&err)
-	if len(roots) == 1 {
+	if len(roots) == 1 && len(data) < changes.BlockBytes {
 		pl := planOf(roots[0].Type, roots[0].Value.Type())
 		if pl.kind <= kString && pl.opaque == nil && bytes.HasPrefix(data, pl.singleTable().header) {
 			decodeBasic(data, pl, roots[0].Value.Addr().UnsafePointer())
-			return nil
+			return nil, nil
 		}
 	}
-	d := decoder{reader: reader{data: data}, codec: c, lim: lim}
+	d = &decoder{reader: reader{data: data}, codec: c, lim: lim}
 	d.unit(roots)
-	return nil
+	return d, nil
 }
 
 // decodeBasic is a fast path for a single variable of a basic type. data must begin with the
@@ -183,6 +190,10 @@ type decoder struct {
 	lim   CodecLimits
 	plans []*plan
 	objs  []object
+
+	static   *typeTable // of the roots
+	extended bool       // their types include extendedTypes
+	retyped  bool       // the data describes some type in an earlier form
 }
 
 // object is an object of the unit, in memory.
@@ -204,17 +215,21 @@ func (d *decoder) unit(roots []Root) {
 	}
 	static, header := tableOf(pls)
 	if !bytes.HasPrefix(d.data, header) {
-		// The variable's type may have changed since it was encoded.
 		for i := range roots {
 			pls[i] = extendedPlanOf(roots[i].Type, roots[i].Value.Type())
 		}
-		pls = d.oldRootPlans(pls)
+		static, header = tableOf(pls)
+		d.extended = true
+	}
+	if !bytes.HasPrefix(d.data, header) {
+		// The variable's type may have changed since it was encoded.
+		pls, d.retyped = d.oldRootPlans(pls), true
 		static, header = tableOf(pls)
 		if !bytes.HasPrefix(d.data, header) {
 			d.wrongType(pls[0].id)
 		}
 	}
-	d.off = len(header)
+	d.off, d.static = len(header), static
 	d.plans = slices.Clip(static.plans)
 	d.dynamicTypes(static)
 	fresh := make([]reflect.Value, len(roots))
@@ -249,6 +264,7 @@ func (d *decoder) wrongType(want string) {
 // objects reads the table of objects and allocates their memory.
 func (d *decoder) objects() {
 	n := d.count(2)
+	d.objs = slices.Grow(d.objs, n)
 	total := 0
 	for range n {
 		o := object{form: form(d.byte()), count: 1}

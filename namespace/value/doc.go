@@ -59,7 +59,8 @@
 // addresses do not matter. Objects are numbered in the order in which they are first mentioned.
 // Map entries are ordered by their encoded keys. Pointers as map keys are ordered by the numbers
 // of their objects, or else by the contents that they lead to (see keyorder.go). Encode refuses a
-// map if two of these keys look equal.
+// map if two of these keys look equal. Only a Tracker numbers objects and types in other orders, and all readers
+// accept them.
 //
 // # Format
 //

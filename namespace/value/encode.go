@@ -209,7 +209,6 @@ type writer struct {
 	out          []byte          // bodies of the objects
 	trialNumbers map[*region]int // object numbers during a trial encoding, see keyorder.go; nil otherwise
 	decls        []string        // names of the declarations that functions need
-	rec          *recorder       // nil unless the unit can get an outline
 }
 
 // unit encodes the given roots, which must be sorted by name. It numbers objects in the order of
@@ -243,9 +242,6 @@ func (w *writer) unit(roots []*region) ([]byte, error) {
 		i, _ := w.dynamic.lookup(r.plan)
 		data = append(data, byte(r.form))
 		data = binary.AppendUvarint(data, uint64(i))
-		if r.form == formMap && w.rec != nil {
-			w.rec.countsAt = append(w.rec.countsAt, len(data))
-		}
 		if r.form != formSingle {
 			data = binary.AppendUvarint(data, uint64(r.count))
 		}
@@ -273,7 +269,6 @@ func (w *writer) objectBodies() error {
 		} else {
 			next++
 			if w.objs[i].keyRefs {
-				w.rec = nil // the order of these keys depends on the contents of other objects
 				if bodies == nil {
 					// The first element has all bodies so far. Object 0 is a variable, never a map.
 					bodies = append([][]byte{w.out}, make([][]byte, i-1)...)
@@ -303,9 +298,6 @@ func (w *writer) objectBodies() error {
 
 // objectBody encodes the content of an object.
 func (w *writer) objectBody(r *region) error {
-	if w.rec != nil {
-		return w.recordBody(r)
-	}
 	if r.form == formMap {
 		return w.mapEntries(r)
 	}
@@ -319,10 +311,7 @@ func (w *writer) objectBody(r *region) error {
 func (w *writer) uint(n uint64) { w.out = binary.AppendUvarint(w.out, n) }
 func (w *writer) int(n int64)   { w.out = binary.AppendVarint(w.out, n) }
 
-func (w *writer) string(s string) {
-	w.rec.noteImmutable(unsafe.Pointer(unsafe.StringData(s)))
-	w.out = appendString(w.out, s)
-}
+func (w *writer) string(s string) { w.out = appendString(w.out, s) }
 
 // elements encodes n consecutive values in memory.
 func (w *writer) elements(pl *plan, p unsafe.Pointer, n int, depth int) error {
@@ -465,7 +454,6 @@ func (w *writer) composite(pl *plan, p unsafe.Pointer, depth int) error {
 
 // opaqueValue encodes a value whose type has an encoding of its own.
 func (w *writer) opaqueValue(pl *plan, p unsafe.Pointer) error {
-	w.rec.noteOpaque(pl, p)
 	b, err := pl.opaque.encode(p)
 	if err != nil {
 		return w.refuse("a %s, which cannot be encoded: %v", shortID(pl), err)
@@ -517,7 +505,6 @@ func (w *writer) findObject(p unsafe.Pointer, target *plan, n int) (r *region, p
 	if r == nil {
 		return nil, nil, false, w.refuse("a reference into memory of unknown type")
 	}
-	w.noteTarget(p, target, n)
 	want := formSingle
 	if n > 0 {
 		want = formArray
@@ -546,7 +533,6 @@ func (w *writer) pointer(pl *plan, q unsafe.Pointer) error {
 	case q == nil:
 		w.out = append(w.out, tagNil)
 	case w.g.pointerName(pl, q) != "":
-		w.rec.noteVolatile()
 		w.out = append(w.out, tagStd)
 		w.out = appendString(w.out, w.g.pointerName(pl, q))
 	case pl.elem.size == 0:
@@ -572,11 +558,10 @@ func (w *writer) mapReference(pl *plan, m unsafe.Pointer) error {
 		w.out = append(w.out, tagNil)
 		return nil
 	}
-	r := w.g.byKey[regionKey{m, "", formMap}]
+	r := w.g.mapAt(m, pl)
 	if r == nil {
 		return w.refuse("a reference to an unknown map")
 	}
-	w.noteTarget(m, pl, 0)
 	w.out = append(w.out, tagWhole)
 	w.objectNumber(r)
 	return nil
@@ -613,9 +598,6 @@ func (w *writer) sliceExtent(tag byte, s sliceLayout) {
 }
 
 func (w *writer) interfaceValue(pl *plan, p unsafe.Pointer, depth int) error {
-	if _, onYaegi := w.g.engine.(*Boxer); onYaegi && w.rec != nil {
-		w.rec.unfit = true // yaegi changes the values in its interfaces
-	}
 	h, err := w.g.interfaceContent(pl, p)
 	if err != nil {
 		return err
@@ -629,9 +611,7 @@ func (w *writer) interfaceValue(pl *plan, p unsafe.Pointer, depth int) error {
 	default:
 		w.out = append(w.out, tagWhole)
 	}
-	number := w.dynamic.add(h.plan)
-	w.rec.noteInterface(p, number)
-	w.uint(uint64(number))
+	w.uint(uint64(w.dynamic.add(h.plan)))
 	if err := w.value(h.plan, h.addr, depth+1); err != nil {
 		return prependPath(err, ".("+shortID(h.plan)+")")
 	}
@@ -681,7 +661,6 @@ func (w *writer) mapEntries(r *region) error {
 	slices.SortFunc(es, func(a, b entry) int { return bytes.Compare(a.sort, b.sort) })
 	elem := reflect.New(ep.rt).Elem()
 	for i := range es {
-		w.beginEntry()
 		if i > 0 && bytes.Equal(es[i].sort, es[i-1].sort) {
 			return w.refuse("%s", reasonEqualKeys)
 		}
@@ -705,7 +684,7 @@ func (w *writer) mapByBytes(pl *plan, m reflect.Value) error {
 	n := m.Len()
 	order, ends := make([]sortKey, n), make([]int, n+1)
 	key, values := reflect.New(pl.key.rt).Elem(), reflect.MakeSlice(reflect.SliceOf(pl.elem.rt), n, n)
-	keys := writer{g: w.g, lim: w.lim, rec: w.rec}
+	keys := writer{g: w.g, lim: w.lim}
 	encoded := func(i int) []byte { return keys.out[ends[i]:ends[i+1]] }
 	var twins []int // see timekeys.go; nil if the keys have no time
 	var lastZone *time.Location
@@ -743,7 +722,6 @@ func (w *writer) mapByBytes(pl *plan, m reflect.Value) error {
 		if i > 0 && compare(order[i-1], k) == 0 {
 			return w.refuse("%s", reasonEqualKeys)
 		}
-		w.beginEntry()
 		w.out = append(w.out, encoded(k.index)...)
 		if err := w.value(pl.elem, values.Index(k.index).Addr().UnsafePointer(), 1); err != nil {
 			return prependPath(err, "[key]")
@@ -796,7 +774,6 @@ func sortedEntries[V any](w *writer, m map[string]V, put func(string, V)) {
 	}
 	slices.SortFunc(keys, compareStrings)
 	for _, k := range keys {
-		w.beginEntry()
 		put(k, m[k])
 	}
 }

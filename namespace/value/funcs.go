@@ -109,7 +109,6 @@ func (w *writer) function(p unsafe.Pointer, depth int) error {
 	if err != nil {
 		return err
 	}
-	w.rec.noteFunc(f)
 	for _, n := range f.Decls {
 		if !slices.Contains(w.decls, n) {
 			w.decls = append(w.decls, n)
@@ -123,9 +122,7 @@ func (w *writer) function(p unsafe.Pointer, depth int) error {
 		if len(pl.id) > maxTypeID {
 			return w.refuse("a function with the captured variable %s, whose type has more than %d bytes of text", c.Name, maxTypeID)
 		}
-		number := w.dynamic.add(pl)
-		w.rec.noteReference(mention{number: number})
-		w.uint(uint64(number))
+		w.uint(uint64(w.dynamic.add(pl)))
 		if err := w.value(pl, c.Value.Addr().UnsafePointer(), depth+1); err != nil {
 			return prependPath(err, "{"+c.Name+"}")
 		}

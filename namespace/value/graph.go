@@ -63,7 +63,8 @@ type graph struct {
 	work            []walkItem
 	groups          []int // union-find structure of roots that share memory
 	nodes           int
-	current         *region // region that is being walked
+	current         *region  // region that is being walked
+	known           *outline // if set, the walk stops at its objects, and a writer uses their numbers
 }
 
 // walkItem is a range of elements of a region that must still be walked. The range counts from
@@ -274,7 +275,9 @@ func (g *graph) walkPointer(pl *plan, q unsafe.Pointer) error {
 		}
 		program.checkShared(g, pl.elem, q)
 	}
-	g.addRegion(k, &region{addr: q, plan: pl.elem, count: 1})
+	if !g.known.contains(q, pl.elem.size) {
+		g.addRegion(k, &region{addr: q, plan: pl.elem, count: 1})
+	}
 	return nil
 }
 
@@ -295,6 +298,9 @@ func (g *graph) addRegion(k regionKey, r *region) {
 func (g *graph) addArray(p unsafe.Pointer, elem *plan, n int) error {
 	if max := g.lim.MaxBytes; elem.minSize > 0 && n > max/elem.minSize {
 		return &LimitError{"MaxBytes", max, n * elem.minSize}
+	}
+	if g.known.contains(p, uintptr(n)*elem.size) {
+		return nil
 	}
 	// The address after the last element could belong to the next object in memory.
 	last := unsafe.Add(p, uintptr(n-1)*elem.size)
@@ -318,7 +324,20 @@ func (g *graph) addMap(m unsafe.Pointer, pl *plan) {
 		g.joinGroups(r.owner, g.current.owner)
 		return
 	}
-	g.addRegion(k, &region{addr: m, plan: pl, form: formMap, count: 1})
+	if !g.known.contains(m, 1) {
+		g.addRegion(k, &region{addr: m, plan: pl, form: formMap, count: 1})
+	}
+}
+
+// mapAt returns the region of the map at address m, or nil.
+func (g *graph) mapAt(m unsafe.Pointer, pl *plan) *region {
+	if g.known == nil {
+		return g.byKey[regionKey{m, "", formMap}]
+	}
+	if r := g.known.regionAt(m); r != nil && sameType(r.plan, pl) {
+		return r
+	}
+	return nil
 }
 
 // mapValue returns the map at address m as a reflect value.
@@ -600,6 +619,9 @@ func sameType(a, b *plan) bool { return a == b || (a.id == b.id || a.rt == b.rt)
 
 // regionAt returns the outermost region that contains p.
 func (g *graph) regionAt(p unsafe.Pointer) *region {
+	if g.known != nil {
+		return g.known.regionAt(p)
+	}
 	i, ok := slices.BinarySearchFunc(g.memory, uintptr(p), func(r *region, p uintptr) int { return cmp.Compare(uintptr(r.addr), p) })
 	if !ok {
 		i--

@@ -1,312 +1,274 @@
 package value
 
 import (
-	"hash/maphash"
-	"reflect"
+	"cmp"
 	"slices"
 	"sort"
-	"sync"
-	"time"
 	"unsafe"
 
 	"farm/internal/wire/changes"
 )
 
-// This file records the outline of a unit while a writer encodes it. Package changes explains outlines.
-
-// outline relates the bytes of a unit to the memory from which they were encoded.
+// outline relates the bytes of a unit to the memory that they describe. Package changes explains outlines.
 type outline struct {
-	rewrittenMaps int // bytes of the maps that the last update has encoded as a whole
-
 	Unit
-	graph    *graph // has only the regions of this unit, and in byKey only its maps
-	types    *typeTable
-	bodies   int // offset of the first piece in Data
-	sections []section
-	weight   int // see maxWeight
+	objects  []object   // by number, beginning with the roots
+	index    []indexed  // by address
+	types    *typeTable // of the types in interfaces; its base has the static types
+	extended bool       // the types may include extendedTypes
+	frozen   bool       // some map has objects in its keys, whose order depends on the rest of the unit
+
+	front    stretch // the types in interfaces, and the number of objects
+	sections []*section
+	found    region // result of regionAt
 }
 
-// section is the body of one map, or the bodies of the objects between two maps.
-type section struct {
-	pieces  []piece
-	watched *watchedMap // nil unless the section is a map
-}
-
-// watchedMap is a map in an outline.
-type watchedMap struct {
-	*region
-	log     changes.Log
-	countAt int // offset of its number of entries in the table of objects
-}
-
-// piece is a part of a unit that can be encoded by itself.
-type piece struct {
-	length     int
-	references uint64 // hash of its references in their order; 0 if it has none
-	knownTypes int    // the types with lower numbers are mentioned before this piece
-	volatile   bool   // it can change although neither its memory nor its map is written
-
-	spans []span           // its block of memory
-	sum   uint64           // hash of that block
-	pins  []unsafe.Pointer // immutable values whose addresses are in that block
-
-	entries []uint32 // offsets of its entries, if it belongs to a map with plain keys
-}
-
-// span is a number of consecutive values in a region.
-type span struct {
-	addr   unsafe.Pointer
-	plan   *plan
-	count  int
-	region *region
-}
-
-var outlineSeed = maphash.MakeSeed()
-
-// longSpanBytes is the size from which a span is hashed in one go. WriteString starts again after each 128 bytes.
-const longSpanBytes = 256
-
-// hashSpans returns the hash of a block of memory.
-func hashSpans(spans []span) uint64 {
-	var h maphash.Hash
-	h.SetSeed(outlineSeed)
-	for _, s := range spans {
-		memory := unsafe.String((*byte)(s.addr), s.plan.size*uintptr(s.count))
-		if len(memory) < longSpanBytes {
-			_, _ = h.WriteString(memory) // it never fails
-		} else {
-			maphash.WriteComparable(&h, memory)
-		}
-	}
-	return h.Sum64()
-}
-
-// recorder divides the output of a writer into pieces. The methods that note something accept a nil recorder.
-type recorder struct {
-	sections   []section
-	countsAt   []int  // watchedMap.countAt of each map
-	piece      piece  // is being written
-	start      int    // offset of that piece in the output
-	blockBytes int    // size of its spans
-	references uint64 // as in piece, for the whole output
-	plainKeys  bool   // the current map can have several pieces
-	patching   bool   // the table of types is complete, so it does not show what earlier pieces mention
-	unfit      bool   // the unit cannot have an outline
-}
-
-// mention is a reference on which the rest of the unit depends: to memory, a type, or the code of a function.
-type mention struct {
-	before uint64 // hash of the earlier references
-	holder int    // number of the object that refers to the memory
+// indexed is the place of an object in memory. The place of a map is the first byte of its header.
+type indexed struct {
 	addr   uintptr
-	number int
-	name   string
+	number int32
 }
 
-func (r *recorder) noteReference(x mention) {
-	if r == nil {
-		return
-	}
-	x.before = r.piece.references
-	r.piece.references = maphash.Comparable(outlineSeed, x)
-	if r.patching {
-		x.before = r.references
-		r.references = maphash.Comparable(outlineSeed, x)
-	}
+// stretch is a part of the bytes of a unit.
+type stretch struct {
+	at, length int    // place in Data; both are 0 if the stretch is new
+	rewritten  bool   // fresh replaces the bytes in Data
+	fresh      []byte // is kept only during an update
 }
 
-// noteTarget notes a reference of the current object to a map, to a value, or to n elements.
-func (w *writer) noteTarget(p unsafe.Pointer, pl *plan, n int) {
-	if w.rec != nil {
-		w.rec.noteReference(mention{holder: w.g.current.id, addr: uintptr(p), number: n, name: pl.id})
-	}
+// section has the bytes of neighbouring small objects in one piece, or the bytes of one large object in several pieces.
+type section struct {
+	first, end int     // numbers of the objects
+	head       stretch // their entries in the table of objects
+	pieces     []*piece
+	large      bool
+	watch      *mapWatch // set for a large map
+	stale      bool      // all objects must be encoded again
 }
 
-// noteImmutable keeps a value alive if the current block has its address.
-func (r *recorder) noteImmutable(p unsafe.Pointer) {
-	if r != nil && p != nil && len(r.piece.spans) > 0 {
-		r.piece.pins = append(r.piece.pins, p)
-	}
+// piece is a part of the bodies of the objects that can be encoded by itself.
+type piece struct {
+	stretch
+	edges    []edge
+	types    []int // numbers of the types in its interfaces and functions, except for static types
+	volatile bool  // it can change although its memory stays the same
+	stale    bool  // it must be encoded again
+
+	span object // in a large object: consecutive values, or a copy of some entries while the piece is stale
+	sum  uint64 // hash of its memory, unless it belongs to a large map
+	pins pins
 }
 
-func (r *recorder) noteVolatile() {
-	if r != nil {
-		r.piece.volatile = true
-	}
+// edge is a reference from one object to another.
+type edge struct {
+	from, to int32
+	skipped  int32 // elements of an array before a slice that has all the others; 0 for a whole object, or otherPart
 }
 
-func (r *recorder) noteOpaque(pl *plan, p unsafe.Pointer) {
-	if r == nil {
-		return
+// otherPart marks a reference to a part of an object that is not the end of an array.
+const otherPart = -1
+
+// size returns the bytes of memory that an object has in the index.
+func (x *object) size() uintptr {
+	if x.form == formMap {
+		return 1
 	}
-	switch pl.rt {
-	case reflect.TypeFor[time.Time]():
-		r.noteImmutable(unsafe.Pointer((*time.Time)(p).Location()))
-	case reflect.TypeFor[sync.Mutex](), reflect.TypeFor[sync.RWMutex](), reflect.TypeFor[sync.WaitGroup]():
-	default:
-		r.noteVolatile()
-	}
+	return x.plan.size * uintptr(x.count)
 }
 
-// noteInterface notes the interface at p, which is not nil.
-func (r *recorder) noteInterface(p unsafe.Pointer, typeNumber int) {
-	if r == nil || r.unfit {
-		return
-	}
-	r.noteImmutable((*[2]unsafe.Pointer)(p)[1])
-	if typeNumber >= r.piece.knownTypes {
-		r.noteReference(mention{number: typeNumber})
-	}
+func (x *object) region() *region {
+	return &region{addr: x.addr, plan: x.plan, form: x.form, count: x.count, root: -1}
 }
 
-func (r *recorder) noteFunc(f Func) {
-	r.noteVolatile()
-	for _, name := range f.Decls {
-		r.noteReference(mention{name: name})
-	}
+func (r *region) object() object {
+	return object{addr: r.addr, plan: r.plan, form: r.form, count: r.count}
 }
 
-// endPiece adds the current piece to the last section, and begins the next piece.
-func (w *writer) endPiece() {
-	r := w.rec
-	r.piece.length = len(w.out) - r.start
-	r.piece.sum = hashSpans(r.piece.spans)
-	last := &r.sections[len(r.sections)-1]
-	last.pieces = append(last.pieces, r.piece)
-	r.piece, r.start, r.blockBytes = piece{knownTypes: r.piece.knownTypes}, len(w.out), 0
-	if !r.patching {
-		r.piece.knownTypes = w.dynamic.first + len(w.dynamic.plans)
-	}
-}
-
-// recordBody is objectBody for a writer with a recorder.
-func (w *writer) recordBody(r *region) error {
-	rec := w.rec
-	if r.form == formMap {
-		w.endPiece()
-		rec.sections = append(rec.sections, section{watched: &watchedMap{region: r}})
-		rec.plainKeys = isPlainKey(r.plan.key)
-		return w.mapEntries(r)
-	}
-	if rec.sections[len(rec.sections)-1].watched != nil {
-		w.endPiece()
-		rec.sections = append(rec.sections, section{})
-	}
-	return w.recordValues(r.plan, r.addr, r.count)
-}
-
-// recordValues encodes n consecutive values of the current region, block by block.
-func (w *writer) recordValues(pl *plan, p unsafe.Pointer, n int) error {
-	divisible := pl.kind == kArray || (pl.kind == kStruct && !isStdPackage(pl.pkg))
-	perBlock := max(changes.BlockBytes/max(int(pl.size), 1), 1)
-	for i := 0; i < n; i += perBlock {
-		s := span{addr: unsafe.Add(p, uintptr(i)*pl.size), plan: pl, count: min(perBlock, n-i), region: w.g.current}
-		var err error
-		if divisible && int(pl.size) > changes.BlockBytes {
-			err = w.recordComponents(pl, s.addr)
-		} else {
-			err = w.recordSpan(s)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// recordComponents encodes an array or a struct that is larger than a block.
-func (w *writer) recordComponents(pl *plan, p unsafe.Pointer) error {
-	if pl.kind == kArray {
-		return w.recordValues(pl.elem, p, pl.len)
-	}
-	for _, f := range pl.fields {
-		if err := w.recordValues(f.plan, unsafe.Add(p, f.offset), 1); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (w *writer) recordSpan(s span) error {
-	if len(w.out) > w.lim.MaxBytes {
-		return &LimitError{"MaxBytes", w.lim.MaxBytes, len(w.out)}
-	}
-	size := s.count * int(s.plan.size)
-	if w.rec.blockBytes+size > changes.BlockBytes {
-		w.endPiece()
-	}
-	w.rec.blockBytes += size
-	w.rec.piece.spans = append(w.rec.piece.spans, s)
-	return w.elements(s.plan, s.addr, s.count, 0)
-}
-
-// mapPiecesPerBlock makes the pieces of maps smaller than blocks, because each entry costs a look-up.
-const mapPiecesPerBlock = 16
-
-// beginEntry must precede each entry of a map.
-func (w *writer) beginEntry() {
-	r := w.rec
-	if r == nil || !r.plainKeys {
-		return
-	}
-	if len(r.piece.entries) > 1 && len(w.out)-r.start >= changes.BlockBytes/mapPiecesPerBlock {
-		w.endPiece()
-	}
-	r.piece.entries = append(r.piece.entries, uint32(len(w.out)-r.start))
-}
-
-// isPlainKey reports whether two keys of a type are equal exactly if their encodings are equal.
-func isPlainKey(pl *plan) bool {
-	switch pl.kind {
-	case kArray:
-		return isPlainKey(pl.elem)
-	case kStruct:
-		return !slices.ContainsFunc(pl.fields, func(f field) bool { return f.name == "_" || !isPlainKey(f.plan) })
-	}
-	return pl.kind <= kUintptr || pl.kind == kString
-}
-
-// outline returns the outline of the unit that the writer has recorded, or nil if the unit is small or unfit.
-func (w *writer) outline(u Unit) *outline {
-	if w.rec == nil || w.rec.unfit || len(u.Data) < changes.BlockBytes {
+// newOutline returns the outline of a unit whose objects are in memory, or nil if the unit is small or unfit.
+func newOutline(u Unit, engine Engine, objects []object, types *typeTable, extended bool) *outline {
+	isInterface := func(pl *plan) bool { return pl.kind == kInterface }
+	_, onYaegi := engine.(*Boxer) // it changes the values in its interfaces
+	if len(u.Data) < changes.BlockBytes || (onYaegi && slices.ContainsFunc(types.base.plans, isInterface)) {
 		return nil
 	}
-	w.endPiece()
-	g := &graph{extended: w.g.extended, roots: slices.Clone(w.objs[:len(u.Names)]), byKey: map[regionKey]*region{}}
-	group := w.g.groupOf(g.roots[0].owner)
-	for _, r := range w.g.memory {
-		if w.g.groupOf(r.owner) == group {
-			g.memory = append(g.memory, r)
-		}
+	o := &outline{Unit: u, objects: objects, types: types, extended: extended}
+	o.addToIndex(0)
+	r := reader{data: u.Data, off: 1}
+	r.uint()
+	r.uint()
+	r.bytes(len(types.base.data))
+	for range u.Names {
+		r.uint()
 	}
-	for _, r := range g.roots {
-		g.nodes += r.nodes
+	o.front.at = r.off
+	r.uint()
+	r.bytes(len(types.data))
+	r.uint()
+	o.front.length = r.off - o.front.at
+
+	heads := r
+	o.skipHeads(&r, 0, len(objects))
+	s := scanner{outline: o, reader: r, hash: new(memoryHash)}
+	o.sections = s.objectSections(0, len(objects))
+	for _, x := range o.sections {
+		x.head.at = heads.off
+		o.skipHeads(&heads, x.first, x.end)
+		x.head.length = heads.off - x.head.at
 	}
-	o := &outline{Unit: u, graph: g, types: w.dynamic, bodies: len(u.Data) - len(w.out), sections: w.rec.sections}
-	for _, s := range o.sections {
-		if m := s.watched; m != nil {
-			m.countAt = w.rec.countsAt[len(g.byKey)]
-			g.byKey[regionKey{m.addr, "", formMap}] = m.region
-		}
-	}
-	o.weight = len(g.memory) + mapWeight*len(g.byKey)
 	return o
 }
 
-// overlaps reports whether another graph contains memory or a map of the outline.
-func (o *outline) overlaps(other *graph) bool {
-	few, many := other, o.graph
-	if len(few.byKey) > len(many.byKey) {
-		few, many = many, few
-	}
-	for key := range few.byKey {
-		if many.byKey[key] != nil {
-			return true
+// skipHeads skips the entries of some objects in the table of objects.
+func (o *outline) skipHeads(r *reader, first, end int) {
+	for range end - max(first, len(o.Names)) {
+		f := form(r.byte())
+		r.uint()
+		if f != formSingle {
+			r.uint()
 		}
 	}
-	own := o.graph.memory
-	return slices.ContainsFunc(other.memory, func(r *region) bool {
-		i := sort.Search(len(own), func(i int) bool { return own[i].end() > uintptr(r.addr) })
-		return i < len(own) && uintptr(own[i].addr) < r.end()
-	})
+}
+
+// bytesOf returns the present bytes of a stretch.
+func (o *outline) bytesOf(s *stretch) []byte {
+	if s.rewritten {
+		return s.fresh
+	}
+	return o.Data[s.at:][:s.length]
+}
+
+// typeAt returns the type with a number.
+func (o *outline) typeAt(number int) *plan {
+	if number < o.types.first {
+		return o.types.base.plans[number]
+	}
+	return o.types.plans[number-o.types.first]
+}
+
+// heldTypes returns the types that the interfaces and functions of the unit hold, except for static types.
+func (o *outline) heldTypes() (held []*plan) {
+	seen := make([]bool, len(o.types.plans))
+	for _, s := range o.sections {
+		for _, x := range s.pieces {
+			for _, number := range x.types {
+				if i := number - o.types.first; !seen[i] {
+					seen[i], held = true, append(held, o.types.plans[i])
+				}
+			}
+		}
+	}
+	return held
+}
+
+// addToIndex adds the objects from a number on.
+func (o *outline) addToIndex(first int) {
+	added := make([]indexed, 0, len(o.objects)-first)
+	for i := first; i < len(o.objects); i++ {
+		if x := &o.objects[i]; x.size() > 0 {
+			added = append(added, indexed{uintptr(x.addr), int32(i)})
+		}
+	}
+	slices.SortFunc(added, func(a, b indexed) int { return cmp.Compare(a.addr, b.addr) })
+	if len(o.index) == 0 {
+		o.index = added
+		return
+	}
+	end := len(o.index) // of the entries that have not moved yet
+	o.index = append(o.index, added...)
+	for i, x := range slices.Backward(added) {
+		at := countBelow(o.index[:end], x.addr)
+		copy(o.index[at+i+1:], o.index[at:end])
+		o.index[at+i], end = x, at
+	}
+}
+
+// countBelow returns how many objects begin below an address.
+func countBelow(index []indexed, addr uintptr) int {
+	return sort.Search(len(index), func(i int) bool { return index[i].addr >= addr })
+}
+
+// overlapping returns the number of an object that has a part of the given memory, or -1.
+func (o *outline) overlapping(p unsafe.Pointer, size uintptr) int {
+	n := countBelow(o.index, uintptr(p)+size)
+	if n == 0 {
+		return -1
+	}
+	last := o.index[n-1]
+	if last.addr+o.objects[last.number].size() <= uintptr(p) {
+		return -1
+	}
+	return int(last.number)
+}
+
+// contains reports whether one object has all of the given memory. The outline can be nil.
+func (o *outline) contains(p unsafe.Pointer, size uintptr) bool {
+	if o == nil {
+		return false
+	}
+	i := o.overlapping(p, 1)
+	return i >= 0 && uintptr(p)+size <= uintptr(o.objects[i].addr)+o.objects[i].size()
+}
+
+// regionAt returns the object that contains p, or nil. The next call overwrites the result.
+func (o *outline) regionAt(p unsafe.Pointer) *region {
+	i := o.overlapping(p, 1)
+	if i < 0 {
+		return nil
+	}
+	x := &o.objects[i]
+	o.found = region{addr: x.addr, plan: x.plan, form: x.form, count: x.count, id: i}
+	return &o.found
+}
+
+// overlaps reports whether the outline has a part of one of the objects.
+func (o *outline) overlaps(others []object) bool {
+	return slices.ContainsFunc(others, func(x object) bool { return o.overlapping(x.addr, x.size()) >= 0 })
+}
+
+// objects returns the memory and the maps that a walk has found.
+func (g *graph) objects() []object {
+	list := make([]object, 0, len(g.memory))
+	for _, r := range g.memory {
+		list = append(list, r.object())
+	}
+	for key, r := range g.byKey {
+		if key.form == formMap {
+			list = append(list, r.object())
+		}
+	}
+	return list
+}
+
+// outline returns the outline of the unit that the writer has encoded, or nil.
+func (w *writer) outline(u Unit) *outline {
+	objects, extended := make([]object, len(w.objs)), true
+	for i, r := range w.objs {
+		objects[i] = r.object()
+		if r.root >= 0 {
+			extended = extended && w.g.extended[r.root]
+		}
+	}
+	return newOutline(u, w.g.engine, objects, w.dynamic, extended)
+}
+
+// outline returns the outline of the unit that the decoder has read, or nil. Values of changed types get none,
+// because their bytes must be replaced.
+func (d *decoder) outline(roots []Root) *outline {
+	if d.retyped || len(d.data) < changes.BlockBytes {
+		return nil
+	}
+	u := Unit{Data: d.data}
+	for i, r := range roots {
+		u.Names = append(u.Names, r.Name)
+		d.objs[i].body = nil // a copy of the variable
+	}
+	types := newTable(d.static)
+	for _, pl := range d.plans[types.first:] {
+		types.add(pl)
+	}
+	o := newOutline(u, d.codec.Engine, d.objs, types, d.extended)
+	if program, ok := d.codec.Engine.(*programTypes); ok && o != nil && !program.declareHeld(o.heldTypes()) {
+		return nil
+	}
+	return o
 }

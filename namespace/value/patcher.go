@@ -2,226 +2,334 @@ package value
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
+	"errors"
 	"reflect"
 	"slices"
+	"sort"
 
 	"farm/internal/wire/changes"
 )
 
-// patcher encodes the pieces of an outline that may have changed. Its methods report false if the whole unit
-// must be encoded. The outline is then useless.
+// patcher encodes the parts of an outline that may have changed. After an error the outline is useless, and the whole
+// unit must be encoded.
 type patcher struct {
 	*outline
-	patch  changes.Patch
-	offset int // of the next piece in Data
-	buffer []byte
+	codec Codec
+	hash  memoryHash
+
+	added     []object // the new objects
+	lostEdge  bool     // some object may have become unreachable
+	wholeMaps int      // bytes of the maps whose changed entries could not be found
 }
 
-// update returns the changes of the unit, and adapts the outline to them, except for its Data. With doubt, all
-// entries of maps count as written.
-func (o *outline) update(c Codec, doubt bool) (_ changes.Patch, ok bool) {
-	o.graph.engine, o.graph.host, o.graph.lim = c.Engine, c.Host, c.Limits.withDefaults()
-	o.rewrittenMaps = 0
-	p := patcher{outline: o, offset: o.bodies}
-	for i := range o.sections {
-		if s := &o.sections[i]; s.watched == nil {
-			ok = p.updateMemory(s)
-		} else {
-			ok = p.updateMap(s, doubt)
+var (
+	errMostlyNew = errors.New("encoding the whole unit is cheaper than a patch")
+	errNoPatch   = errors.New("no patch can describe the change")
+)
+
+// update returns the changes of the unit, and adapts the outline to them, except for its Data.
+func (o *outline) update(c Codec) (revision, error) {
+	c.Limits = c.Limits.withDefaults()
+	p := patcher{outline: o, codec: c}
+	if !p.findStale() {
+		return revision{Unit: o.Unit, outline: o}, nil
+	}
+	err := p.rewriteStale()
+	if err == nil && p.lostEdge {
+		err = p.dropUnused()
+	}
+	if err != nil {
+		return revision{}, err
+	}
+	patch := p.takePatch()
+	switch size := len(o.Data) + patch.Growth(); {
+	case size < changes.BlockBytes:
+		return revision{}, errMostlyNew
+	case size > c.Limits.MaxBytes, p.lostEdge && !o.isConnected(), len(patch) > 0 && (o.frozen || o.hasUnusedType()):
+		return revision{}, errNoPatch
+	}
+	return revision{Unit: o.Unit, patch: patch, outline: o, added: p.added, wholeMaps: p.wholeMaps}, nil
+}
+
+// hasUnusedType reports whether the table has a type that no value needs. Such a type could not be removed from its namespace.
+func (o *outline) hasUnusedType() bool {
+	needed := newTable(o.types.base)
+	for _, pl := range o.heldTypes() {
+		needed.add(pl)
+	}
+	return len(needed.plans) != len(o.types.plans)
+}
+
+// findStale marks the sections and pieces whose memory has changed. It reports whether anything must be encoded.
+func (p *patcher) findStale() (found bool) {
+	for _, s := range p.sections {
+		switch {
+		case s.watch != nil:
+			p.findStaleEntries(s)
+		case s.large:
+			for _, x := range s.pieces {
+				p.hash.addObject(&x.span)
+				x.stale = p.hash.take() != x.sum
+			}
+		default:
+			for i := s.first; i < s.end; i++ {
+				p.hash.addObject(&p.objects[i])
+			}
+			s.stale = p.hash.take() != s.pieces[0].sum
 		}
-		if !ok {
-			return nil, false
+		found = found || s.stale || slices.ContainsFunc(s.pieces, (*piece).needsEncoding)
+	}
+	return found
+}
+
+func (x *piece) needsEncoding() bool { return x.stale || x.volatile }
+
+// minWrittenKeys is a number of moved or written entries for which a map is never encoded as a whole. It covers the split of a table.
+const minWrittenKeys = 4096
+
+// findStaleEntries marks the pieces of a large map to which the written keys belong.
+func (p *patcher) findStaleEntries(s *section) {
+	m := &p.objects[s.first]
+	keys, ok := s.watch.written(&p.hash, p.codec.Limits, max(m.count/2, minWrittenKeys))
+	if !ok || mapValue(m.plan, m.addr).Len() == 0 {
+		s.stale = true
+		return
+	}
+	for _, key := range keys {
+		// Each piece begins with a key, and no encoded key is a prefix of another key.
+		i := sort.Search(len(s.pieces)-1, func(i int) bool {
+			next := p.bytesOf(&s.pieces[i+1].stretch)
+			return bytes.Compare(key, next[:min(len(next), len(key))]) < 0
+		})
+		s.pieces[i].stale = true
+		p.copyEntry(m, s.pieces[i], &decoder{reader: reader{data: key}})
+	}
+}
+
+// copyEntry reads a key of a large map, and copies its present entry, if it has one, to the span of a piece.
+func (p *patcher) copyEntry(m *object, to *piece, d *decoder) {
+	if to.span.addr == nil {
+		to.span = object{addr: reflect.MakeMap(m.plan.rt).UnsafePointer(), plan: m.plan, form: formMap}
+	}
+	d.lim = p.codec.Limits
+	key := reflect.New(m.plan.key.rt).Elem()
+	d.value(m.plan.key, key.Addr().UnsafePointer(), 1)
+	mapValue(m.plan, to.span.addr).SetMapIndex(key, mapValue(m.plan, m.addr).MapIndex(key))
+}
+
+// copyEntries calls copyEntry for the keys that a piece has had.
+func (p *patcher) copyEntries(m *object, x *piece) {
+	d := decoder{reader: reader{data: p.bytesOf(&x.stretch)}}
+	s := scanner{outline: p.outline}
+	for d.remaining() > 0 {
+		p.copyEntry(m, x, &d)
+		s.reader = d.reader
+		s.value(m.plan.elem)
+		d.reader = s.reader
+	}
+}
+
+// rewriteStale encodes all that is stale or volatile, and appends the new objects that it refers to.
+func (p *patcher) rewriteStale() error {
+	g := &graph{
+		engine: p.codec.Engine, host: p.codec.Host, lim: p.codec.Limits, extended: []bool{p.extended}, names: p.Names,
+		byKey: map[regionKey]*region{}, groups: []int{0}, known: p.outline,
+	}
+	// A writer relies on a walk that has refused all values that cannot be stored.
+	if err := p.walkStale(g); err != nil {
+		return err
+	}
+	if err := p.addObjects(g); err != nil {
+		return err
+	}
+	w := &writer{g: g, lim: g.lim, dynamic: p.types}
+	sections := make([]*section, 0, len(p.sections))
+	for _, s := range p.sections {
+		now, err := []*section{s}, error(nil)
+		if s.stale {
+			now, err = p.rewriteSection(w, s)
+		} else if slices.ContainsFunc(s.pieces, (*piece).needsEncoding) {
+			err = p.rewritePieces(w, s)
+		}
+		if err != nil {
+			return err
+		}
+		sections = append(sections, now...)
+	}
+	p.sections = sections
+	p.Decls = slices.Sorted(slices.Values(w.decls)) // all functions are in volatile pieces
+	return nil
+}
+
+// walkStale walks the memory that must be encoded, and the new objects that it leads to.
+func (p *patcher) walkStale(g *graph) error {
+	walk := growthWalk{graph: g}
+	for _, s := range p.sections {
+		s.stale = s.stale || (!s.large && s.pieces[0].volatile)
+		for i := s.first; s.stale && i < s.end; i++ {
+			if err := walk.from(&p.objects[i], 0); err != nil {
+				return err
+			}
+		}
+		for _, x := range s.pieces {
+			if s.stale || !x.needsEncoding() {
+				continue
+			}
+			if s.watch != nil {
+				p.copyEntries(&p.objects[s.first], x)
+			}
+			if err := walk.from(&x.span, p.objects[s.first].plan.depth); err != nil {
+				return err
+			}
 		}
 	}
-	slices.SortStableFunc(p.patch, func(a, b changes.Edit) int { return cmp.Compare(a.From, b.From) })
-	return p.patch, len(o.Data)+p.patch.Growth() <= o.graph.lim.MaxBytes
+	return g.mergeRegions()
 }
 
-func (p *patcher) updateMemory(s *section) bool {
-	for i := range s.pieces {
-		old := &s.pieces[i]
-		if !old.volatile && hashSpans(old.spans) == old.sum {
-			p.offset += old.length
+// addObjects gives the next numbers to the objects that a walk has found.
+func (p *patcher) addObjects(g *graph) error {
+	added := g.objects()
+	if len(added) == 0 {
+		return nil
+	}
+	if p.frozen || p.overlaps(added) {
+		return errNoPatch
+	}
+	first := len(p.objects)
+	p.objects, p.added = append(p.objects, added...), append(p.added, added...)
+	p.addToIndex(first)
+	last := p.sections[len(p.sections)-1]
+	if last.large {
+		last = &section{first: first}
+		p.sections = append(p.sections, last)
+	}
+	last.end, last.stale = len(p.objects), true
+	return nil
+}
+
+// rewriteSection encodes all objects of a section, and returns the sections that replace it.
+func (p *patcher) rewriteSection(w *writer, s *section) ([]*section, error) {
+	p.beginOutput(w, s.pieces)
+	for i := s.first; i < s.end; i++ {
+		x, from := &p.objects[i], len(w.out)
+		w.g.current = x.region()
+		if err := w.objectBody(w.g.current); err != nil {
+			return nil, err
+		}
+		x.count = w.g.current.count
+		if x.form == formMap && (x.plan.layoutOfMap() == nil || !isPlainKey(x.plan.key)) {
+			p.wholeMaps += len(w.out) - from
+		}
+	}
+	now := p.scan(w, s).objectSections(s.first, s.end)
+	var pieces []*piece
+	for _, x := range now {
+		pieces, x.head.rewritten = append(pieces, x.pieces...), true
+	}
+	now[0].head.at, now[0].head.length = s.head.at, s.head.length
+	p.replace(s.pieces, pieces)
+	return now, nil
+}
+
+// rewritePieces encodes the stale and volatile pieces of a large object.
+func (p *patcher) rewritePieces(w *writer, s *section) error {
+	pieces := make([]*piece, 0, len(s.pieces)+1)
+	for _, x := range s.pieces {
+		if !x.needsEncoding() {
+			pieces = append(pieces, x)
 			continue
 		}
-		pieces, ok := p.rewrite(old, func(check *graph, w *writer) error { return rewriteSpans(check, w, old.spans) })
-		if !ok {
-			return false
+		old := []*piece{x}
+		p.beginOutput(w, old)
+		w.g.current = x.span.region()
+		if err := w.objectBody(w.g.current); err != nil {
+			return err
 		}
-		*old = pieces[0]
+		from, scan := len(pieces), p.scan(w, s)
+		switch {
+		case s.watch != nil:
+			pieces = append(pieces, scan.entryPieces(x.span.plan, w.g.current.count)...)
+		case x.span.plan.refs || x.volatile:
+			pieces = scan.appendSpans(pieces, x.span.plan, x.span.addr, x.span.count)
+		default: // a scan would find nothing
+			scan.off = len(scan.data)
+			pieces = append(pieces, scan.endSpan(x.span))
+		}
+		p.replace(old, pieces[from:])
 	}
-	return true
-}
-
-func rewriteSpans(check *graph, w *writer, spans []span) error {
-	for _, s := range spans {
-		check.current, w.g.current = s.region, s.region
-		values := plan{kind: kArray, elem: s.plan, len: s.count, refs: s.plan.refs}
-		if err := check.walkValue(&values, s.addr, s.region.plan.depth); err != nil {
-			return err
-		}
-		if err := w.elements(s.plan, s.addr, s.count, 0); err != nil {
-			return err
-		}
+	s.pieces = pieces
+	if s.watch == nil {
+		return nil
+	}
+	m := &p.objects[s.first]
+	m.count, s.head.rewritten = mapValue(m.plan, m.addr).Len(), true
+	if m.count > w.g.maxEntries(m.plan) {
+		return errNoPatch
 	}
 	return nil
 }
 
-// rewrite replaces the next piece by the output of write, and returns the pieces of that output. A writer relies
-// on a walk that has refused all values that cannot be stored, so write must walk its values in the given graph.
-func (p *patcher) rewrite(old *piece, write func(check *graph, w *writer) error) ([]piece, bool) {
-	g := p.graph
-	check := &graph{engine: g.engine, host: g.host, lim: g.lim, extended: g.extended, byKey: map[regionKey]*region{}, groups: make([]int, len(g.extended))}
-	rec := &recorder{sections: make([]section, 1), piece: piece{knownTypes: old.knownTypes, spans: old.spans}, patching: true}
-	w := &writer{g: g, lim: g.lim, dynamic: p.types, out: p.buffer[:0], rec: rec}
-	if write(check, w) != nil || rec.unfit || rec.references != old.references {
-		return nil, false
+// beginOutput gives the writer a new buffer, with room for a little more than the bytes of some pieces.
+func (p *patcher) beginOutput(w *writer, old []*piece) {
+	const spare = 64
+	size := spare
+	for _, x := range old {
+		size += len(p.bytesOf(&x.stretch))
 	}
-	w.endPiece()
-	edits := len(p.patch)
-	p.patch.Replace(p.offset, p.Data[p.offset:][:old.length], w.out)
-	if len(p.patch) > edits {
-		g.nodes += check.nodes // too many, which only brings the next complete encoding nearer
-	}
-	p.offset += old.length
-	p.buffer = w.out
-	return rec.sections[0].pieces, true
+	w.out = make([]byte, 0, size)
 }
 
-func (p *patcher) updateMap(s *section, doubt bool) bool {
-	keys, all := s.watched.log.Take()
-	all = all || doubt
-	volatile := slices.ContainsFunc(s.pieces, func(x piece) bool { return x.volatile })
-	if !all && !volatile && len(keys) == 0 {
-		p.offset += s.length()
-		return true
-	}
-	if s.watched.plan.key.refs { // the order of such keys depends on the rest of the unit
-		return false
-	}
-	if !p.updateCount(s.watched) {
-		return false
-	}
-	defer s.limitLog()
-	if all || len(s.pieces) == 1 {
-		return p.rewriteMap(s)
-	}
-	return p.rewriteKeys(s, keys)
+// scan returns a scanner for the output of a writer, which belongs to a section.
+func (p *patcher) scan(w *writer, s *section) *scanner {
+	return &scanner{reader: reader{data: w.out}, outline: p.outline, hash: &p.hash, fresh: true, holder: s.first}
 }
 
-func (s *section) length() (n int) {
-	for i := range s.pieces {
-		n += s.pieces[i].length
+// replace gives the places of old pieces to their successors, and notes whether these have lost an edge.
+func (p *patcher) replace(old, now []*piece) {
+	same := len(old) == len(now)
+	for i, x := range now[:min(len(old), len(now))] {
+		x.at, x.length = old[i].at, old[i].length
+		same = same && bytes.Equal(p.bytesOf(&old[i].stretch), x.fresh)
 	}
-	return n
-}
-
-// limitLog lets the log of a map give up when so many pieces are written that encoding all entries is as cheap.
-func (s *section) limitLog() { s.watched.log.MaxKeys = len(s.pieces) - 1 }
-
-// updateCount patches the number of entries in the table of objects. The table must keep its length.
-func (p *patcher) updateCount(m *watchedMap) bool {
-	old := binary.AppendUvarint(nil, uint64(m.count))
-	m.count = mapValue(m.plan, m.addr).Len()
-	now := binary.AppendUvarint(nil, uint64(m.count))
-	p.patch.Replace(m.countAt, old, now)
-	return len(now) == len(old) && m.count <= p.graph.maxEntries(m.plan)
-}
-
-// rewriteMap encodes all entries of a map. It can compare references only with those of a single piece.
-func (p *patcher) rewriteMap(s *section) (ok bool) {
-	if slices.ContainsFunc(s.pieces[1:], func(x piece) bool { return x.references != 0 }) {
-		return false
+	if !same && !p.lostEdge {
+		p.lostEdge = !keepsEdges(old, now)
 	}
-	whole := s.pieces[0]
-	whole.length = s.length()
-	p.rewrittenMaps += whole.length
-	s.pieces, ok = p.rewriteEntries(&whole, s.watched, mapValue(s.watched.plan, s.watched.addr))
-	return ok
 }
 
-// rewriteEntries replaces a piece of the map m by some of its entries.
-func (p *patcher) rewriteEntries(old *piece, m *watchedMap, entries reflect.Value) ([]piece, bool) {
-	r := &region{addr: entries.UnsafePointer(), plan: m.plan, form: formMap, owner: m.owner}
-	return p.rewrite(old, func(check *graph, w *writer) error {
-		check.current, w.g.current = r, m.region
-		if err := check.walkMap(r); err != nil {
-			return err
+// takePatch returns the difference between Data and the present bytes. It moves all stretches to their places after the patch.
+func (p *patcher) takePatch() (patch changes.Patch) {
+	done, size := p.front.at, p.front.at // offsets in Data, and in the result
+	place := func(s *stretch) {
+		if s.at > done {
+			patch.Replace(done, p.Data[done:s.at], nil)
 		}
-		w.rec.plainKeys = isPlainKey(m.plan.key)
-		return w.mapEntries(r)
-	})
-}
-
-// rewriteKeys encodes the pieces of a map that are volatile, or to which one of the written keys belongs.
-func (p *patcher) rewriteKeys(s *section, keys []reflect.Value) bool {
-	written, ok := p.sortKeys(s.watched.plan.key, keys)
-	if !ok {
-		return false
-	}
-	pieces := make([]piece, 0, len(s.pieces)+len(keys))
-	for i := range s.pieces {
-		old := &s.pieces[i]
-		n := len(written)
-		if i+1 < len(s.pieces) {
-			n = countBefore(written, p.Data[p.offset+old.length:])
+		at, length := max(s.at, done), s.length
+		if s.rewritten {
+			patch.Replace(at, p.Data[at:][:length], s.fresh)
 		}
-		if n == 0 && !old.volatile {
-			pieces = append(pieces, *old)
-			p.offset += old.length
-			continue
+		done = at + length
+		if s.rewritten {
+			length = len(s.fresh)
 		}
-		now, ok := p.rewriteEntries(old, s.watched, p.lookUp(s.watched, old, written[:n]))
-		if !ok {
-			return false
+		*s = stretch{at: size, length: length}
+		size += length
+	}
+	front := append(binary.AppendUvarint(nil, uint64(len(p.types.plans))), p.types.data...)
+	p.front.fresh, p.front.rewritten = binary.AppendUvarint(front, uint64(len(p.objects)-len(p.Names))), true
+	place(&p.front)
+	for _, s := range p.sections {
+		for i := max(s.first, len(p.Names)); s.head.rewritten && i < s.end; i++ {
+			x := &p.objects[i]
+			s.head.fresh = appendObject(s.head.fresh, p.types, x.plan, x.form, x.count)
 		}
-		if now[0].length > 0 { // countBefore needs a first key
-			pieces = append(pieces, now...)
+		place(&s.head)
+	}
+	for _, s := range p.sections {
+		for _, x := range s.pieces {
+			place(&x.stretch)
 		}
-		written = written[n:]
 	}
-	s.pieces = pieces
-	return len(pieces) > 0
-}
-
-// sortKeys encodes plain keys, and returns them in the order of their map.
-func (p *patcher) sortKeys(pl *plan, keys []reflect.Value) ([]entry, bool) {
-	sorted := make([]entry, len(keys))
-	for i, key := range keys {
-		w := writer{lim: p.graph.lim}
-		if key.Type() != pl.rt || w.value(pl, key.Addr().UnsafePointer(), 1) != nil {
-			return nil, false
-		}
-		sorted[i] = entry{sort: w.out, key: key}
-	}
-	slices.SortFunc(sorted, func(a, b entry) int { return bytes.Compare(a.sort, b.sort) })
-	return sorted, true
-}
-
-// countBefore returns how many of the sorted keys come before the key with which data begins. No encoded key is a
-// prefix of another key.
-func countBefore(keys []entry, data []byte) (n int) {
-	for n < len(keys) && bytes.Compare(keys[n].sort, data[:min(len(data), len(keys[n].sort))]) < 0 {
-		n++
-	}
-	return n
-}
-
-// lookUp returns a map with the present entries of m for the keys of the next piece, and for the written keys.
-func (p *patcher) lookUp(m *watchedMap, next *piece, written []entry) reflect.Value {
-	all := mapValue(m.plan, m.addr)
-	found := reflect.MakeMapWithSize(m.plan.rt, len(next.entries))
-	d := decoder{reader: reader{data: p.Data}, lim: p.graph.lim}
-	key := reflect.New(m.plan.key.rt).Elem()
-	for _, at := range next.entries {
-		d.off = p.offset + int(at)
-		d.value(m.plan.key, key.Addr().UnsafePointer(), 1)
-		found.SetMapIndex(key, all.MapIndex(key))
-	}
-	for _, e := range written {
-		found.SetMapIndex(e.key, all.MapIndex(e.key))
-	}
-	return found
+	patch.Replace(done, p.Data[done:], nil)
+	return patch
 }

@@ -66,6 +66,7 @@ type plan struct {
 	minSize int  // least size of an encoded value, in bytes; Decode uses it to limit its allocations
 	depth   int  // levels of nested arrays and structs
 	refs    bool // values can contain references or can be refused, so graph.walk must visit them
+	pins    int  // immutable values whose addresses a value contains, see the type pins
 	len     int  // length of an array type
 	key     *plan
 	elem    *plan
@@ -77,6 +78,9 @@ type plan struct {
 
 	tableOnce sync.Once
 	table     *typeTable
+
+	layoutOnce sync.Once
+	layout     *mapLayout // result of layoutOfMap
 
 	sentExactly, sentLoosely atomic.Pointer[plan] // results of Mode.sentPlan
 
@@ -519,7 +523,7 @@ func finishAll[K comparable](made map[K]*plan) {
 // finish sets the properties that follow from the type's components. Components behind references
 // may be unfinished, but they do not matter here.
 func (p *plan) finish() {
-	p.size = p.rt.Size()
+	p.size, p.pins = p.rt.Size(), countPins(p)
 	switch p.kind {
 	case kFloat32:
 		p.minSize = 4

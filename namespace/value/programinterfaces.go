@@ -28,6 +28,18 @@ func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect
 	return compiledType{p}, v, nil
 }
 
+// declareHeld declares the types of decoded values in interfaces, as encoding them would. It reports whether the
+// encoder would use the same types.
+func (t *programTypes) declareHeld(held []*plan) bool {
+	for _, p := range held {
+		own, _, err := t.Unbox(nil, reflect.Zero(p.rt))
+		if err != nil || planOf(own, p.rt).id != p.id {
+			return false
+		}
+	}
+	return true
+}
+
 // planOfHeld returns the plan for a type in an interface, and declares that type. It returns nil if the codec needs no engine.
 func (t *programTypes) planOfHeld(rt reflect.Type) (*plan, error) {
 	base := rt

@@ -16,6 +16,7 @@ type Receiver struct {
 	Pointer reflect.Value // to the struct
 	Roots   []Root        // the stored fields
 	Codec   Codec         // encodes them as cells do
+	Tracker Tracker       // knows the units that Decode has read
 
 	plan  *plan
 	types *programTypes
@@ -89,7 +90,7 @@ func (r *Receiver) Decode(u Unit, adopt bool) (err error) {
 		}
 		roots = append(roots, r.Roots[i])
 	}
-	err = r.Codec.Decode(u.Data, roots)
+	err = r.Tracker.Decode(r.Codec, u.Data, roots)
 	if err != nil {
 		switch converted, refusal := r.convert(u.Data, roots, adopt); {
 		case refusal != nil:

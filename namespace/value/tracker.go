@@ -3,8 +3,9 @@ package value
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
-	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -15,29 +16,40 @@ import (
 // It serves farm's engines; package internal/wire/changes explains it. The zero value is ready for use. It is
 // not safe for concurrent use.
 type Tracker struct {
-	// Journal must get all writes to the maps of the variables. Without it, maps are always encoded.
-	Journal *changes.Journal
 	// Notes gets the large variables that Encode has encoded as a whole.
 	Notes changes.Notes
 
 	outlines map[string]*outline // by each of their names
-	weight   int
 }
 
 // revision is the present value of a unit: its Data with the patch applied.
 type revision struct {
 	Unit
-	patch   changes.Patch
-	outline *outline // can be nil
+	patch     changes.Patch
+	outline   *outline // can be nil
+	added     []object // the objects that the patch adds
+	wholeMaps int      // see patcher
 }
 
-// Encode is like c.Encode, but passes each unit to store. If the patch is not empty, the unit has its earlier
-// Data, to which store must apply the patch. store returns bytes that end with the present data, and that stay the same
-// until the next store of that unit.
+// Decode is like c.Decode, and lets the next Encode begin with the data instead of encoding the variables again. The data
+// must stay the same until the next store of that unit.
+func (t *Tracker) Decode(c Codec, data []byte, roots []Root) error {
+	for _, r := range roots {
+		t.Forget(r.Name)
+	}
+	d, err := c.decode(data, roots)
+	if d != nil && err == nil {
+		t.keep(d.outline(roots))
+	}
+	return err
+}
+
+// Encode is like c.Encode, but passes each unit to store, and its objects can have other numbers. If the patch is not
+// empty, the unit has its earlier Data, to which store must apply the patch. store returns bytes that end with the present
+// data, and that stay the same until the next store of that unit.
 // The roots must include all variables that code could reach since the last call. c must not clip slices.
 func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) []byte) error {
 	if units, ok := t.encodeSmall(c, roots); ok {
-		t.takeDoubt()
 		for _, u := range units {
 			store(u, nil)
 		}
@@ -47,8 +59,8 @@ func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) 
 	if err != nil {
 		return err
 	}
-	before := maps.Clone(t.outlines)
-	list, err := t.addOthers(c, roots, t.updateOutlines(c, roots))
+	reshaped := map[string]bool{}
+	list, err := t.addOthers(c, roots, t.updateOutlines(c, roots, reshaped), reshaped)
 	if err != nil {
 		for _, r := range roots {
 			t.Forget(r.Name)
@@ -62,9 +74,7 @@ func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) 
 	for i, r := range list {
 		list[i] = revision{} // frees its data as soon as that is stored
 		size := len(r.Data) + r.patch.Growth()
-		if cause := r.cause(before[r.Names[0]]); cause != "" {
-			t.Notes.Encoded(r.Names[0], size, cause)
-		}
+		t.noteWhole(r, reshaped[r.Names[0]])
 		stored := store(r.Unit, r.patch)
 		if r.outline != nil {
 			r.outline.Data = stored[len(stored)-size:]
@@ -74,20 +84,18 @@ func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) 
 	return nil
 }
 
-// cause returns why all of a revision was encoded, or "" if it was not. before is the earlier outline of its first name, or nil.
-func (r revision) cause(before *outline) changes.Cause {
-	const manyObjects = 1000
-	switch {
+// noteWhole tells Notes why all of a revision or of its maps was encoded. It must precede keep.
+func (t *Tracker) noteWhole(r revision, reshaped bool) {
+	switch name := r.Names[0]; {
 	case r.outline == nil:
-		return changes.Untracked
-	case r.outline == before && before.rewrittenMaps > len(r.Data)/2:
-		return changes.UntrackedMap
-	case r.outline == before:
-		return ""
-	case before != nil && before.weight >= manyObjects:
-		return changes.Reshaped
+		t.Notes.Encoded(name, len(r.Data), changes.Untracked)
+	case r.outline == t.outlines[name]:
+		t.Notes.Encoded(name, r.wholeMaps, changes.UntrackedMap)
+	case reshaped:
+		t.Notes.Encoded(name, len(r.Data), changes.Reshaped)
+	default:
+		t.Notes.Encoded(name, len(r.Data), changes.Fresh)
 	}
-	return changes.Fresh
 }
 
 // encodeSmall is a fast path for variables that are too small for an outline.
@@ -102,15 +110,15 @@ func (t *Tracker) encodeSmall(c Codec, roots []Root) ([]Unit, bool) {
 	return units, err == nil
 }
 
-// Unchanged returns the names of those roots that certainly have the values of the last Encode, and forgets the
+// Unchanged returns the names of those roots that certainly have the values of the last Encode or Decode, and forgets the
 // others. The roots are as for Encode. The caller must not use the values of the others again.
 func (t *Tracker) Unchanged(c Codec, roots []Root) (names []string) {
 	roots, err := sortRoots(roots)
 	if err != nil {
 		return nil
 	}
-	for _, r := range t.updateOutlines(c, roots) {
-		if len(r.patch) > 0 {
+	for _, r := range t.updateOutlines(c, roots, map[string]bool{}) {
+		if len(r.patch) > 0 || len(r.added) > 0 { // a new object with the old bytes can belong to another variable
 			t.Forget(r.Names[0])
 			continue
 		}
@@ -124,60 +132,46 @@ func (t *Tracker) Unchanged(c Codec, roots []Root) (names []string) {
 
 // Forget releases what the tracker knows about a variable, and about those that share its memory.
 func (t *Tracker) Forget(name string) {
-	o := t.outlines[name]
-	if o == nil {
-		return
-	}
-	t.weight -= o.weight
-	for _, n := range o.Names {
-		delete(t.outlines, n)
-	}
-	for _, s := range o.sections {
-		if s.watched != nil && t.Journal != nil {
-			t.Journal.Unwatch(s.watched.addr, &s.watched.log)
+	if o := t.outlines[name]; o != nil {
+		for _, n := range o.Names {
+			delete(t.outlines, n)
 		}
 	}
 }
 
-// keep adds an outline if it is new.
+// keep adds an outline, which can be nil.
 func (t *Tracker) keep(o *outline) {
-	if t.outlines[o.Names[0]] == o {
+	if o == nil {
 		return
 	}
 	if t.outlines == nil {
 		t.outlines = map[string]*outline{}
 	}
-	t.weight += o.weight
 	for _, n := range o.Names {
 		t.outlines[n] = o
 	}
-	for _, s := range o.sections {
-		if s.watched != nil && t.Journal != nil {
-			s.limitLog()
-			t.Journal.Watch(s.watched.addr, &s.watched.log)
-		}
-	}
 }
 
-func (t *Tracker) takeDoubt() bool { return t.Journal == nil || t.Journal.TakeDoubt() }
-
-// updateOutlines returns the revisions of the sorted roots whose outlines still fit, and forgets the other roots.
-func (t *Tracker) updateOutlines(c Codec, roots []Root) (list []revision) {
-	doubt := t.takeDoubt()
+// updateOutlines returns the revisions of the sorted roots whose outlines still fit, and forgets the other roots. It adds
+// the first name of a unit to reshaped if no patch can describe its change.
+func (t *Tracker) updateOutlines(c Codec, roots []Root, reshaped map[string]bool) (list []revision) {
 	updated := map[*outline]bool{}
-	for _, r := range roots {
-		o := t.outlines[r.Name]
+	for _, root := range roots {
+		o := t.outlines[root.Name]
 		if o == nil || updated[o] {
 			continue
 		}
 		updated[o] = true
-		if len(o.rootsAmong(roots)) < len(o.Names) {
-			t.Forget(r.Name)
-		} else if patch, ok := o.update(c, doubt); ok {
-			list = append(list, revision{Unit: o.Unit, patch: patch, outline: o})
-		} else {
-			t.Forget(r.Name)
+		r, err := revision{}, errMostlyNew
+		if len(o.rootsAmong(roots)) == len(o.Names) {
+			r, err = o.update(c)
 		}
+		if err == nil {
+			list = append(list, r)
+			continue
+		}
+		t.Forget(root.Name)
+		reshaped[o.Names[0]] = !errors.Is(err, errMostlyNew)
 	}
 	return list
 }
@@ -186,24 +180,39 @@ func (t *Tracker) updateOutlines(c Codec, roots []Root) (list []revision) {
 func (o *outline) rootsAmong(roots []Root) (own []Root) {
 	for n, name := range o.Names {
 		i, found := slices.BinarySearchFunc(roots, name, func(r Root, name string) int { return strings.Compare(r.Name, name) })
-		if found && roots[i].Value.Addr().UnsafePointer() == o.graph.roots[n].addr {
+		if found && roots[i].Value.Addr().UnsafePointer() == o.objects[n].addr {
 			own = append(own, roots[i])
 		}
 	}
 	return own
 }
 
-// addOthers encodes the roots that have no outline, and adds their revisions to those of the outlines. If these roots
-// now share memory with an outline, its roots join them.
-func (t *Tracker) addOthers(c Codec, roots []Root, list []revision) ([]revision, error) {
+// addOthers encodes the roots that have no outline, and adds their revisions to those of the outlines. Outlines that have
+// begun to share memory with other variables are forgotten, and their roots join the others.
+func (t *Tracker) addOthers(c Codec, roots []Root, list []revision, reshaped map[string]bool) ([]revision, error) {
+	keepApart := func(objects []object, owner *outline) {
+		list = slices.DeleteFunc(list, func(r revision) bool {
+			shares := r.outline != owner && r.outline.overlaps(objects)
+			if shares {
+				t.Forget(r.Names[0])
+				reshaped[r.Names[0]] = true
+			}
+			return shares
+		})
+	}
+	for _, r := range slices.Clone(list) {
+		keepApart(r.added, r.outline)
+	}
 	for {
 		others := slices.DeleteFunc(slices.Clone(roots), func(r Root) bool { return t.outlines[r.Name] != nil })
 		var fresh []revision
 		outlined := len(list)
 		err := c.walkRoots(others, func(g *graph) (err error) {
-			list = t.keepApart(g, list)
+			if len(list) > 0 {
+				keepApart(g.objects(), nil)
+			}
 			if len(list) == outlined && len(others) > 0 {
-				fresh, err = g.revisions(t.budget())
+				fresh, err = g.revisions()
 			}
 			return err
 		})
@@ -213,32 +222,12 @@ func (t *Tracker) addOthers(c Codec, roots []Root, list []revision) ([]revision,
 	}
 }
 
-// keepApart returns the revisions that are valid beside a graph of other variables, and forgets the rest.
-func (t *Tracker) keepApart(g *graph, list []revision) (apart []revision) {
-	nodes := g.nodes
-	for _, r := range list {
-		nodes += r.outline.graph.nodes
-	}
-	for _, r := range list {
-		if nodes > g.lim.MaxNodes || r.outline.overlaps(g) {
-			t.Forget(r.Names[0])
-		} else {
-			apart = append(apart, r)
-		}
-	}
-	return apart
-}
-
-// revisions is like units, but also records the outlines that fit into a budget.
-func (g *graph) revisions(budget outlineCost) (list []revision, err error) {
-	costs, sizes := g.outlineCosts(), g.leastBytes()
+// revisions is like units, but adds the outlines.
+func (g *graph) revisions() (list []revision, err error) {
+	sizes := g.leastBytes()
 	for _, roots := range g.rootGroups() {
 		w := writer{g: g, lim: g.lim, out: *getBuffer()}
-		group := g.groupOf(roots[0].owner)
-		w.out = slices.Grow(w.out, min(sizes[group], g.lim.MaxBytes)) // growing step by step would leave much garbage
-		if budget.take(costs[group]) {
-			w.rec = &recorder{sections: make([]section, 1)}
-		}
+		w.out = slices.Grow(w.out, min(sizes[g.groupOf(roots[0].owner)], g.lim.MaxBytes)) // growing step by step would leave much garbage
 		u, err := w.namedUnit(roots)
 		if err != nil {
 			return nil, err
@@ -252,15 +241,15 @@ func (g *graph) revisions(budget outlineCost) (list []revision, err error) {
 // leastBytes estimates the encoded size of each group of roots, indexed by groupOf. The estimate suffices for
 // floats and bytes, and is too low for most other values.
 func (g *graph) leastBytes() []int {
-	const typeBytes, objectBytes = 4 << 10, 16 // for the table of types, and for the entry of an object and a reference to it
+	const typeBytes, entryBytes = 4 << 10, 16 // for the table of types, and for the entry of an object and a reference to it
 	sizes := slices.Repeat([]int{typeBytes}, len(g.roots))
 	for _, r := range g.memory {
-		sizes[g.groupOf(r.owner)] += r.count*r.plan.minSize + objectBytes
+		sizes[g.groupOf(r.owner)] += r.count*r.plan.minSize + entryBytes
 	}
 	return sizes
 }
 
-// verifyRevisions panics unless the revisions equal the complete encoding of the roots.
+// verifyRevisions panics unless the revisions have the same values, objects and types as the complete encoding of the roots.
 func verifyRevisions(c Codec, roots []Root, list []revision) {
 	units, err := c.Encode(roots)
 	if err != nil || len(units) != len(list) {
@@ -269,8 +258,46 @@ func verifyRevisions(c Codec, roots []Root, list []revision) {
 	slices.SortFunc(list, func(a, b revision) int { return strings.Compare(a.Names[0], b.Names[0]) })
 	for i, u := range units {
 		r := list[i]
-		if !slices.Equal(r.Names, u.Names) || !slices.Equal(r.Decls, u.Decls) || !bytes.Equal(r.patch.Apply(r.Data), u.Data) {
+		if !slices.Equal(r.Names, u.Names) || !slices.Equal(r.Decls, u.Decls) {
+			panic(fmt.Sprintf("value: the tracker has the unit %v with %v instead of %v with %v", r.Names, r.Decls, u.Names, u.Decls))
+		}
+		patched := r.patch.Apply(r.Data)
+		if bytes.Equal(patched, u.Data) {
+			continue
+		}
+		own := slices.DeleteFunc(slices.Clone(roots), func(root Root) bool { return !slices.Contains(u.Names, root.Name) })
+		got, err := encodeAgain(c, patched, own)
+		if err != nil { // an engine cannot decode a new function literal before the cell has ended
+			if _, also := encodeAgain(c, u.Data, own); also == nil {
+				panic(fmt.Sprintf("value: the patched unit of %v is invalid: %v", u.Names, err))
+			}
+		} else if !bytes.Equal(got, u.Data) {
 			panic(fmt.Sprintf("value: the tracker has missed a change of %v", u.Names))
 		}
+		if got, want := countParts(patched), countParts(u.Data); got != want {
+			panic(fmt.Sprintf("value: %v has %v instead of %v objects and types", u.Names, got, want))
+		}
 	}
+}
+
+// encodeAgain decodes a unit into new variables, and returns their complete encoding.
+func encodeAgain(c Codec, data []byte, roots []Root) ([]byte, error) {
+	for i := range roots {
+		roots[i].Value = reflect.New(roots[i].Value.Type()).Elem()
+	}
+	if err := c.Decode(data, roots); err != nil {
+		return nil, err
+	}
+	units, err := c.Encode(roots)
+	if err != nil {
+		return nil, err
+	}
+	return units[0].Data, nil
+}
+
+// countParts returns the numbers of objects and of types in a unit.
+func countParts(data []byte) [2]int {
+	r := unitReader{reader: reader{data: data}}
+	r.indexObjects()
+	return [2]int{len(r.objs), len(r.descs)}
 }

@@ -29,6 +29,7 @@ func (d *decoder) dynamicTypes(static *typeTable) {
 		return
 	}
 	// A type may have changed since the value was encoded.
+	d.retyped = true
 	known := d.plans[:m.base]
 	e := oldTypePlanner{r: &d.reader, known: known, descs: m.descs, plans: map[oldTypeKey]*plan{}}
 	for i, pl := range d.plans[m.base:] {

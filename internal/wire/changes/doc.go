@@ -1,35 +1,41 @@
-// Package changes has what the engine, the codec and the worker share, so that a small change of a large
-// variable costs little. This comment explains the whole mechanism.
+// Package changes has what the codec and the worker share, so that a small change of a large variable costs
+// little. This comment explains the whole mechanism.
 //
 // # Outlines
 //
-// When a value.Tracker encodes a large unit of variables, it keeps an outline, which divides the bytes into
-// pieces. A piece is the encoding of a block of memory, or of neighbouring entries of a map. After a cell, the
-// tracker encodes only the pieces that may have changed, and describes the difference as a [Patch]. The child
-// overwrites its own item and sends the patch. The worker keeps the item as a list of chunks, and replaces only
-// the chunks that the patch touches.
+// When a value.Tracker encodes or decodes a large unit of variables, it keeps an outline. The outline lists the
+// objects of the unit, and divides its bytes into pieces. A piece is the encoding of some small objects, of a block
+// of a large object, or of neighbouring entries of a large map. After a cell or a method, the tracker encodes only
+// the pieces that may have changed, and describes the difference as a [Patch]. The process overwrites its own item
+// and sends the patch. The worker keeps the item as a list of chunks, and replaces only the chunks that the patch touches.
 //
-// There are two ways to notice a change:
+// # Noticing a change
 //
-//   - Memory has a hash for each block, of 64 bits and with a random seed. So it does not matter who writes:
-//     an engine, a library or another goroutine.
-//   - A map has no memory that a hash could cover. The vm notes the keys that it writes in a [Journal]. If
-//     compiled code could have written a map, or if the engine has no journal, all entries count as written.
+// Memory has hashes, of 64 bits and with a random seed. So it does not matter who writes: an engine, compiled code or
+// another goroutine. The memory of a map consists of the tables of Go's runtime. A large map has a hash for each table
+// and for each entry, and a copy of each key, so a changed table shows which keys were set or deleted. The process
+// tests the layout of maps before it relies on it. With an unknown version of Go, each step encodes all maps.
+//
+// # New and dropped objects
+//
+// A walk from the changed pieces finds the new objects, which get the next numbers. Each piece knows the objects that it
+// refers to. If a piece loses a reference, these lists show which objects are still reachable. The last objects take
+// the numbers of the others, and all pieces that mention these numbers are encoded again. An object that is
+// referred to only in part is dropped too, and the walk finds its used parts as new objects. Only an array whose
+// first elements are unused is shortened in place.
 //
 // # Invariants
 //
-//  1. The patched bytes equal the bytes of a complete encoding. [Verify] checks this in tests.
-//  2. Equal memory means an equal encoding. A block contains only the addresses of its strings and of the
-//     values in its interfaces. These are immutable, and the outline keeps them alive, so no other value can
-//     get their addresses. A piece with other hidden state, such as a big.Int or a function, is always encoded.
-//  3. A patch never changes which objects and types a unit has, or their numbers. So a new piece must
-//     contain the same references as the old piece, from the same objects and in the same order.
-//     Only the length of a slice can differ.
-//  4. No other variable that the cell can reach refers to memory of the unit.
+//  1. A patched unit has the same values, objects and types as a complete encoding, perhaps with other numbers. So it
+//     has no dropped data, and every release reads it. [Verify] checks this in tests.
+//  2. Equal memory means an equal encoding. Memory contains only the addresses of its strings and of the
+//     values in its interfaces. These are immutable, and the outline keeps them and all objects alive, so no other
+//     value can get their addresses. A piece with other hidden state, such as a big.Int or a function, is always encoded.
+//  3. The variables of a unit share memory, and no other variable that the code can reach refers to that memory.
 //
-// If 3 or 4 does not hold, or anything fails, the tracker forgets the outline and encodes the whole unit.
+// The tracker forgets the outline and encodes the whole unit if 3 does not hold, if much of the unit is new, if a
+// type disappears from its interfaces, if a unit with pointers as keys changes, or if anything fails.
 // Only that encoding reports errors. An outline is never stored, and forgetting it is always correct.
-// A unit gets none while its outline would take a large part of the free memory.
 package changes
 
 import "farm/internal/base/sys/gcpace"
@@ -49,7 +55,7 @@ type Storing struct {
 var (
 	// BlockBytes is the size of a block of memory, and of the smallest unit that gets an outline.
 	BlockBytes = 16 << 10
-	// Verifying makes trackers also encode everything, and panic if the bytes differ.
+	// Verifying makes trackers also encode everything, and panic if a patched unit differs from that.
 	Verifying = false
 )
 

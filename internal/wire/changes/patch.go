@@ -16,7 +16,7 @@ type Edit struct {
 type Patch []Edit
 
 // Replace adds an edit that replaces old, which the base has at an offset, unless the new bytes are equal.
-// It copies the bytes that it needs.
+// The edit refers to the memory of the new bytes.
 func (p *Patch) Replace(offset int, old, now []byte) {
 	if bytes.Equal(old, now) {
 		return
@@ -28,7 +28,7 @@ func (p *Patch) Replace(offset int, old, now []byte) {
 	for min(len(old), len(now)) >= step && bytes.Equal(old[len(old)-step:], now[len(now)-step:]) {
 		old, now = old[:len(old)-step], now[:len(now)-step]
 	}
-	*p = append(*p, Edit{offset, offset + len(old), bytes.Clone(now)})
+	*p = append(*p, Edit{offset, offset + len(old), now})
 }
 
 // Shift adapts the patch to a base that has n further bytes at its start.

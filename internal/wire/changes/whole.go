@@ -20,10 +20,10 @@ type Cause string
 // The causes that the process of a task knows.
 const (
 	Decoded      Cause = "discarded"  // the process lacked the value; its worker may know why
-	Fresh        Cause = "new"        // the variable is new, has got new memory, or has just been loaded
-	Reshaped     Cause = "references" // it has gained or lost an object
+	Fresh        Cause = "new"        // the variable is new, or much of its memory is
+	Reshaped     Cause = "references" // no patch can describe its new references
 	UntrackedMap Cause = "map"        // any entry of a map in it could have changed
-	Untracked    Cause = "untracked"  // it has no outline, for lack of memory
+	Untracked    Cause = "untracked"  // it can have no outline
 )
 
 // Whole records that a task has loaded or encoded all of a large variable.

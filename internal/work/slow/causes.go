@@ -47,13 +47,13 @@ var explanations = map[changes.Cause]explanation{
 	changes.Decoded: {loaded, "the process had discarded the value, as it does after a failure",
 		"let a task fail before it changes the variable, or return the problem as a value"},
 
-	changes.Fresh: {encoded, "it is new, was replaced, or has just been loaded", ""},
-	changes.Reshaped: {encoded, "it has gained or lost a pointer, slice or map",
-		"keep values instead of pointers, or divide the data among several variables"},
+	changes.Fresh: {encoded, "it is new, or much of it was replaced", ""},
+	changes.Reshaped: {encoded, "it has pointers as keys, began or ceased to share memory with another variable, or lost a type in an interface",
+		"use numbers or strings as keys, and keep copies instead of pointers into other variables"},
 	changes.UntrackedMap: {encoded, "farm cannot tell which entries of its map have changed",
-		"divide the map among several namespaces, or use a slice"},
-	changes.Untracked: {encoded, "the process lacks the memory to track its changes",
-		"give the task more memory, or divide the data among several namespaces"},
+		"use integers, strings or structs of them as keys, and build programs with a Go version that this farm supports"},
+	changes.Untracked: {encoded, "the engine yaegi cannot track the changes of interfaces",
+		"use the engine vm, or a type without interfaces"},
 }
 
 // Describe returns a sentence about a step. size is the size of the variable in words. The cause can come from a later release.

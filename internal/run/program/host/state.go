@@ -25,7 +25,6 @@ import (
 // state is the receiver of the methods, with the stored form of its fields. The worker knows which units it has.
 type state struct {
 	*value.Receiver
-	tracker value.Tracker
 	gauge   *gcpace.Gauge         // can be nil
 	units   map[string]value.Unit // by their first names
 	adopted []string              // schema.Binding.New
@@ -38,7 +37,8 @@ func newState(receiver reflect.Type, valueBytes int) (*state, error) {
 	if err != nil {
 		return nil, explainField(receiver, err)
 	}
-	return &state{Receiver: r, tracker: value.Tracker{Notes: noteWhole}, gauge: newGauge(), units: map[string]value.Unit{}}, nil
+	r.Tracker.Notes = noteWhole
+	return &state{Receiver: r, gauge: newGauge(), units: map[string]value.Unit{}}, nil
 }
 
 // noteWhole tells the worker about a slow step.
@@ -84,7 +84,7 @@ func (s *state) load(isCurrent bool) error {
 	}
 	stale := map[string]bool{}
 	if s.failed {
-		unchanged := s.tracker.Unchanged(s.Codec, s.Roots)
+		unchanged := s.Tracker.Unchanged(s.Codec, s.Roots)
 		for _, root := range s.Roots {
 			stale[root.Name] = !slices.Contains(unchanged, root.Name)
 		}
@@ -128,7 +128,7 @@ func (s *state) receive(stale map[string]bool) bool {
 	}
 	for _, name := range slices.Concat([]string{f.Name}, s.units[f.Name].Names, f.Unit) {
 		stale[name] = true
-		s.tracker.Forget(name)
+		s.Tracker.Forget(name)
 	}
 	delete(s.units, f.Name)
 	if len(f.Unit) > 0 {
@@ -148,7 +148,7 @@ func (s *state) decode(stale map[string]bool) error {
 		if !all && !stale[root.Name] {
 			continue
 		}
-		s.tracker.Forget(root.Name)
+		s.Tracker.Forget(root.Name)
 		root.Value.SetZero()
 		if u, isOwner := s.units[root.Name]; isOwner {
 			units = append(units, u)
@@ -162,7 +162,7 @@ func (s *state) decode(stale map[string]bool) error {
 				"or convert the variable in a cell"
 			return fmt.Errorf("the stored value of %s does not fit %s: %w; %s", strings.Join(u.Names, ", "), s.Pointer.Type().Elem().Name(), err, remedy)
 		}
-		s.tracker.Notes.Decoded(u.Names[0], len(u.Data), began)
+		s.Tracker.Notes.Decoded(u.Names[0], len(u.Data), began)
 	}
 	return nil
 }
@@ -170,7 +170,7 @@ func (s *state) decode(stale map[string]bool) error {
 // store sends the changed fields to the worker. After an error it has sent nothing.
 func (s *state) store() error {
 	s.gauge.BeforeStoring()
-	if err := s.tracker.Encode(s.Codec, s.Roots, s.storeUnit); err != nil {
+	if err := s.Tracker.Encode(s.Codec, s.Roots, s.storeUnit); err != nil {
 		return explainField(s.Pointer.Type().Elem(), err)
 	}
 	if len(s.Schema().Types) > s.bound {

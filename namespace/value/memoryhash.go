@@ -1,0 +1,153 @@
+package value
+
+import (
+	"hash/maphash"
+	"time"
+	"unsafe"
+)
+
+// This file hashes memory, and finds the values that must stay alive so that equal hashes mean equal values.
+
+var outlineSeed = maphash.MakeSeed()
+
+// Short stretches of memory are collected before they are hashed, because each call of the hash function has a price.
+const (
+	longMemoryBytes = 256
+	collectedBytes  = 4 << 10
+)
+
+// memoryHash hashes a sequence of stretches of memory. The zero value is ready for use.
+type memoryHash struct {
+	state     uint64
+	collected []byte
+}
+
+func bytesAt(p unsafe.Pointer, size uintptr) []byte { return unsafe.Slice((*byte)(p), size) }
+
+func (h *memoryHash) add(p unsafe.Pointer, size uintptr) {
+	if size >= longMemoryBytes {
+		h.mix(bytesAt(p, size))
+		return
+	}
+	if len(h.collected) > collectedBytes {
+		h.flush()
+	}
+	h.collected = append(h.collected, bytesAt(p, size)...)
+}
+
+// mix uses maphash.Comparable, because maphash.Bytes starts again after each 128 bytes.
+func (h *memoryHash) mix(b []byte) {
+	type link struct {
+		before uint64
+		memory string
+	}
+	h.state = maphash.Comparable(outlineSeed, link{h.state, unsafe.String(unsafe.SliceData(b), len(b))})
+}
+
+func (h *memoryHash) flush() {
+	if len(h.collected) > 0 {
+		h.mix(h.collected)
+		h.collected = h.collected[:0]
+	}
+}
+
+// take returns the hash, and begins a new sequence.
+func (h *memoryHash) take() (sum uint64) {
+	h.flush()
+	sum, h.state = h.state, 0
+	return sum
+}
+
+// addTable adds a table of a map, with the keys and elements that are too large for its slots.
+func (h *memoryHash) addTable(l *mapLayout, t tableMemory) {
+	h.add(t.groups, t.size)
+	if l.key.indirect || l.elem.indirect {
+		l.eachEntry(t, func(_ int, key, elem unsafe.Pointer) { h.addEntry(l, key, elem) })
+	}
+}
+
+func (h *memoryHash) addEntry(l *mapLayout, key, elem unsafe.Pointer) {
+	h.add(key, l.key.size)
+	h.add(elem, l.elem.size)
+}
+
+// addObject adds the memory of an object. It leaves out a map whose layout is unknown.
+func (h *memoryHash) addObject(x *object) {
+	if x.form != formMap {
+		h.add(x.addr, x.size())
+		return
+	}
+	if l := x.plan.layoutOfMap(); l != nil {
+		h.add(x.addr, unsafe.Sizeof(mapHeader{}))
+		for t := range l.tables(x.addr) {
+			h.addTable(l, t)
+		}
+	}
+}
+
+// pins keeps the immutable values alive whose addresses are in hashed memory: the bytes of strings, the contents of
+// interfaces, and the zones of times. Otherwise another value could get such an address, and the hash would stay the same.
+type pins []unsafe.Pointer
+
+// countPins returns the number of pins for one value of a type whose components are finished.
+func countPins(pl *plan) (n int) {
+	switch {
+	case pl.kind == kInterface, pl.kind == kString && pl.opaque == nil, pl.kind == kOpaque && pl.rt == timeType:
+		return 1
+	case pl.kind == kArray:
+		return pl.len * pl.elem.pins
+	}
+	for _, f := range pl.fields {
+		n += f.plan.pins
+	}
+	return n
+}
+
+// add adds the pins of n consecutive values.
+func (s *pins) add(pl *plan, first unsafe.Pointer, n int) {
+	if pl.pins == 0 {
+		return
+	}
+	for i := range n {
+		switch p := unsafe.Add(first, uintptr(i)*pl.size); pl.kind {
+		case kString:
+			s.keep(unsafe.Pointer(unsafe.StringData(*(*string)(p))))
+		case kInterface:
+			s.keep((*[2]unsafe.Pointer)(p)[1])
+		case kOpaque:
+			s.keep(unsafe.Pointer((*time.Time)(p).Location()))
+		case kArray:
+			s.add(pl.elem, p, pl.len)
+		default:
+			for j := range pl.fields {
+				if f := &pl.fields[j]; f.plan.pins > 0 {
+					s.add(f.plan, unsafe.Add(p, f.offset), 1)
+				}
+			}
+		}
+	}
+}
+
+func (s *pins) keep(p unsafe.Pointer) {
+	if p != nil {
+		*s = append(*s, p)
+	}
+}
+
+func (s *pins) addEntry(m *plan, key, elem unsafe.Pointer) {
+	s.add(m.key, key, 1)
+	s.add(m.elem, elem, 1)
+}
+
+// addObject adds the pins for memoryHash.addObject.
+func (s *pins) addObject(x *object) {
+	if x.form != formMap {
+		s.add(x.plan, x.addr, x.count)
+		return
+	}
+	if l := x.plan.layoutOfMap(); l != nil && x.plan.key.pins+x.plan.elem.pins > 0 {
+		for t := range l.tables(x.addr) {
+			l.eachEntry(t, func(_ int, key, elem unsafe.Pointer) { s.addEntry(x.plan, key, elem) })
+		}
+	}
+}
