@@ -31,7 +31,7 @@ var needed = map[string][]string{
 		"scheduler.TaskRecord.Places", "scheduler.TaskRecord.ReadCauses", "scheduler.TaskRecord.ReadEarlier",
 	},
 	"the leader proposes these commands, and waits for these feature levels": {
-		"scheduler.CountedMemory", "scheduler.RemovingCommits", "scheduler.SetMemory", "scheduler.Write.Drop",
+		"scheduler.CountedMemory", "scheduler.OwnAllocations", "scheduler.RemovingCommits", "scheduler.SetMemory", "scheduler.Write.Drop",
 	},
 	"clients, workers and programs call these parts of the codec, which need its unexported plans": {
 		"namespace/value.ForeignJSON", "namespace/value.HiddenData", "namespace/value.IsVersionOf", "namespace/value.Replacement",
@@ -41,7 +41,8 @@ var needed = map[string][]string{
 	"engines and programs load their variables through a tracker, which tells their worker about slow steps": {
 		"namespace/value.Receiver.Tracker", "namespace/value.Tracker.Decode", "namespace/value.Tracker.Notes",
 	},
-	"the worker passes these to a released function": {"namespace.Given.Variables", "namespace.Given.Warn"},
+	"the worker passes these to a released function":                {"namespace.Given.Variables", "namespace.Given.Warn"},
+	"the command configures the workers that it starts for one job": {"worker.Allowance.NoSandboxFor", "worker.Allowance.SlurmJob"},
 	"the released fixture is one program, and the tests name these types": {
 		"chaos/methods/model.Address", "chaos/methods/model.Ledger", "chaos/methods/model.Owner", "chaos/methods/model.Posting",
 	},

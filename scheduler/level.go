@@ -250,6 +250,9 @@ const (
 	RemovingCommits = 7
 	// storedHistory is the level from which earlier outcomes and long causes have records of their own, see task_history.go.
 	storedHistory = 7
+	// OwnAllocations is the level from which a worker of "farm worker --slurm" meets the label of each job with its options. So
+	// a job can have a label of its own. See label.Allocation.
+	OwnAllocations = 7
 	// CountedMemory is the level from which the account of memory can have a limit, and from which a farm can have
 	// MaxNamespaces. See memory.go.
 	CountedMemory = 7
@@ -304,6 +307,10 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	}
 	if s.Level >= ClientFolders {
 		s.workers.seekFolders(s.Level)
+	}
+	if before < OwnAllocations && s.Level >= OwnAllocations {
+		s.placement.ShareAllocations()
+		s.placement.UpdateServed()
 	}
 	for _, w := range s.workers.list {
 		s.health.markMachine(w.Host)

@@ -203,6 +203,9 @@ func (l *workerList) load(b []byte) error {
 // loaded passes the loaded workers to the placement.
 func (l *workerList) loaded(level uint64) {
 	l.findUnseenEnd()
+	if level >= OwnAllocations {
+		l.placement.ShareAllocations()
+	}
 	all := make([]*placement.Worker, len(l.list))
 	for i, w := range l.list {
 		l.placement.SetCapacity(&w.place, w.capacity())

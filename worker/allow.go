@@ -46,6 +46,12 @@ type Allowance struct {
 	// commands of that token as with NoSandbox, and refuses all others. It also does without the sandbox for a command of that
 	// token that could otherwise create no files in the folder of its client, unless there are Hidden paths or read-only Grants.
 	SandboxOptionalFor string
+	// NoSandboxFor is the name or the ID of a token. The worker runs the programs and commands of that token as with NoSandbox,
+	// and refuses all others.
+	NoSandboxFor string
+	// SlurmJob is the ID of a job for which this process runs in an allocation of Slurm. The commands of that job get the
+	// variables of the allocation, and in the folder of their client all variables of this process but those of farm.
+	SlurmJob string
 }
 
 // allowance is a valid Allowance.
@@ -151,7 +157,7 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 		if owner != nil {
 			w.ownCommands = sandbox.NewCommands(sandbox.CommandRules{Plain: true})
 		}
-		w.agent.Add(command.New(w.cells.Shared, command.Config{Worker: cfg.ID, HasGPUs: len(cfg.offer().Units["gpu"]) > 0, Dir: w.dir,
+		w.agent.Add(command.New(w.cells.Shared, command.Config{Worker: cfg.ID, GPUs: cfg.offer().Units["gpu"], SlurmJob: cfg.Allow.SlurmJob, Dir: w.dir,
 			Passed: cfg.Allow.PassEnv, Grants: allowed.grants, Commands: w.commands, Plain: allowed.plain, OwnCommands: w.ownCommands, Owner: owner}))
 	}
 	return nil

@@ -15,9 +15,10 @@ import (
 
 // chooseSandbox decides whether the allowed kinds run in the sandbox, and checks that they can run that way.
 func (c *allowance) chooseSandbox(a Allowance) error {
-	if a.NoSandbox {
-		c.plain = &runner.Plain{}
-	} else if a.SandboxOptionalFor != "" {
+	switch {
+	case a.NoSandbox || a.NoSandboxFor != "":
+		c.plain = &runner.Plain{Owner: a.NoSandboxFor}
+	case a.SandboxOptionalFor != "":
 		if err := names.Name.Check("token name", a.SandboxOptionalFor); err != nil {
 			return err
 		}
@@ -87,7 +88,7 @@ func (c *allowance) warnOfPlain(log *slog.Logger) {
 	case c.missing != nil:
 		log.Warn("this system has no sandbox, so only one token can run programs and commands here, and they reach all files of this user",
 			"token", c.plain.Owner, "reason", c.missing)
-	case c.plain != nil:
+	case c.plain != nil && c.plain.Owner == "": // otherwise the owner has asked for it, for the work of one command
 		log.Warn("programs and commands run without the sandbox, so they reach all files and tokens of this user")
 	}
 }

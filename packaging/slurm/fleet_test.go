@@ -165,12 +165,12 @@ func testEndings(u user) {
 	}
 }
 
-// The allocation of the first job has a free slot, which a job with other options must not use.
+// The allocation of the first job has a free slot, which another job must not use.
 func testNeighbours(u user) {
 	u.dev()
 	first := u.start(`exec farm run --slurm "-J $JOB -c 2" --here -- sh -c 'echo "$FARM_WORKER" >mark; until [ -e go ]; do sleep 1; done'`)
 	u.awaitText(u.folder+"/mark", "\n")
-	if worker := u.sh(`farm run --slurm "-J $JOB -c 1" -- printenv FARM_WORKER && touch go`); worker == read(u.folder+"/mark") {
+	if worker := u.sh(`farm run --slurm "-J $JOB -c 2" -- printenv FARM_WORKER && touch go`); worker == read(u.folder+"/mark") {
 		u.Errorf("both jobs have run on %s", worker)
 	}
 	u.output(first)
@@ -260,7 +260,7 @@ func testFleets(c cluster) {
 		"generations": testGenerations, "endings": testEndings, "mistakes": testMistakes, "long": testLongInput, "offer": testOffer,
 		"fold": testFold, "cells": testCells, "kmeans": testKMeans, "neighbours": testNeighbours, "subtasks": testSubtasks,
 		"sick": testOnlyBrokenMachine, "lone": testNoOtherMachine, "solver": testRestartFile, "staggered": testStaggered, "unfit": testUnfitOptions,
-		"inside": testInsideSbatch,
+		"inside": testInsideSbatch, "sbatch": testLikeSbatch, "secrets": testSecrets, "retry": testRetryOnSharedWorker,
 	} {
 		c.Run(name, func(t *testing.T) {
 			t.Parallel()

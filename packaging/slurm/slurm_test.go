@@ -25,9 +25,10 @@ var (
 // It cannot cover all of /var/tmp, which may contain the checkout.
 var workFolder = fmt.Sprint("/var/tmp/farm-", userID)
 
-// enter prepares the namespaces. Slurm resolves names only if the machine has an address besides 127.0.0.1. The shell
-// stays as process 1, whose end is the end of all other processes.
-const enter = `hostname localhost && ip link set lo up && ip address add 127.0.0.2/8 dev lo && "$@"; exit $?`
+// enter prepares the namespaces. Slurm resolves names only if the machine has an address besides 127.0.0.1, and Open MPI
+// needs a device besides lo. The shell stays as process 1, whose end is the end of all other processes.
+const enter = `hostname localhost && ip link set lo up && ip address add 127.0.0.2/8 dev lo &&
+	ip link add unwired up type bridge && ip address add 10.0.0.1/24 dev unwired && "$@"; exit $?`
 
 const config = `ClusterName=test
 SlurmctldHost=localhost(127.0.0.1)
@@ -40,6 +41,7 @@ SlurmdPidFile=DIR/slurmd-%n.pid
 MailProg=/bin/true
 ProctrackType=proctrack/linuxproc
 TaskPlugin=task/none
+TaskProlog=DIR/prolog
 SelectType=select/cons_tres
 SelectTypeParameters=CR_CPU_Memory
 SlurmdParameters=config_overrides
@@ -57,12 +59,21 @@ NodeName=one NodeAddr=127.0.0.1 Port=7004 CPUs=1
 NodeName=whole NodeAddr=127.0.0.1 Port=7005 CPUs=2 Gres=gpu:2
 NodeName=sick NodeAddr=127.0.0.1 Port=7020 CPUs=8 Weight=1
 NodeName=well NodeAddr=127.0.0.1 Port=7021 CPUs=8 Weight=2
+NodeName=gpu NodeAddr=127.0.0.1 Port=7010 CPUs=8 Gres=gpu:4
 PartitionName=pair Nodes=sick,well
+PartitionName=gpu Nodes=gpu
 PartitionName=all Nodes=main Default=YES
 PartitionName=short Nodes=first,broken,last
 PartitionName=urgent Nodes=last PriorityTier=2
 PartitionName=one Nodes=one
 PartitionName=whole Nodes=whole
+`
+
+// prolog gives each job the variables of its site, and a folder on a local disk.
+const prolog = `#!/bin/sh
+mkdir -p DIR/local/$SLURM_JOB_ID
+echo export SLURM_TMPDIR=DIR/local/$SLURM_JOB_ID
+echo export SITE_NAME=test
 `
 
 // program needs 20 seconds for each input, which is more than the workers drain.
@@ -141,9 +152,11 @@ func (c cluster) start() {
 	account := fmt.Sprintf("scientist:*:%d:%[1]d::%s/home:/bin/sh\n", userID, c.dir)
 	c.must(os.WriteFile(c.dir+"/passwd", []byte(read("/etc/passwd")+account), 0o644))
 	c.run("mount", "--bind", "passwd", "/etc/passwd")
-	c.run("sh", "-c", "mkdir home && mkdir -m 700 scratch && chown scientist home scratch && mknod gpu0 c 1 3 && mknod gpu1 c 1 5")
+	c.run("sh", "-c", "mkdir home && mkdir -m 700 scratch && chown scientist home scratch && mkdir -m 1777 local")
+	c.run("sh", "-c", "mknod gpu0 c 1 3 && mknod gpu1 c 1 5 && mknod gpu2 c 1 7 && mknod gpu3 c 1 8")
+	c.must(os.WriteFile(c.dir+"/prolog", []byte(strings.ReplaceAll(prolog, "DIR/", c.dir+"/")), 0o755))
 	c.run("mount", "--bind", "scratch", workFolder)
-	c.must(os.WriteFile(c.dir+"/gres.conf", []byte("NodeName=whole Name=gpu File="+c.dir+"/gpu[0-1]\n"), 0o644))
+	c.must(os.WriteFile(c.dir+"/gres.conf", []byte("NodeName=whole Name=gpu File="+c.dir+"/gpu[0-1]\nNodeName=gpu Name=gpu File="+c.dir+"/gpu[0-3]\n"), 0o644))
 	c.Setenv("FARM", c.dir+"/farm")
 	c.Setenv("SLURM_CONF", c.dir+"/slurm.conf")
 	c.must(os.WriteFile(c.dir+"/slurm.conf", []byte(strings.ReplaceAll(config, "DIR", c.dir)), 0o644))
@@ -151,7 +164,7 @@ func (c cluster) start() {
 	c.daemon("munged", "munged", "--foreground", "--key-file", c.dir+"/munge.key", "--socket", c.dir+"/munge.socket", "--pid-file", c.dir+"/munge.pid", "--seed-file", c.dir+"/munge.seed")
 	c.await("munged listens", func() bool { _, err := os.Stat(c.dir + "/munge.socket"); return err == nil })
 	c.daemon("slurmctld", "slurmctld", "-D")
-	for _, node := range []string{"main", "first", "broken", "last", "one", "whole", "sick", "well"} {
+	for _, node := range []string{"main", "first", "broken", "last", "one", "whole", "sick", "well", "gpu"} {
 		c.daemon(node, "unshare", "--uts", "sh", "-c", `hostname "$0" && exec slurmd -D -N "$0"`, node)
 	}
 	c.await("Slurm is ready", func() bool { return c.run("sinfo", "--noheader", "--format", "%T") == "idle" })
@@ -199,6 +212,11 @@ func TestSlurm(t *testing.T) {
 			t.Fatalf("%v: install slurm-wlm and iproute2, and run the test as root", err)
 		}
 	}
+	for _, program := range []string{"modulecmd", "mpicc.openmpi", "busybox", "micromamba", "apptainer"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Fatalf(`%v: ".ci/run slurm" installs the software of the job scripts`, err)
+		}
+	}
 	c := cluster{t, t.TempDir()}
 	c.must(os.Chmod(filepath.Dir(c.dir), 0o755)) // munged insists that all users reach its socket
 	c.must(os.Chmod(c.dir, 0o755))
@@ -207,7 +225,7 @@ func TestSlurm(t *testing.T) {
 	c.must(os.MkdirAll(workFolder, 0o700))
 	defer os.Remove(workFolder)
 	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c", enter, "sh", os.Args[0],
-		"-test.v", "-test.timeout=9m", "-test.parallel=12", "-test.run="+flag.Lookup("test.run").Value.String(), "-inside", c.dir)
+		"-test.v", "-test.timeout=14m", "-test.parallel=12", "-test.run="+flag.Lookup("test.run").Value.String(), "-inside", c.dir)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	c.must(cmd.Run())
 }

@@ -38,6 +38,7 @@ func TestClientsKnowTheLevelsOfTheScheduler(t *testing.T) {
 		feature.LargeMessages:   scheduler.LargeMessages,
 		feature.TokenHandOver:   scheduler.InheritedWork,
 		feature.RemovingCommits: scheduler.RemovingCommits,
+		feature.OwnAllocations:  scheduler.OwnAllocations,
 	} {
 		if f.Level() != level {
 			t.Errorf("feature %d has level %d in the scheduler, but clients say: %v", f, level, f.Refusal())

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"farm/internal/front/remote/slurm"
+	"farm/internal/work/label"
 	"farm/tasks"
 )
 
@@ -28,9 +29,9 @@ const (
 const (
 	ViaLabel = "via"
 	ViaSlurm = "slurm"
-	// OptionsLabel has the hash of the options. It keeps a job out of the allocations of a job with other options.
+	// OptionsLabel keeps a job out of the allocations of other jobs.
 	// The scheduler knows this name, see its file task_allocation.go.
-	OptionsLabel = "slurm-options"
+	OptionsLabel = label.Allocation
 )
 
 // SlurmConfig describes the allocations of a Fleet.

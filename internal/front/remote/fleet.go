@@ -37,6 +37,7 @@ type Config struct {
 	Flags []string     // of "farm worker", without those for the farm, the name and the format of the log
 	// NeedsSandbox refuses a host without the sandbox. Otherwise its worker does without, for the client's token only.
 	NeedsSandbox bool
+	NoSandbox    bool // the workers run the work of the client's token without the sandbox, and refuse all other programs and commands
 	// Notify gets each notice, and Ready the line with which a new worker says that it is ready. Ready can be nil.
 	// The calls never overlap.
 	Notify func(Notice)
@@ -175,11 +176,21 @@ func (f *Fleet) workerArgs(name string) []string {
 	if f.owner != nil && !f.cfg.NeedsSandbox {
 		own = append(own, "--sandbox-optional-for="+f.owner.ID)
 	}
+	if f.owner != nil && f.cfg.NoSandbox {
+		own = append(own, "--"+NoSandboxFlag+"="+f.owner.ID)
+	}
+	if f.UsesSlurm() && f.cfg.Slurm.Job != "" {
+		own = append(own, "--"+JobFlag+"="+f.cfg.Slurm.Job)
+	}
 	return slices.Concat(own, f.secrets, f.cfg.Flags)
 }
 
-// ConfigFlag is the hidden flag that tells a worker the configuration folder of its client.
-const ConfigFlag = "client-config"
+// The hidden flags of the workers.
+const (
+	ConfigFlag    = "client-config"  // the configuration folder of the client
+	NoSandboxFlag = "no-sandbox-for" // the token of the client
+	JobFlag       = "slurm-job"      // the job to which the allocation belongs
+)
 
 // secretFlags returns the flags with which a worker hides what one on this machine would hide. A host can share these
 // files, but its worker starts in another folder and with other variables.

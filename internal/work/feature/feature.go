@@ -56,6 +56,7 @@ const (
 	LargeVariables   // a variable can have more than EarlyVariableBytes
 
 	RemovingCommits // a transaction can remove namespaces
+	OwnAllocations  // a job in Slurm can have a label of its own
 
 	count
 )
@@ -114,6 +115,7 @@ var table = [count]struct {
 	LargeVariables:   {6, "variables of more than 64MiB need", "divide the variable"},
 
 	RemovingCommits: {7, "the removal of a namespace in a transaction needs", "use Namespace.Drop of a client"},
+	OwnAllocations:  {level: 7},
 }
 
 // Level returns the first feature level that has the feature.

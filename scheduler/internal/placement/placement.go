@@ -9,6 +9,8 @@ type Placement struct {
 	now   int64 // log time
 	exact bool  // see SetExact
 
+	sharesAllocations bool // see ShareAllocations
+
 	workers     []*Worker // by ID
 	groups      []*workerGroup
 	readyGroups heap.Heap[*workerGroup]

@@ -57,7 +57,7 @@ func (w *Worker) HasHandlers() bool { return w.hasHandlers }
 // process of the user: it runs calls of its handlers, and no cells.
 func (w *Worker) fits(needs []string) bool {
 	for _, n := range needs {
-		if _, has := slices.BinarySearch(w.Has, n); !has && !w.maySee(n) {
+		if _, has := slices.BinarySearch(w.Has, n); !has && !w.maySee(n) && !w.servesAllocation(n) {
 			return false
 		}
 	}

@@ -37,10 +37,16 @@ func commonVariables(cfg Config) []string {
 func (x *execution) environment(folder *workdir.Folder) []string {
 	a := &x.attempt
 	env := make([]string, 0, 32)
-	if x.here == nil {
+	switch {
+	case x.here == nil:
 		env = append(append(env, x.common...), "PWD="+folder.Path(), "HOME="+x.home)
-	} else {
+	case x.ownsAllocation():
+		env = append(append(env, x.allocation.here...), "PWD="+x.here.Folder.Path)
+	default:
 		env = addHere(append(env, x.commonHere...), x.here)
+	}
+	if x.ownsAllocation() {
+		env = x.addSlurm(env)
 	}
 	env = append(env, "TMPDIR="+folder.Scratch(), "FARM_TASK="+a.Task, "FARM_ATTEMPT="+strconv.Itoa(int(a.Number)))
 	if a.Assign.Job != "" {
@@ -60,8 +66,8 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 	for _, name := range slices.Sorted(maps.Keys(a.Grant.Units)) {
 		env = append(env, "FARM_RESOURCE_"+strings.Map(inVariable, strings.ToUpper(name))+"="+strings.Join(a.Grant.Units[name], ","))
 	}
-	if x.cfg.HasGPUs {
-		env = append(env, x.drivers.showGPUs(a.Grant.Units[gpuResource], a.Work.Env)...)
+	if len(x.cfg.GPUs) > 0 {
+		env = append(env, x.gpuEnvironment()...)
 	}
 	own := len(env)
 	for _, v := range a.Work.Env {

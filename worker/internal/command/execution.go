@@ -43,6 +43,7 @@ type execution struct {
 	grants  sandbox.Grants // those that the task has asked for
 	here    *api.Here      // nil unless the command runs in the folder of its client
 	home    string         // the private HOME, without here
+	scratch string         // its SLURM_TMPDIR, or empty
 	mark    *os.File       // of here, until the command has started
 	// The packages in the worker's home folder, from userPythons and userLibraries.
 	pythons, libraries []string
@@ -202,6 +203,7 @@ func (x *execution) execute(folder *workdir.Folder) error {
 		return err
 	}
 	x.attempt.Witness = witness
+	defer x.makeScratch(folder)()
 	killsBefore := confine.RecentMemoryKills()
 	tree, output, err := x.start(folder)
 	if err != nil {
@@ -260,6 +262,7 @@ func (x *execution) noteCauses(tree *sandbox.Tree, output *subprocess.Output, fo
 		x.attempt.Notice = cmp.Or(x.attempt.Notice, p.unusedFolderNotice())
 		p.created = nil // the command has not refused them
 	}
+	x.noteHiddenGPUs()
 	if hint := p.hint(messages); hint != "" {
 		output.Append("farm: " + hint)
 		unexplained = ""

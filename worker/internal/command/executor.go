@@ -1,6 +1,6 @@
 // Package command is the executor for commands. It gives each attempt a private folder and a small
-// environment, or those of its client, and makes a result of its standard output. Package sandbox supervises the processes.
-// It never interprets a command line.
+// environment, or those of its client or of a batch script, and makes a result of its standard output. Package sandbox
+// supervises the processes. It never interprets a command line.
 package command
 
 import (
@@ -19,7 +19,8 @@ import (
 // Config configures an Executor.
 type Config struct {
 	Worker   string   // ID of the worker, for messages
-	HasGPUs  bool     // the worker offers the resource "gpu"
+	GPUs     []string // the units of the resource "gpu"
+	SlurmJob string   // see worker.Allowance
 	Passed   []string // names of the variables that commands inherit besides the search paths; see CheckPassed
 	Dir      *workdir.Dir
 	Grants   sandbox.Grants // all that the worker offers
@@ -37,6 +38,7 @@ type Executor struct {
 	cfg Config
 	// The variables of all commands in private folders, and of all in the folders of clients.
 	common, commonHere []string
+	allocation         *ownAllocation // nil without SlurmJob
 	drivers            gpuDrivers
 	watcher            named.Watcher
 	warnOfOwn          sync.Once
@@ -44,7 +46,8 @@ type Executor struct {
 
 // New returns an executor. The caller must add it to the agent.
 func New(shared runner.Shared, cfg Config) *Executor {
-	return &Executor{Base: runner.New(kinds.Command, shared), cfg: cfg, common: commonVariables(cfg), commonHere: hereVariables(cfg), drivers: findGPUDrivers()}
+	return &Executor{Base: runner.New(kinds.Command, shared), cfg: cfg, common: commonVariables(cfg), commonHere: hereVariables(cfg),
+		allocation: findOwnAllocation(cfg), drivers: findGPUDrivers()}
 }
 
 // Capabilities implements agent.Executor.

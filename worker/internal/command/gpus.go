@@ -13,14 +13,36 @@ const gpuResource = "gpu"
 // gpuVariables limit a process to some GPUs.
 var gpuVariables = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL"}
 
+// intelDevices does the same for Intel's GPUs. A command gets it only in its own allocation, if Slurm has set it.
+const intelDevices = "ZE_AFFINITY_MASK"
+
 // inheritedGPUVariables returns the names of the variables that keep commands inside the allocation of their worker.
 // The numbers of NVIDIA's devices depend on CUDA_DEVICE_ORDER.
 func inheritedGPUVariables(cfg Config) []string {
 	inherited := []string{"CUDA_DEVICE_ORDER"}
-	if cfg.HasGPUs { // each attempt gets its part from showGPUs
+	if len(cfg.GPUs) > 0 { // each attempt gets its part from showGPUs
 		return inherited
 	}
 	return append(inherited, gpuVariables...)
+}
+
+// visibleGPUs returns the devices of the attempt. In the allocation of its job, an attempt that asks for none sees all, like a batch script.
+func (x *execution) visibleGPUs() []string {
+	devices := x.attempt.Grant.Units[gpuResource]
+	if len(devices) == 0 && x.ownsAllocation() {
+		return x.cfg.GPUs
+	}
+	return devices
+}
+
+// gpuEnvironment returns the variables for visibleGPUs.
+func (x *execution) gpuEnvironment() []string {
+	devices := x.visibleGPUs()
+	env := x.drivers.showGPUs(devices, x.attempt.Work.Env)
+	if x.ownsAllocation() && os.Getenv(intelDevices) != "" {
+		env = append(env, intelDevices+"="+strings.Join(devices, ","))
+	}
+	return env
 }
 
 // gpuDrivers tells which drivers a machine has.

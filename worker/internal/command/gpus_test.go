@@ -32,7 +32,7 @@ func TestCommandsStayInsideTheAllocation(t *testing.T) {
 	t.Setenv("ROCR_VISIBLE_DEVICES", "")
 	t.Setenv("CUDA_DEVICE_ORDER", "PCI_BUS_ID")
 	for _, hasGPUs := range []bool{false, true} {
-		env := commonVariables(Config{HasGPUs: hasGPUs})
+		env := commonVariables(Config{GPUs: map[bool][]string{true: {"0"}}[hasGPUs]})
 		for v, want := range map[string]bool{"CUDA_VISIBLE_DEVICES=4,5": !hasGPUs, "ROCR_VISIBLE_DEVICES=": !hasGPUs, "CUDA_DEVICE_ORDER=PCI_BUS_ID": true} {
 			if got := slices.Contains(env, v); got != want {
 				t.Errorf("the worker offers GPUs: %v; commands inherit %s: %v", hasGPUs, v, got)

@@ -47,6 +47,9 @@ func (p places) hint(messages string) string {
 	if blamesSocket && len(p.temp) > roomyTemp {
 		return fmt.Sprintf("TMPDIR has %d characters, and the path of a socket can have 107; give the worker a shorter --work-dir, or add --env TMPDIR=/tmp", len(p.temp))
 	}
+	if strings.Contains(lower, "module: command not found") {
+		return `only "farm run --slurm --here" passes on the function "module"; elsewhere, let the script source the file that defines it, such as /etc/profile`
+	}
 	isRefused := strings.Contains(lower, "exists") || strings.Contains(lower, "already")
 	for _, word := range slices.Backward(words) {
 		name := filepath.Clean(strings.TrimPrefix(word, p.private+"/"))

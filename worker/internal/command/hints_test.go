@@ -16,6 +16,7 @@ func TestHints(t *testing.T) {
 	for messages, want := range map[string]string{
 		"sh: 1: cannot create ./in/a.txt: Permission denied":                   "in/a.txt is read-only",
 		"PermissionError: [Errno 13] Permission denied: '/calls/1/in/a.txt'":   "in/a.txt is read-only",
+		"./job.sh: line 2: module: command not found":                          `only "farm run --slurm --here"`,
 		"in/a.txt: syntax error":                                               "",
 		"sh: 1: cannot create in/b.txt: Permission denied":                     "",
 		"mkdir: cannot create directory ‘out/’: File exists":                   "the run has begun with the folder out",

@@ -60,6 +60,9 @@ func (s *Slurm) Labels() map[string]string {
 	return map[string]string{remote.ViaLabel: remote.ViaSlurm, remote.OptionsLabel: s.options.Hash()}
 }
 
+// GPUWarning returns a sentence if inputs with some CPUs and GPUs would share or waste the GPUs of an allocation, and otherwise "".
+func (s *Slurm) GPUWarning(cpus, gpus int) string { return s.options.GPUWarning(cpus, gpus) }
+
 // Config returns the settings for workers with some labels.
 func (s *Slurm) Config(labels map[string]string) *remote.SlurmConfig {
 	return &remote.SlurmConfig{Options: s.options, Max: cmp.Or(s.allocations, slurm.DefaultAllocations), Labels: labels}

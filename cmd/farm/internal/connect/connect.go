@@ -38,6 +38,8 @@ type Connector struct {
 	LeastSlots int
 	// AsksForResources is true if the work of the command can use only the slots of the node that offers resources.
 	AsksForResources bool
+	// NoSandbox is true if a local farm that this command starts runs programs and commands without the sandbox.
+	NoSandbox bool
 	// Subjects are the IDs that the command names. It does not tell the user that these jobs are held.
 	Subjects []string
 }
@@ -162,7 +164,7 @@ func OfferOnce(o offer.Offer) func(node int) []string {
 func (f *Connector) startLocal(ctx context.Context, dir string) (*Connection, error) {
 	f.io.Message("starting a local farm of three nodes in %s for this command (\"farm dev\" keeps one running)", dir)
 	c, err := localfarm.Start(ctx, localfarm.ClusterOptions{Dir: dir, AnyPorts: true, NodeArgs: OfferOnce(offer.Offer{}),
-		NodeSlots: f.nodeSlots(), BeforeWork: f.holdEarlierJobs})
+		NodeSlots: f.nodeSlots(), NoSandbox: f.NoSandbox, BeforeWork: f.holdEarlierJobs})
 	if err != nil {
 		return nil, fmt.Errorf("start a local farm: %w", err)
 	}

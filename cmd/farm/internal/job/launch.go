@@ -9,6 +9,7 @@ import (
 	"iter"
 	"os"
 
+	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/cmd/farm/internal/work"
 	"farm/internal/work/finding"
@@ -60,7 +61,7 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 			return err
 		}
 	}
-	if err := o.continueInSlurm(ctx, conn); err != nil {
+	if err := o.labelAllocations(ctx, conn); err != nil {
 		return err
 	}
 	run, err := o.prepare(ctx, conn, a.checkVariables(conn, o, in.Lines), in.Total)
@@ -72,6 +73,7 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 			return err
 		}
 		defer a.fleet.Close()
+		defer a.warnOfSharedWorkers(ctx, conn, o) // they start only when inputs wait
 	} else if err := work.CheckLocalFarm(ctx, conn, o.kind()); err != nil {
 		return err
 	}
@@ -125,9 +127,14 @@ func (a *actions) connectFor(ctx context.Context, o *jobOptions, src work.Source
 		a.farm.LeastSlots = o.Concurrency
 	}
 	a.farm.AsksForResources = o.asksForResources()
+	a.farm.NoSandbox = o.noSandbox && !o.slurm.Used
 	conn, err := a.farm.Connect(ctx, o.addr)
 	if err != nil {
 		return nil, err
+	}
+	if o.noSandbox && !o.hasFleet() && !conn.StartedFarm() {
+		conn.Close()
+		return nil, cmdline.UsageErrorf(`%s: --no-sandbox applies to the workers that this command starts, but the farm runs already; give the flag to "farm dev" or "farm worker"`, o.verb)
 	}
 	if src.ImportsNamespaces() {
 		err = work.TaskEnd(a.io, src, nil, src.CheckIn(ctx, conn, ""), "")

@@ -48,6 +48,9 @@ type jobOptions struct {
 	detach bool
 	hosts  []string // values of --ssh
 	slurm  cmdline.Slurm
+
+	noSandbox     bool
+	toldOfSharing bool // see warnOfSharedWorkers
 }
 
 // newJobOptions returns the options of a command before its flags are parsed.

@@ -52,9 +52,11 @@ func (a *actions) runCommand() *cli.Command {
 			"Detaching and continuing: Ctrl-C cancels the job, and the same command with --id continues it.\n\n" +
 			"Workers that you start yourself need --allow commands, and tokens need that right. docs/commands.md describes the environment, the limits and --here.",
 		Flags: o.flags(
-			&cli.BoolFlag{Name: "here", Usage: "run each command in the current folder, with your search paths, home and locale, on the workers that see this folder. No file is copied", Destination: &o.Here},
+			&cli.BoolFlag{Name: "here", Usage: "run each command in the current folder, with your search paths, home and locale, on the workers that see this folder. No file is copied. With --slurm, each command has the environment of a batch script", Destination: &o.Here},
 			cmdline.RepeatedFlag("ignore-changes", "with --here: do not warn that reused results may be stale if the file or folder `PATH` has changed, "+
 				"because the command does not read it. Files on the command line still count; may be repeated", &o.ignored),
+			&cli.BoolFlag{Name: "no-sandbox", Destination: &o.noSandbox, Usage: "run the commands without the sandbox on the workers that this command starts, " +
+				"for example to use containers with --slurm or --ssh. The commands then reach all files, tokens and keys of your account"},
 			work.ShellFlag(&o.Shell),
 			work.BashFlag(&o.Bash),
 			work.EnvFlag(&o.Env),

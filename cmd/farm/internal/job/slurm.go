@@ -1,7 +1,11 @@
 package job
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
 	"maps"
 	"slices"
 
@@ -9,6 +13,8 @@ import (
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/front/remote"
 	"farm/internal/front/remote/slurm"
+	"farm/internal/work/feature"
+	"farm/internal/work/kinds"
 	"farm/internal/work/label"
 	"farm/tasks"
 )
@@ -33,6 +39,10 @@ func (o *jobOptions) requireSlurm() error {
 // startAllocations lets Slurm start workers for a job with a total number of inputs, and waits until Slurm has accepted the
 // options. The returned context ends when no further worker will come. The caller must close a.fleet.
 func (a *actions) startAllocations(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, total int64) (context.Context, error) {
+	if text := o.slurm.GPUWarning(o.CPUs, o.Resources["gpu"]); text != "" && o.kind() == kinds.Command {
+		a.io.Message("warning: %s", text)
+	}
+	a.warnOfSharedWorkers(ctx, conn, o)
 	cfg := a.fleetConfig(o, label.Format(o.Labels)...)
 	cfg.Flags = append(cfg.Flags, "--idle-exit="+jobIdleExit)
 	cfg.Slurm = o.slurm.Config(o.Labels)
@@ -57,12 +67,28 @@ func (a *actions) startAllocations(ctx context.Context, conn *connect.Connection
 	return ctx, nil
 }
 
-// continueInSlurm takes the label of the options from an existing job. It refuses a job that began without --slurm, if the nodes of
-// the farm would run its inputs.
-func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connection) error {
-	if o.ID == "" || !o.slurm.Used {
+// labelAllocations chooses the label that keeps a job and its allocations together.
+func (o *jobOptions) labelAllocations(ctx context.Context, conn *connect.Connection) error {
+	if !o.slurm.Used {
 		return nil
 	}
+	s, err := conn.Status(ctx)
+	if err != nil {
+		return err
+	}
+	if feature.OwnAllocations.In(uint64(s.Level)) { // otherwise "farm worker --slurm" could not serve a retry
+		mark := sha256.Sum256([]byte(cmp.Or(o.ID, rand.Text())))
+		o.Labels[remote.OptionsLabel] = label.ForJob(o.Labels[remote.OptionsLabel], hex.EncodeToString(mark[:8]))
+	}
+	if o.ID == "" {
+		return nil
+	}
+	return o.continueInSlurm(ctx, conn, s)
+}
+
+// continueInSlurm takes the label of the allocations from an existing job. It refuses a job that began without --slurm, if the nodes of
+// the farm would run its inputs.
+func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connection, s *tasks.Status) error {
 	first, _ := conn.MapOptions(ctx, o.ID) // the job need not exist
 	if first == nil {
 		return nil
@@ -73,10 +99,6 @@ func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connecti
 	if first.Labels[remote.ViaLabel] == remote.ViaSlurm {
 		return nil
 	}
-	s, err := conn.Status(ctx)
-	if err != nil {
-		return err
-	}
 	isOfNode := func(w tasks.WorkerStatus) bool {
 		return slices.ContainsFunc(s.Nodes, func(n tasks.NodeStatus) bool { return n.ID == w.Node })
 	}
@@ -84,6 +106,24 @@ func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connecti
 		return cmdline.UsageErrorf(`%s: job %s began without --slurm, so its inputs would also run on the nodes of the farm: use another --id, or start "farm dev --no-work" first`, o.verb, o.ID)
 	}
 	return nil
+}
+
+// warnOfSharedWorkers warns once if workers that the command has not started can run the commands of its job.
+func (a *actions) warnOfSharedWorkers(ctx context.Context, conn *connect.Connection, o *jobOptions) {
+	hash, hasMark := label.Shared(remote.OptionsLabel, o.Labels[remote.OptionsLabel])
+	mayBeOwn := !hasMark && a.fleet != nil
+	if o.kind() != kinds.Command || o.toldOfSharing || mayBeOwn {
+		return
+	}
+	s, err := conn.PeekStatus(ctx, false)
+	if err != nil {
+		return
+	}
+	if i := slices.IndexFunc(s.Workers, func(w tasks.WorkerStatus) bool { return w.Labels[remote.OptionsLabel] == hash }); i >= 0 {
+		o.toldOfSharing = true
+		a.io.Message("warning: worker %s has the same options for Slurm, so it can run inputs too, but without your environment; "+
+			"to keep a new job from it, add an option such as --job-name=NAME to --slurm", s.Workers[i].ID)
+	}
 }
 
 // awaitSlurm replaces the advice to start a worker with Slurm's reason, which can be empty. Such a wait is normal.

@@ -37,7 +37,7 @@ func (a *actions) fleetConfig(o *jobOptions, labels ...string) remote.Config {
 	if kind := o.kind(); kind != kinds.Cell {
 		flags = append(flags, "--allow="+kind.Plural())
 	}
-	return remote.Config{Hosts: o.hosts, Flags: flags, Notify: func(n remote.Notice) { a.io.Message("%s", noticeText(n)) }}
+	return remote.Config{Hosts: o.hosts, Flags: flags, NoSandbox: o.noSandbox, Notify: func(n remote.Notice) { a.io.Message("%s", o.noticeText(n)) }}
 }
 
 // startHosts starts workers for a job on the hosts of --ssh, and waits until the job can begin. The caller must close the fleet.
@@ -81,17 +81,21 @@ func (o *jobOptions) canBeginOn(w tasks.WorkerStatus) bool {
 	return takesWork && largeEnough && likeHosts && seesFolder && len(o.Grants) == 0
 }
 
-// workerFlag matches the flags that a worker advises, and that the command of a job lacks.
+// workerFlag matches the flags that a worker advises, and that the command of a job can lack.
 var workerFlag = regexp.MustCompile(`--(work-dir|folder-size|no-sandbox)\b`)
 
 // noticeText returns a notice, and says how to follow its advice about a flag of the worker.
-func noticeText(n remote.Notice) string {
+func (o *jobOptions) noticeText(n remote.Notice) string {
 	flag := workerFlag.FindStringSubmatch(n.Text)
-	if flag == nil {
+	if flag == nil || (flag[1] == "no-sandbox" && o.kind() == kinds.Command) {
 		return n.String()
 	}
 	variable := "FARM_WORKER_" + strings.ToUpper(strings.ReplaceAll(flag[1], "-", "_"))
-	return fmt.Sprintf(`%v (%s is a flag of "farm worker"; for this command, export %s in ~/.bashrc on that host)`, n, flag[0], variable)
+	place := "in ~/.bashrc on that host"
+	if o.slurm.Used {
+		place = "before you start it"
+	}
+	return fmt.Sprintf(`%v (%s is a flag of "farm worker"; for this command, export %s %s)`, n, flag[0], variable, place)
 }
 
 // expectedHosts returns the hosts of --ssh whose workers are on their way.

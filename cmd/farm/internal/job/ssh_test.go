@@ -48,7 +48,7 @@ func TestAdviceWithHosts(t *testing.T) {
 			t.Errorf("%+v: %s", c, w.Remedy)
 		}
 	}
-	if text := noticeText(remote.Notice{Host: "lab1", Text: "choose another --work-dir"}); !strings.Contains(text, "export FARM_WORKER_WORK_DIR") {
+	if text := new(jobOptions).noticeText(remote.Notice{Host: "lab1", Text: "choose another --work-dir"}); !strings.Contains(text, "export FARM_WORKER_WORK_DIR") {
 		t.Error(text)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"farm/cmd/farm/internal/cmdline"
+	"farm/internal/front/remote"
 	"farm/internal/resources"
 	"farm/worker"
 )
@@ -31,6 +32,8 @@ func allowFlags(a *worker.Allowance) []cli.Flag {
 		cmdline.NoSandboxFlag(&a.NoSandbox),
 		&cli.StringFlag{Name: "sandbox-optional-for", Hidden: true, Destination: &a.SandboxOptionalFor,
 			Usage: "if this system has no sandbox, run the programs and commands of the token `NAME` without it, and refuse all others"},
+		&cli.StringFlag{Name: remote.NoSandboxFlag, Hidden: true, Destination: &a.NoSandboxFor},
+		&cli.StringFlag{Name: remote.JobFlag, Hidden: true, Destination: &a.SlurmJob},
 		cmdline.GrantFlag(&a.Grants),
 		cmdline.PassEnvFlag(&a.PassEnv),
 		cmdline.RepeatedFlag("hide", "keep the file or folder at `PATH` from commands, like farm's own data and tokens; may be repeated", &a.Hidden),

@@ -24,6 +24,9 @@ type Surroundings struct {
 	Bash bool
 	// OwnWorkers means that all workers have the environment of this process.
 	OwnWorkers bool
+	// Slurm means that the command runs in allocations of its job. With Here, it then has the environment of this process.
+	Slurm bool
+	Reuse bool
 }
 
 var (
@@ -34,7 +37,7 @@ var (
 	setForTask = []string{"FARM_TASK", "FARM_ATTEMPT", "FARM_JOB", "FARM_WORKER", "FARM_CPUS"}
 )
 
-// provides reports whether a run has a variable that this process has.
+// provides reports whether a run has a variable that this process has, and whether --reuse then follows its value.
 func (s Surroundings) provides(name string) bool {
 	_, isSent := s.Env[name]
 	switch {
@@ -42,11 +45,16 @@ func (s Surroundings) provides(name string) bool {
 		return true
 	case s.Bash && slices.Contains(setByBash, name):
 		return true
+	case s.Slurm && strings.HasPrefix(name, "SLURM"), s.isBatch() && !s.Reuse && !strings.HasPrefix(name, "FARM_"):
+		return true
 	case s.Here:
 		return slices.Contains(here.Variables(), name)
 	}
 	return s.OwnWorkers && slices.Contains(here.SearchPaths(), name)
 }
+
+// isBatch reports whether the command has the environment of a batch script.
+func (s Surroundings) isBatch() bool { return s.Slurm && s.Here }
 
 const (
 	// maxScriptWords is the number of different words for which a VariableCheck looks for a script.
@@ -123,8 +131,23 @@ func (c *VariableCheck) warn(source string, mentioned []string) {
 		}
 	}
 	if len(names) > 0 {
-		c.streams.Message("warning: %s names your %s %s, which the runs do not get; add --env %s, unless a value is secret, because everybody who can see the work can read it",
-			source, console.Plural(len(names), "variable"), strings.Join(names, ", "), strings.Join(names, " --env "))
+		lack := "the runs do not get"
+		if c.place.isBatch() && c.place.Reuse {
+			lack = "--reuse does not compare"
+		}
+		c.streams.Message("warning: %s names your %s %s, which %s; add --env %s, unless a value is secret, because everybody who can see the work can read it",
+			source, console.Plural(len(names), "variable"), strings.Join(names, ", "), lack, strings.Join(names, " --env "))
+	}
+	c.warnOfJobID(source, mentioned)
+}
+
+// warnOfJobID warns of the usual way in which a batch script names its files, because inputs would overwrite each other's.
+func (c *VariableCheck) warnOfJobID(source string, mentioned []string) {
+	const id = "SLURM_JOB_ID"
+	namesID := slices.Contains(mentioned, id) || slices.Contains(mentioned, "SLURM_JOBID")
+	if c.place.Slurm && namesID && !c.told[id] {
+		c.told[id] = true
+		c.streams.Message("warning: %s names %s, which is the same for all inputs in an allocation; if it is part of the name of a file, add $FARM_TASK", source, id)
 	}
 }
 

@@ -32,6 +32,10 @@ func TestWarnOfVariables(t *testing.T) {
 		{`$JAVA_HOME/bin/java`, Surroundings{Here: true}, ""},
 		{`$JAVA_HOME/bin/java`, Surroundings{OwnWorkers: true}, ""},
 		{`echo $MINIMUM`, Surroundings{Env: map[string]string{"MINIMUM": ""}}, ""},
+		{`echo $MINIMUM`, Surroundings{Slurm: true}, "the runs do not get"},
+		{`echo $MINIMUM`, Surroundings{Slurm: true, Here: true}, ""},
+		{`echo $MINIMUM`, Surroundings{Slurm: true, Here: true, Reuse: true}, "--reuse does not compare; add --env MINIMUM"},
+		{`mkdir /scratch/$SLURM_JOB_ID`, Surroundings{Slurm: true}, "add $FARM_TASK"},
 		{`trap tidy INT TERM`, Surroundings{}, ""},
 		{`MINIMUM=1 kill -TERM {MINIMUM}`, Surroundings{}, ""},
 	} {

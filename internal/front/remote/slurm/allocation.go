@@ -21,7 +21,7 @@ const (
 	grantWord = "farm-granted"
 	// holder is the script that salloc runs on this machine. The allocation ends with its input, and so with farm. It also
 	// ends unless farm claims it with a line within $0 seconds: a suspended farm would leave it idle until its time limit.
-	holder = `echo ` + grantWord + ` "$SLURM_JOB_ID" "$SLURM_JOB_NUM_NODES" "$SLURM_JOB_NODELIST"; ` +
+	holder = tellVariables + `echo ` + grantWord + ` "$SLURM_JOB_ID" "$SLURM_JOB_NUM_NODES" "$SLURM_JOB_NODELIST"; ` +
 		`timeout "$0" /bin/sh -c 'read -r line'; [ $? = 124 ] || while read -r line; do :; done; exit 0`
 	claimSeconds = "300"
 	// guard is the script that ends a salloc that still waits in the queue when farm dies.
@@ -51,6 +51,8 @@ type Allocation struct {
 	id, node string
 	several  bool     // it has more than one node
 	words    []string // the last lines of salloc
+
+	variables []string // that salloc has set
 }
 
 // Submit asks for an allocation on any node but the avoided ones. It does not wait for Slurm.
@@ -99,6 +101,8 @@ func (a *Allocation) read(line string) {
 	case len(fields) == 4 && fields[0] == grantWord && a.node == "":
 		a.id, a.several, a.node = fields[1], fields[2] != "1", fields[3]
 		close(a.granted)
+	case strings.HasPrefix(line, variableWord):
+		a.variables = append(a.variables, line[len(variableWord):])
 	case job != nil:
 		a.id = job[1]
 	case len(fields) > 0:

@@ -12,6 +12,7 @@ import (
 
 	"farm/internal/resources"
 	"farm/internal/work/kinds"
+	"farm/internal/work/label"
 	"farm/internal/work/waiting"
 	"farm/tasks"
 )
@@ -54,7 +55,8 @@ func (s *Shape) lacks(t *tasks.Info) string {
 		return "the handler " + t.Handler
 	}
 	for name, value := range t.Labels {
-		if own, has := s.Labels[name]; !has || own != value {
+		shared, isShared := label.Shared(name, value)
+		if own := s.Labels[name]; own != value && (!isShared || own != shared) {
 			return "the label " + name + "=" + value
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"farm/internal/command/batch"
 )
 
 // salloc returns the process that asks for an allocation, and runs a command on this machine once it has it.
@@ -22,7 +24,36 @@ func salloc(o Options, argv ...string) *exec.Cmd {
 // --unbuffered, srun would hold back output that is no whole line.
 func (a *Allocation) Step(ctx context.Context, limits Limits, line string) *exec.Cmd {
 	options := []string{"--jobid=" + a.ID(), "--job-name=farm", "--nodes=1", "--ntasks=1", "--unbuffered", "--quiet", "--cpu-bind=none", "--mpi=none", "--export=ALL"}
-	return command(ctx, "srun", slices.Concat(options, []string{"/usr/bin/env"}, limits.variables(), []string{"/bin/sh", "-c", line})...)
+	a.mu.Lock()
+	ofJob := slices.Clone(a.variables)
+	a.mu.Unlock()
+	cmd := command(ctx, "srun", slices.Concat(options, allGPUs(ofJob), []string{"/usr/bin/env"}, limits.variables(), []string{"/bin/sh", "-c", line})...)
+	// The steps of the commands would otherwise wait for this one. A Slurm that lacks --overlap ignores the variable.
+	cmd.Env = append(cmd.Env, "SLURM_OVERLAP=1")
+	cmd.Env = append(cmd.Env, batch.Wrap(append(lostVariables(os.Environ()), ofJob...))...)
+	return cmd
+}
+
+// variableWord begins the lines in which tellVariables prints the variables that salloc has set. A step lacks many of them.
+const (
+	variableWord  = "farm-variable "
+	tellVariables = `env | sed -n '/^SLURM_JWT/d; s/^SLURM_/` + variableWord + `&/p'; `
+)
+
+// shellName matches the variables that every sh passes on. An exported function of bash has a name such as BASH_FUNC_module%%.
+var shellName = regexp.MustCompile(`^[A-Za-z_]\w*=`)
+
+// lostVariables returns the entries of an environment that sbatch would pass to a script, but that do not reach a worker.
+func lostVariables(environ []string) (lost []string) {
+	// In an allocation, the defaults of the user cannot be told from the description of that allocation.
+	inAllocation := slices.ContainsFunc(environ, func(v string) bool { return strings.HasPrefix(v, "SLURM_JOB_ID=") })
+	for _, v := range environ {
+		isDefault := isForSlurm(v) && (!inAllocation || strings.HasPrefix(v, "SLURM_MPI_TYPE="))
+		if (isDefault || !shellName.MatchString(v)) && !hasToken(v) {
+			lost = append(lost, v)
+		}
+	}
+	return lost
 }
 
 // command returns a process in a session of its own, which Ctrl-C does not reach.
@@ -38,17 +69,22 @@ func command(ctx context.Context, program string, args ...string) *exec.Cmd {
 // isWithheld reports whether Slurm must not get an entry of the environment. That holds for tokens, which Slurm could record,
 // for the description of an allocation in which farm itself runs, and for the defaults of the user's other commands.
 func isWithheld(entry string) bool {
-	name, value, _ := strings.Cut(entry, "=")
-	begins := func(prefixes ...string) bool {
-		return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p) })
-	}
-	switch {
-	case begins("SLURM_CONF", "SLURM_JWT"):
-		return false
-	case begins("SLURM_", "SRUN_", "SQUEUE_", "SCANCEL_", "FARM_TOKEN", "FARM_WORKER_TOKEN", "FARM_WORKER_CONFIG"):
-		return true
-	}
-	return strings.HasSuffix(name, "_VISIBLE_DEVICES") || tokenText.MatchString(value)
+	name, _, _ := strings.Cut(entry, "=")
+	return isForSlurm(entry) || hasToken(entry) || strings.HasSuffix(name, "_VISIBLE_DEVICES")
+}
+
+// isForSlurm reports whether an entry describes an allocation, or changes what the commands of Slurm do.
+func isForSlurm(entry string) bool {
+	return begins(entry, "SLURM_", "SRUN_", "SQUEUE_", "SCANCEL_") && !begins(entry, "SLURM_CONF", "SLURM_JWT")
+}
+
+// hasToken reports whether an entry has a token of farm, or leads to one.
+func hasToken(entry string) bool {
+	return begins(entry, "FARM_TOKEN", "FARM_WORKER_TOKEN", "FARM_WORKER_CONFIG") || tokenText.MatchString(entry)
+}
+
+func begins(text string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(text, p) })
 }
 
 // tokenText matches a token in a variable of the user's choice.

@@ -1,0 +1,27 @@
+package label
+
+import "strings"
+
+// Allocation is the key of the label that --slurm gives its workers. The value is a hash of the options of Slurm. If the
+// allocations belong to one job, a mark of that job follows, so that they run no other job. A worker without a mark serves
+// all jobs with its hash.
+const Allocation = "slurm-options"
+
+const jobMark = ".job-"
+
+// ForJob returns the value of Allocation for the allocations of one job.
+func ForJob(hash, mark string) string { return hash + jobMark + mark }
+
+// Shared returns the other value of a label with which a worker also meets the need for a value. It reports false if there is none.
+func Shared(key, value string) (string, bool) {
+	hash, _, hasMark := strings.Cut(value, jobMark)
+	return hash, hasMark && key == Allocation
+}
+
+// SharedCapability is Shared for the need of a task.
+func SharedCapability(need string) (string, bool) {
+	if !strings.HasPrefix(need, prefix+Allocation+"=") {
+		return "", false
+	}
+	return Shared(Allocation, need)
+}
