@@ -169,7 +169,7 @@ func (e *cellExecutor) suits(c *child, a *attempts.Attempt) bool {
 	if c.loadMode(a.Namespace) != loadAll {
 		return c.process.meter.Suits(memory, e.maxRemains(a.Namespace.ItemBytes))
 	}
-	return c.lastUse == 0 || c.room == 0 && c.process.meter.Suits(memory, 0)
+	return c.lastUse == 0 || (c.room == 0 && c.process.meter.Suits(memory, 0))
 }
 
 // retireVacated ends the idle children whose namespaces are gone, or far too small for their room. The caller must hold the lock.

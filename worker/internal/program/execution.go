@@ -322,7 +322,8 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	if f == nil && err == nil && p.meter.Exceeded() && p.meter.AllocatedBytes() > x.memory {
 		f = outcome.OutOfMemory(x.memory)
 	}
-	p.grown = p.meter.Resident()-p.meter.Fresh.Resident > x.cfg.Limits.RecycleBytes || p.death == nil && !p.meter.Suits(x.identity.memory, 0)
+	unsuited := p.death == nil && !p.meter.Suits(x.identity.memory, 0)
+	p.grown = unsuited || p.meter.Resident()-p.meter.Fresh.Resident > x.cfg.Limits.RecycleBytes
 	if spent || f != nil || !x.mayLast(p) {
 		p.kill()
 	}
