@@ -66,7 +66,8 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 	case ownErr == nil && own.typ == v.Type:
 		return own, nil
 	}
-	isNewVersion := x.Mode == value.Exact && (err != nil || errors.Is(ownErr, errMoved)) && value.IsVersionOf(v.Data, x.Value)
+	misfits := err != nil || errors.Is(ownErr, errMoved)
+	isNewVersion := x.Mode == value.Exact && misfits && value.IsVersionOf(v.Data, x.Value)
 	switch {
 	case isNewVersion && err != nil:
 		return x.afterRefusal(withCause(err, ownErr), items, name, v.Type)

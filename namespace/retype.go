@@ -89,7 +89,7 @@ func (x Given) otherVariables(items Items, name string) Items {
 	return all
 }
 
-// onlyUsedBy returns those of a variable's types that no other variable or declaration uses.
+// onlyUsedBy returns the types of a variable that no other variable or declaration uses.
 func (s *typeScope) onlyUsedBy(own map[string]bool, others Items) map[string]bool {
 	var used []string
 	for _, d := range s.decls {
@@ -125,7 +125,11 @@ func (s *typeScope) mayHoldAnyType(typ string) bool {
 		source += "\n" + s.find(name).Source
 	}
 	isOpen := func(word string) bool {
-		return word == "any" || word == "error" || word == "interface" || word == "func" || (s.imports[word] != "" && s.imports[word] != "time")
+		switch word {
+		case "any", "error", "interface", "func":
+			return true
+		}
+		return s.imports[word] != "" && s.imports[word] != "time"
 	}
 	return slices.ContainsFunc(identifiers(source), isOpen)
 }

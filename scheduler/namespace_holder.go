@@ -30,7 +30,7 @@ type holderKey struct {
 
 func (w *Worker) holderKey() holderKey { return holderKey{w.ID, w.Incarnation} }
 
-// lostWith returns the namespaces whose placement ends with the loss of a worker. tasks are those of the worker.
+// lostWith returns the namespaces whose placement ends with the loss of a worker. tasks are the tasks of that worker.
 //
 // From the level lastingHolders, these are only the namespaces in which it runs tasks. The others, which can be all
 // namespaces, keep naming their holder. No other incarnation matches that name, so their next task begins a new epoch.

@@ -117,7 +117,7 @@ func (s *State) takePlaces(t *TaskRecord) {
 	s.joinLines(t)
 }
 
-// joinLines adds a queued transaction to those of its lines in which it does not stand yet.
+// joinLines adds a queued transaction to each of its lines in which it does not stand yet.
 func (s *State) joinLines(t *TaskRecord) {
 	had := t.places
 	t.places = nil

@@ -67,7 +67,7 @@ func readUnique(r *wire.Reader) *UniqueKey {
 type holder struct {
 	task  string
 	while While
-	until int64  // end of a period, which can be that of an ancestor that has passed the key on; 0: none
+	until int64  // end of a period, which an ancestor can have passed on with the key; 0: none
 	scope *Scope // of the task, which can be gone before the period ends; only with scopedVersion
 }
 

@@ -151,7 +151,8 @@ func (s *State) endClaimsBehind(n *NamespaceRecord, at int) {
 // return as far as their new limits allow.
 func (s *State) reviewClaims(selects func(*TaskRecord) bool) {
 	affected := func(t *TaskRecord) bool {
-		return len(t.places) > 0 && t.State == Queued && selects(t) && (t.standing().claims() || s.needsClaim(t))
+		waitsInLine := len(t.places) > 0 && t.State == Queued
+		return waitsInLine && selects(t) && (t.standing().claims() || s.needsClaim(t))
 	}
 	for _, t := range s.live.where(affected) {
 		s.stepAside(t)

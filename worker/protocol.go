@@ -76,7 +76,7 @@ const (
 	loadDelta                   // apply request.delta to the content that the child holds
 )
 
-// requestKind says what a child does for a request. All kinds but runAttempt leave its namespace alone.
+// requestKind selects the work of a child. All kinds but runAttempt leave its namespace alone.
 type requestKind byte
 
 const (

@@ -9,7 +9,7 @@ import (
 )
 
 // calendar divides the year into equal steps. The clocks jump to the beginning of each step, and then
-// run as usual. A step is far longer than its work, so a slow machine does not change what is due in it.
+// run as usual. A step is far longer than its work, so a slow machine does not change the tasks that are due in it.
 type calendar struct {
 	start time.Time
 	step  time.Duration

@@ -120,7 +120,7 @@ func (f *farm) must(err error) {
 	f.t.Fatal(err)
 }
 
-// await waits until check returns nil. Its error says what is still missing.
+// await waits until check returns nil. Its error names the missing fact.
 func (f *farm) await(check func() error) {
 	f.t.Helper()
 	for err := check(); err != nil; err = check() {

@@ -24,7 +24,7 @@ type usage struct {
 	disk     int
 }
 
-// calmLimits apply to a node without large tasks. Its heap has 32 for the buffers of proposals, 16 for that of the log, and
+// calmLimits apply to a node without large tasks. Its heap has 32 for the buffers of proposals, 16 for the buffer of the log, and
 // 16 for the recent attempts. Its disk has 80 for the entries of the log, 32 for the unused parts of their segments, and 48 for
 // the free pages of the state file. The rest is for the node itself and for garbage. After the worst trouble of the full year,
 // a leader has about 90 of live heap and 230 resident.

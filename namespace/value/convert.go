@@ -492,7 +492,8 @@ func (c *converter) intoArray(p part, to *plan) bool {
 
 func (c *converter) slice(p part, to *plan) {
 	first, n := p.span()
-	if (n > 0 || c.evolution != nil) && p.kind() == kSlice && c.intoArray(p, to) {
+	keepsArray := n > 0 || c.evolution != nil
+	if keepsArray && p.kind() == kSlice && c.intoArray(p, to) {
 		return
 	}
 	b := jsonBuilder{out: c.out}

@@ -75,8 +75,8 @@ func (w *sharingWalk) isAcyclic(p part, depth int) bool {
 		}
 	case p.kind() == kArray:
 		return w.areAcyclic(p, depth)
-	case (p.kind() == kPointer || p.kind() == kSlice || p.kind() == kMap) && !p.isNil():
-		return w.follow(p, depth)
+	case p.kind() == kPointer, p.kind() == kSlice, p.kind() == kMap:
+		return p.isNil() || w.follow(p, depth)
 	}
 	return true
 }

@@ -44,7 +44,9 @@ func (p part) compareVersions(to *plan) bool {
 		return d.pkg == to.pkg && d.name == to.name
 	case d.kind == kStruct:
 		paired, agree := p.comparePlaces(p.placesIn(to), to)
-		isRelated := paired || (d.name != "" && d.name == to.name) || len(d.fields) == 0 || len(to.fields) == 0
+		hasSameName := d.name != "" && d.name == to.name
+		oneIsEmpty := len(d.fields) == 0 || len(to.fields) == 0
+		isRelated := paired || hasSameName || oneIsEmpty
 		return agree && isRelated
 	case d.kind == kMap && !p.part(d.key, 0).isVersionOf(to.key):
 		return false

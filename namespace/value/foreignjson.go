@@ -183,7 +183,7 @@ type Replacement struct {
 }
 
 // Check returns a *MismatchError if the JSON would erase or misread a value of a marked type. Nobody can tell whether
-// a 13 is in the form of the type's methods or in that of farm. So JSON can only repeat such a value in its place, or
+// a 13 is in the form of the type's methods or in farm's form. So JSON can only repeat such a value in its place, or
 // remove it. See mayChange for the exceptions.
 func (r Replacement) Check() (err error) {
 	defer recoverError(&err)
@@ -227,7 +227,7 @@ type replacementCheck struct {
 	hides   map[part]bool
 	// isComplete reports whether the JSON has exactly the keys that farm would write.
 	isComplete func() bool
-	// Each search remembers what it has visited for its own test.
+	// Each search keeps its own record of the visited values.
 	inInterfaces, forHidden search
 }
 
@@ -302,7 +302,7 @@ func (c *replacementCheck) compare(given, stored part) *MismatchError {
 
 // keeps reports whether a given value of a marked type means the same as before.
 func (c *replacementCheck) keeps(given, stored part) bool {
-	if !stored.exists() { // a zero in a new place can be what is left of a value that has moved
+	if !stored.exists() { // a zero in a new place can be the remainder of a value that has moved
 		return given.isZero() && !c.hidesData(c.stored)
 	}
 	if given.kind() == kString { // JSON shows different invalid bytes as the same character

@@ -42,7 +42,7 @@ func allFields[T comparable](t T, shape func(T) structShape[T]) []jsonfields.Fie
 	return jsonfields.All(t, forJSON(shape))
 }
 
-// forJSON converts shapes to those of package jsonfields.
+// forJSON converts shapes for package jsonfields.
 func forJSON[T comparable](shape func(T) structShape[T]) func(T) jsonfields.Shape[T] {
 	return func(t T) (out jsonfields.Shape[T]) {
 		s := shape(t)

@@ -313,7 +313,10 @@ func (p part) named() (list []namedPart) {
 	needsHidden := len(members) > 0 && members[0].hidden
 	for _, m := range members {
 		x := p.member(m.path)
-		if !x.exists() || x.isOmittedBy(m) || (m.name == "loc" && x.isUTCZone()) {
+		if !x.exists() || x.isOmittedBy(m) {
+			continue
+		}
+		if m.name == "loc" && x.isUTCZone() {
 			continue
 		}
 		if m.quoted && !x.isNil() {

@@ -364,7 +364,8 @@ func (g *goSetter) setList(p part, t *plan, to reflect.Value) error {
 	first, n := p.span()
 	if t.kind == kSlice {
 		id := identity{first, n, t}
-		if (g.private || g.sharesSlices || g.open[id]) && g.reuse(id, to) {
+		keepsSharing := g.private || g.sharesSlices || g.open[id]
+		if keepsSharing && g.reuse(id, to) {
 			return nil
 		}
 		if g.shared[id].IsValid() {

@@ -9,7 +9,7 @@ import (
 type Base interface {
 	// Get returns the value of a record, or nil if the record does not exist.
 	Get(key string) []byte
-	// Scan is like that of scheduler.Records. It reports whether fn always returned true.
+	// Scan is like scheduler.Records.Scan. It reports whether fn always returned true.
 	Scan(prefix, from string, fn func(key string, value func() []byte) bool) bool
 }
 

@@ -76,7 +76,8 @@ func lowestLimit(members []string, answers map[string]uint64, current scheduler.
 			limit = current.Bytes
 		}
 		staysLowest := limit == lowest.Bytes && id == current.Node // among equal nodes, a change would only cost a log entry
-		if limit > 0 && (lowest.Bytes == 0 || limit < lowest.Bytes || staysLowest) {
+		isLowest := lowest.Bytes == 0 || limit < lowest.Bytes || staysLowest
+		if limit > 0 && isLowest {
 			lowest = scheduler.SetMemory{Bytes: limit, Node: id}
 		}
 	}

@@ -195,8 +195,9 @@ func (x *change) planRemoval() (*scheduler.Submit, error) {
 		}
 	}
 	d, err := namespace.DeleteFrom(items, x.q.Key, n.values.LoaderOf(list))
+	isLoadError := errors.Is(err, values.ErrChanged) || errors.Is(err, errs.ErrUnreachable) || transfer.IsLost(err)
 	switch {
-	case err != nil && (errors.Is(err, values.ErrChanged) || errors.Is(err, errs.ErrUnreachable) || transfer.IsLost(err) || n.life.Ctx.Err() != nil):
+	case err != nil && (isLoadError || n.life.Ctx.Err() != nil):
 		return nil, err
 	case err != nil:
 		return nil, x.refuse(err)

@@ -33,7 +33,7 @@ func First[T Item[T]](h Heap[T], accept func(T) bool) (first T, found bool) {
 // firstBelow returns the index of the first accepted item among i and its descendants, or best if that is earlier.
 func firstBelow[T Item[T]](h Heap[T], i, best int, accept func(T) bool) int {
 	switch {
-	case i >= len(h) || best >= 0 && h[best].Before(h[i]):
+	case i >= len(h), best >= 0 && h[best].Before(h[i]):
 		return best
 	case accept(h[i]):
 		return i

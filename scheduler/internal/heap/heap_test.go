@@ -39,8 +39,11 @@ func TestAgainstList(t *testing.T) {
 			if in {
 				list = append(list, x)
 			}
-			if len(h) != len(list) || len(list) > 0 && h[0] != slices.MinFunc(list, compare) {
-				t.Fatalf("the heap has %d items, want %d, or the wrong one is first", len(h), len(list))
+			if len(h) != len(list) {
+				t.Fatalf("the heap has %d items, want %d", len(h), len(list))
+			}
+			if len(list) > 0 && h[0] != slices.MinFunc(list, compare) {
+				t.Fatalf("%+v is first, but is not the least item", h[0])
 			}
 			for i := range all {
 				x := &all[i]

@@ -63,7 +63,7 @@ func checkBuckets(p *Placement, live []*Task) error {
 // ordered reports whether a heap is in order.
 func ordered[T heap.Item[T]](h heap.Heap[T]) bool {
 	for i, x := range h {
-		if int(*x.Position()) != i+1 || i > 0 && x.Before(h[(i-1)/2]) {
+		if int(*x.Position()) != i+1 || (i > 0 && x.Before(h[(i-1)/2])) {
 			return false
 		}
 	}
@@ -126,7 +126,8 @@ func checkLimiters(p *Placement) error {
 			for _, b := range slices.Concat(k.buckets, k.asking) {
 				tasks += b.tasks
 			}
-			if k.tasks != tasks || (tasks == 0) != slices.Contains(p.idle, k) || tasks == 0 && k.limiter.next <= p.now {
+			isForgettable := tasks == 0 && k.limiter.next <= p.now
+			if k.tasks != tasks || (tasks == 0) != slices.Contains(p.idle, k) || isForgettable {
 				return fmt.Errorf("key %s/%s has %d tasks, counted %d, next at %d", q.name, name, tasks, k.tasks, k.limiter.next)
 			}
 			if err := check(&k.limiter, q.name+"/"+name); err != nil {

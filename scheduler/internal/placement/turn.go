@@ -87,7 +87,8 @@ func (p *Placement) changeTurn(k *key, change func()) {
 // updateTurn puts a bucket into the heap by turns of its subqueue, or removes it.
 func (b *bucket) updateTurn() {
 	if b.key != nil {
-		heap.Update(&b.subqueue.turns, byTurn[*bucket]{b}, len(b.candidates) > 0 && !b.key.limiter.blocked && (!b.key.counting || b.subqueue.request != nil))
+		isOpen := len(b.candidates) > 0 && !b.key.limiter.blocked
+		heap.Update(&b.subqueue.turns, byTurn[*bucket]{b}, isOpen && (!b.key.counting || b.subqueue.request != nil))
 	}
 }
 

@@ -1,5 +1,5 @@
 // Package jsonfields decides which fields of a struct encoding/json writes and reads, and under which names. It works
-// with any description of types: that of reflect, that of go/types, and that of stored values.
+// with any description of types: from reflect, from go/types, or from a stored value.
 //
 // It never looks at methods. A type with MarshalJSON has no fields in this sense, and callers must check that first.
 package jsonfields
@@ -39,7 +39,7 @@ type Declared[T comparable] struct {
 	Type      T
 }
 
-// Fate says what JSON does with a field.
+// Fate is the way in which JSON treats a field.
 type Fate byte
 
 // The fates.
@@ -109,7 +109,7 @@ func All[T comparable](t T, shape func(T) Shape[T]) []Field[T] {
 	return all
 }
 
-// embedding is a struct whose fields count as those of the outermost struct.
+// embedding is a struct whose fields count as fields of the outermost struct.
 type embedding[T comparable] struct {
 	typ   T
 	path  []int

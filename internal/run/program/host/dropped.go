@@ -123,7 +123,7 @@ func hasParts(t reflect.Type) bool {
 	}
 }
 
-// writesItself reports whether encoding/json calls a method for a value. It finds those of a pointer only with an address.
+// writesItself reports whether encoding/json calls a method for a value. It finds the methods of a pointer only with an address.
 func writesItself(v reflect.Value) bool {
 	t := v.Type()
 	if v.CanAddr() && v.Kind() != reflect.Pointer && v.Kind() != reflect.Interface {
