@@ -63,7 +63,15 @@ func BenchmarkSweep(b *testing.B) {
 //	go test ./bench -run XXX -bench Moves -benchtime 12x
 func BenchmarkMoves(b *testing.B) {
 	f := startShapes(b, localfarm.ClusterOptions{NodeSlots: func(int, int) int { return 1 }})
-	view := f.client.View("r0", "r1", "r2", "r3")
+	for _, pages := range []int{20_000, 200_000} { // less than 1 MiB, and more
+		pages = min(pages, *mostElements)
+		b.Run(strconv.Itoa(pages), func(b *testing.B) { f.measureMoves(b, pages) })
+	}
+}
+
+func (f *shapeFarm) measureMoves(b *testing.B, pages int) {
+	name := "r" + tasks.NewID()
+	view := f.client.View(name+"a", name+"b", name+"c", name+"d")
 	run := func(source string) []*tasks.Info {
 		infos, err := view.Run(b.Context(), tasks.Task{Source: source})
 		if err != nil {
@@ -71,7 +79,7 @@ func BenchmarkMoves(b *testing.B) {
 		}
 		return infos
 	}
-	last := run(fmt.Sprintf("%s\nvar s Ranks\ns.Fill(%d)", f.source, min(200_000, *mostElements)))
+	last := run(fmt.Sprintf("%s\nvar s Ranks\ns.Fill(%d)", f.source, pages))
 	var times []float64
 	moves := 0
 	for b.Loop() {
@@ -87,6 +95,11 @@ func BenchmarkMoves(b *testing.B) {
 	}
 	reportTimes(b, times, "ms")
 	b.ReportMetric(float64(moves)/float64(b.N), "moves")
+	for _, info := range last {
+		if err := f.client.Namespace(info.Namespace).Drop(b.Context()); err != nil {
+			b.Fatal(err)
+		}
+	}
 }
 
 // shapeFarm is a farm with the code of testdata/shapes.

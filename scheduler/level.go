@@ -262,6 +262,8 @@ const (
 	// thriftyAllocations is the level from which a returned task looks for a worker with more time than it has needed, and from which
 	// machinePause applies. See task_needed.go and task_allocation.go.
 	thriftyAllocations = 7
+	// smallerStays is the level from which moving.StayingBytes applies. See namespace_holder.go.
+	smallerStays = 7
 )
 
 // RaiseLevel raises the feature level.
@@ -305,6 +307,7 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	if s.Level >= exactPlacement {
 		s.placement.SetExact()
 	}
+	s.namespaces.adaptLarge(s.Level)
 	if s.Level >= ClientFolders {
 		s.workers.seekFolders(s.Level)
 	}

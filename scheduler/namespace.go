@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"farm/internal/wire"
+	"farm/internal/work/moving"
 	"farm/scheduler/internal/sorted"
 )
 
@@ -22,15 +23,16 @@ import (
 // TaskState), which decides when a change has its turn.
 //
 // There can be a million namespaces, and the log waits for each command and query. So only Load may visit all of them,
-// and the loss of a worker below the level lastingHolders.
+// the loss of a worker below the level lastingHolders, and the raise to the level smallerStays.
 type namespaceStore struct {
-	rec       Records
-	chunks    *chunkStore
-	byName    map[string]*NamespaceRecord
-	nameBytes int // of the keys of byName
-	dirty     []*NamespaceRecord
-	dropped   int64               // see droppedKey
-	largeOn   map[holderKey]int64 // number of large namespaces by their holder, see namespace_holder.go
+	rec        Records
+	chunks     *chunkStore
+	byName     map[string]*NamespaceRecord
+	nameBytes  int // of the keys of byName
+	dirty      []*NamespaceRecord
+	dropped    int64               // see droppedKey
+	largeOn    map[holderKey]int64 // number of large namespaces by their holder, see namespace_holder.go
+	largeBytes uint64              // size from which a namespace is large
 
 	// Only queries read these indexes.
 	existing sorted.Map[string, struct{}] // names of the namespaces that exist
@@ -38,7 +40,8 @@ type namespaceStore struct {
 }
 
 func newNamespaceStore(rec Records, chunks *chunkStore) namespaceStore {
-	return namespaceStore{rec: rec, chunks: chunks, byName: map[string]*NamespaceRecord{}, largeOn: map[holderKey]int64{}, usage: newNamespaceUsage()}
+	return namespaceStore{rec: rec, chunks: chunks, byName: map[string]*NamespaceRecord{}, largeOn: map[holderKey]int64{},
+		largeBytes: moving.LargeBytes, usage: newNamespaceUsage()}
 }
 
 // NamespaceRecord is a durable dictionary of items. Its tasks change it one at a time.

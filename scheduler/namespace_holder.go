@@ -57,7 +57,8 @@ func (d *namespaceStore) lostWith(w *Worker, tasks []*TaskRecord, level uint64) 
 // n and chosen can be nil.
 func (s *State) preferHolder(n *NamespaceRecord, t *TaskRecord, chosen *placement.Worker, prefer placement.Preference) *placement.Worker {
 	h := prefer.Holder
-	if s.Level < stayingNamespaces || chosen == nil || h == nil || h == chosen || n.Bytes < moving.LargeBytes {
+	wouldMove := chosen != nil && h != nil && h != chosen
+	if s.Level < stayingNamespaces || !wouldMove || n.Bytes < s.namespaces.largeBytes {
 		return chosen
 	}
 	hasWaited := t.Attempt >= t.Failures+maxStays
@@ -80,13 +81,31 @@ func (d *namespaceStore) spreadingPays(n *NamespaceRecord, from, to *Worker) boo
 	return crowded && spreads && wait >= moving.Cost(int64(n.Bytes))/repayingSteps
 }
 
+// adaptLarge sets the size from which namespaces are large at a feature level, and counts them again if that size changes.
+func (d *namespaceStore) adaptLarge(level uint64) {
+	if level < smallerStays || d.largeBytes == moving.StayingBytes {
+		return
+	}
+	d.largeBytes = moving.StayingBytes
+	var large []string
+	for name, n := range d.byName { // sorted below
+		if n.Bytes >= d.largeBytes {
+			large = append(large, name)
+		}
+	}
+	slices.Sort(large)
+	for _, name := range large {
+		d.countLarge(d.byName[name])
+	}
+}
+
 // countLarge updates largeOn after a change of the size or the holder of a namespace.
 func (d *namespaceStore) countLarge(n *NamespaceRecord) {
 	var was, is holderKey
 	if n.countedOn != nil {
 		was = *n.countedOn
 	}
-	if n.Bytes >= moving.LargeBytes {
+	if n.Bytes >= d.largeBytes {
 		is = holderKey{n.Worker, n.Incarnation}
 	}
 	if is == was {

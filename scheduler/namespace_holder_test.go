@@ -45,6 +45,34 @@ func TestLargeNamespaceWaitsForItsHolder(t *testing.T) {
 	}
 }
 
+func TestSmallerNamespaceStaysFromItsLevel(t *testing.T) {
+	for level, want := range map[uint64]string{smallerStays - 1: "idle", smallerStays: "w"} {
+		b := newHolder(t, level, 0, 0)
+		b.start("")
+		b.Step(&WorkerUp{Worker: "idle", Incarnation: 1, Slots: 1})
+		if x := b.start("first"); x.Worker != want { // newBulk has given it 512 KiB
+			t.Errorf("at level %d the task goes to %q, want %q", level, x.Worker, want)
+		}
+	}
+}
+
+func TestRaisedLevelCountsSmallerNamespaces(t *testing.T) {
+	b := newHolder(t, smallerStays-1, 3, 512<<10)
+	b.complete("small", Delta{Put: []Item{{Key: "v/x", Value: make([]byte, 200<<10)}}})
+	check := func(when string, want int64) {
+		t.Helper()
+		b.Settle()
+		for name, s := range map[string]*State{"applied": b.State, "loaded": mustLoad(b.rec)} {
+			if got := s.namespaces.largeOn[holderKey{"w", 1}]; got != want {
+				t.Errorf("%s the raise, the %s state counts %d large namespaces, want %d", when, name, got, want)
+			}
+		}
+	}
+	check("before", 0)
+	b.Step(&RaiseLevel{smallerStays})
+	check("after", 4) // with the namespace of newBulk
+}
+
 func TestLargeNamespaceLeavesDrainingHolder(t *testing.T) {
 	b := newHolder(t, stayingNamespaces, 1, 30<<20)
 	b.Step(&WorkerUp{Worker: "idle", Incarnation: 1, Slots: 1})

@@ -221,6 +221,7 @@ func Load(rec Records) (*State, error) {
 	}
 	s.loadCandidates(live)
 	s.namespaces.countLines()
+	s.namespaces.adaptLarge(s.Level)
 	s.placement.Loaded()
 	if s.Level >= exactPlacement {
 		s.placement.SetExact()

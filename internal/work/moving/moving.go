@@ -3,7 +3,10 @@
 package moving
 
 const (
-	// LargeBytes is the size from which a namespace is worth waiting for.
+	// StayingBytes is the size from which a namespace is worth waiting for. Maps and small objects of this size load in about
+	// a tenth of a second, which is the shortest wait on a worker.
+	StayingBytes = 256 << 10
+	// LargeBytes is the size from which even a plain list lengthens that wait. Below feature level 7 it replaces StayingBytes.
 	LargeBytes = 1 << 20
 
 	nanosecondsPerByte = 10 // to fetch, decode and outline a value
