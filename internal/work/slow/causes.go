@@ -34,7 +34,7 @@ const (
 
 var explanations = map[changes.Cause]explanation{
 	Arrived: {loaded, "the worker did not have the namespace",
-		"give the workers more memory, or divide the namespace"},
+		"give the workers more slots and memory, or keep the tasks on one worker with --label"},
 	Moved: {loaded, "the namespace has moved to another worker",
 		"give the workers more slots, or keep the tasks on one worker with --label"},
 	Changed: {loaded, "it was changed outside the worker's process", ""},
