@@ -1,15 +1,20 @@
 package scheduler
 
-import "testing"
+import (
+	"testing"
+
+	"farm/internal/work/label"
+)
 
 func TestOnlySharedAllocationsServeAnotherJob(t *testing.T) {
 	s := newReuseScene(t, OwnAllocations-1)
-	for name, value := range map[string]string{"of-another-job": "a.job-2", "other-options": "b", "shared": "a"} {
+	for name, value := range map[string]string{"of-another-job": label.ForJob("a", "2"), "other-options": "b", "shared": "a"} {
 		s.want(OK, "", &WorkerUp{Worker: name, Incarnation: 1, Slots: 4, Has: []string{allocationNeed + value}})
 	}
-	ids := []string{"x", "y", "z"}
-	for _, id := range ids {
-		s.want(OK, s.alice, &Submit{ID: id, Kind: Run, Options: &TaskOptions{Needs: []string{allocationNeed + "a.job-1"}}})
+	var ids []string
+	submit := func(id string) {
+		ids = append(ids, id)
+		s.want(OK, s.alice, &Submit{ID: id, Kind: Run, Options: &TaskOptions{Needs: []string{allocationNeed + label.ForJob("a", "1")}}})
 	}
 	wantWorker := func(want string) {
 		t.Helper()
@@ -19,7 +24,10 @@ func TestOnlySharedAllocationsServeAnotherJob(t *testing.T) {
 			}
 		}
 	}
+	submit("x")
+	submit("y")
 	wantWorker("")
 	s.want(OK, "", &RaiseLevel{Level: OwnAllocations})
+	submit("z") // in a state that was loaded at the new level
 	wantWorker("shared")
 }

@@ -64,7 +64,7 @@ var groups = []place{
 	{pkg: "internal/tables/records", uses: []string{"internal/base/text/...", "internal/base/text/jsonfit"}, tests: []string{"internal/tables/codecs", "namespace/value"}}, // package tasks links it
 	{pkg: "internal/tables/...", uses: []string{"internal/tables/...", "internal/base/text/...", "internal/base/sys/atomicfile"}},
 	{pkg: "internal/front/remote/...", uses: []string{"internal/front/remote/...", "internal/front/usage", "internal/credential", "internal/base/net/hosts", "internal/resources", "internal/resources/offer",
-		"internal/work/kinds", "internal/work/waiting", "internal/work/wording", "tasks"}, tests: []string{"internal/base/net/slowlink", "internal/work/names", "tasks/taskstest"}},
+		"internal/command/batch", "internal/work/kinds", "internal/work/label", "internal/work/waiting", "internal/work/wording", "tasks"}, tests: []string{"internal/base/net/slowlink", "internal/work/names", "tasks/taskstest"}},
 	{pkg: "internal/front/httpapi", uses: shared("internal/front/console", "internal/front/view", "tasks"), tests: []string{"internal/front/jupyter/protocol", "localfarm"}},
 	{pkg: "internal/front/jupyter/...", uses: shared("internal/front/jupyter/...", "internal/front/...", "internal/tables/...", "engine/cell", "namespace/...", "tasks"), tests: []string{"embedded", "internal/run/sandbox", "localfarm", "worker"}},
 	{pkg: "internal/front/datafile", uses: []string{"internal/tables/...", "internal/front/console", "internal/front/usage", "tasks", "internal/base/text/...", "internal/base/sys/atomicfile"}},
@@ -80,7 +80,7 @@ var groups = []place{
 var places = []place{
 	{pkg: "api/..."},
 	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/work/waiting", "internal/resources"}},
-	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/waiting", "internal/resources", "internal/base/text/unicode15"}, tests: []string{"fsm"}},
+	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/waiting", "internal/resources", "internal/base/text/unicode15"}, tests: []string{"fsm", "internal/work/label"}},
 	{pkg: "fsm", uses: []string{"scheduler", "internal/chunk", "internal/chunk/chunkdir", "internal/base/sys/...", "internal/wire", "internal/run/overlay"}},
 	{pkg: "replica/consensus/...", uses: []string{"replica/consensus/internal/...", "replica/internal/logtypes", "internal/base/net/...", "internal/base/sys/..."}, tests: []string{"fsm", "scheduler", "internal/chunk"}},
 	{pkg: "replica/internal/security", uses: nodePart("store", "peers", "gate")},

@@ -7,6 +7,7 @@ import "strings"
 // all jobs with its hash.
 const Allocation = "slurm-options"
 
+// jobMark is part of a rule of the scheduler, see its file internal/placement/allocation.go.
 const jobMark = ".job-"
 
 // ForJob returns the value of Allocation for the allocations of one job.
@@ -16,12 +17,4 @@ func ForJob(hash, mark string) string { return hash + jobMark + mark }
 func Shared(key, value string) (string, bool) {
 	hash, _, hasMark := strings.Cut(value, jobMark)
 	return hash, hasMark && key == Allocation
-}
-
-// SharedCapability is Shared for the need of a task.
-func SharedCapability(need string) (string, bool) {
-	if !strings.HasPrefix(need, prefix+Allocation+"=") {
-		return "", false
-	}
-	return Shared(Allocation, need)
 }

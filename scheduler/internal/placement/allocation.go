@@ -2,11 +2,16 @@ package placement
 
 import (
 	"slices"
-
-	"farm/internal/work/label"
+	"strings"
 )
 
-// ShareAllocations lets the workers of "farm worker --slurm" meet the label of a job with their options, see label.Allocation.
+// The parts of the need for the allocations of one job, see label.ForJob.
+const (
+	allocationPrefix = "label:slurm-options="
+	jobMark          = ".job-"
+)
+
+// ShareAllocations lets the workers of "farm worker --slurm" meet the label of a job with their options.
 // UpdateServed must follow.
 func (p *Placement) ShareAllocations() {
 	p.sharesAllocations = true
@@ -15,9 +20,9 @@ func (p *Placement) ShareAllocations() {
 
 // servesAllocation reports whether a need is that for the allocations of a job, and the worker can take their place.
 func (w *Worker) servesAllocation(need string) bool {
-	if w.in == nil || !w.in.sharesAllocations {
+	if w.in == nil || !w.in.sharesAllocations || !strings.HasPrefix(need, allocationPrefix) {
 		return false
 	}
-	shared, ok := label.SharedCapability(need)
-	return ok && slices.Contains(w.Has, shared)
+	shared, _, hasMark := strings.Cut(need, jobMark)
+	return hasMark && slices.Contains(w.Has, shared)
 }
