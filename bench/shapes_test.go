@@ -32,7 +32,7 @@ var shapes = []struct {
 // BenchmarkShapes reads and changes large data of the common shapes, with methods and with cells. A name such as
 // Table/method/1000000 has the shape, the kind of task and the number of elements:
 //
-//	go test ./bench -run XXX -bench 'Shapes/Map|Table/method' -benchtime 9x
+//	go test ./bench -run XXX -bench 'Shapes/(Map|Table)/method' -benchtime 9x
 //
 // The times are medians. The other metrics are means for one change: the processor time of its task, the bytes that all three
 // nodes write to their disks, and the variables that are loaded or encoded as a whole.
