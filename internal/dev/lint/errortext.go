@@ -45,6 +45,8 @@ var textExceptions = map[string]string{
 	"scheduler.Refusal":              "the scheduler reads the code in its own record, and imports only pure packages",
 	"scheduler.Verdict":              "the scheduler reads the kind in its own record, and imports only pure packages",
 
+	"worker/internal/runner.NoteWhole": "its field Cause is a code of the type changes.Cause",
+
 	// These functions work with any wording.
 	"backup.damaged":                  "it shortens a message by the text of an error that it wraps",
 	"cmd/farm.Error":                  "it shortens a message by the text of an error that it wraps",

@@ -18,15 +18,14 @@ func (r *Attempt) NoteWhole(w changes.Whole) {
 	if w.Namespace == "" {
 		w.Namespace = r.Assign.Namespace
 	}
-	code := w.Cause
-	if code == changes.Decoded {
-		code = r.noteLoad(w)
+	if w.Cause == changes.Decoded {
+		w.Cause = r.noteLoad(w)
 	}
 	if w.Namespace == "" || len(r.slow) >= changes.MaxWholes {
 		return
 	}
 	clip := func(s string) string { return text.Clip(text.Valid(s), maxStepText) }
-	step := &api.SlowStep{Namespace: clip(w.Namespace), Variable: clip(w.Variable), Bytes: int64(max(w.Bytes, 0)), Cause: clip(string(code))}
+	step := &api.SlowStep{Namespace: clip(w.Namespace), Variable: clip(w.Variable), Bytes: int64(max(w.Bytes, 0)), Cause: clip(string(w.Cause))}
 	r.slow = append(r.slow, step)
 }
 
