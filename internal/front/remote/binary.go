@@ -90,23 +90,26 @@ const (
 //
 // Hosts can share their folder. So the mark is a symbolic link, whose creation is atomic on NFS; ls makes NFS forget that the
 // binary was missing; and ln is better than mv, because another host may already run the binary.
-const script = `d="${XDG_CACHE_HOME:-$HOME/.cache}/farm/bin"; f="$d/{name}";
+//
+// The worker inherits each exported variable that the script changes, and a job script gets it from there. So the names have a prefix.
+const script = `farm_dir="${XDG_CACHE_HOME:-$HOME/.cache}/farm/bin"; farm_file="$farm_dir/{name}";
 whole() { [ -x "$1" ] && [ $(wc -c <"$1") -eq {size} ]; };
-clean() { rm -f "$t"; };
-fail() { echo "cannot keep a program in $d; XDG_CACHE_HOME on that host selects another folder" >&2; exit 1; };
-greet() { state=missing; whole "$f" && state=present; tool=none; command -v gzip >/dev/null && tool=gzip;
-echo; echo ` + greetingWord + ` $state $(uname -s) $(uname -m) $tool $(command -p getconf GNU_LIBC_VERSION 2>/dev/null); };
-greet; copy=;
-while [ -z "$copy" ]; do read -r step word || exit; case $step in
-` + stepAttach + `) exec "$f" worker --` + tunnel.AttachFlag + `;;
-` + stepMark + `) (umask 077; mkdir -p "$d") || fail; ln -s "$word" "$d.mark" 2>/dev/null; echo ` + markWord + ` $(readlink "$d.mark" 2>/dev/null);;
-` + stepLook + `) ls "$d" >/dev/null 2>&1; greet;;
-` + stepInstall + `) copy=cat;;
-` + stepUnpack + `) copy="gzip -dc";;
+clean() { rm -f "$farm_part"; };
+fail() { echo "cannot keep a program in $farm_dir; XDG_CACHE_HOME on that host selects another folder" >&2; exit 1; };
+greet() { farm_state=missing; whole "$farm_file" && farm_state=present; farm_tool=none; command -v gzip >/dev/null && farm_tool=gzip;
+echo; echo ` + greetingWord + ` $farm_state $(uname -s) $(uname -m) $farm_tool $(command -p getconf GNU_LIBC_VERSION 2>/dev/null); };
+greet; farm_copy=;
+while [ -z "$farm_copy" ]; do read -r farm_step farm_word || exit; case $farm_step in
+` + stepAttach + `) exec "$farm_file" worker --` + tunnel.AttachFlag + `;;
+` + stepMark + `) (umask 077; mkdir -p "$farm_dir") || fail; ln -s "$farm_word" "$farm_dir.mark" 2>/dev/null;
+echo ` + markWord + ` $(readlink "$farm_dir.mark" 2>/dev/null);;
+` + stepLook + `) ls "$farm_dir" >/dev/null 2>&1; greet;;
+` + stepInstall + `) farm_copy=cat;;
+` + stepUnpack + `) farm_copy="gzip -dc";;
 *) exit 1;; esac; done;
-umask 077; t=; trap clean EXIT; trap exit HUP PIPE TERM;
-mkdir -p "$d" && t=$(mktemp "$d/part.XXXXXX") && $copy >"$t" && chmod 700 "$t" && whole "$t" &&
-{ ln "$t" "$f" 2>/dev/null || whole "$f" || mv -f "$t" "$f"; } && exit;
+umask 077; farm_part=; trap clean EXIT; trap exit HUP PIPE TERM;
+mkdir -p "$farm_dir" && farm_part=$(mktemp "$farm_dir/part.XXXXXX") && $farm_copy >"$farm_part" && chmod 700 "$farm_part" && whole "$farm_part" &&
+{ ln "$farm_part" "$farm_file" 2>/dev/null || whole "$farm_file" || mv -f "$farm_part" "$farm_file"; } && exit;
 fail`
 
 // command returns the command line for a host. Nothing in it comes from the user.

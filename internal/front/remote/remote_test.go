@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -85,6 +86,32 @@ func TestInstallation(t *testing.T) {
 	}
 	if inner := strings.TrimSuffix(strings.TrimPrefix(b.command(), "exec sh -c '"), "'"); strings.ContainsAny(inner, "'\\!\n") {
 		t.Errorf("some shells would change %s", inner)
+	}
+}
+
+func TestWorkerKeepsTheVariablesOfTheUser(t *testing.T) {
+	const program = "#!/bin/sh\nenv\n"
+	b := &binary{name: "farm-1", size: int64(len(program))}
+	var exported []string
+	for _, name := range regexp.MustCompile(`\b[a-z]+\b`).FindAllString(script, -1) {
+		exported = append(exported, name+"=mine")
+	}
+	env := slices.Concat(os.Environ(), exported, []string{"XDG_CACHE_HOME=" + t.TempDir()})
+	login := func(input string) []string {
+		cmd := exec.Command("sh", "-c", b.command())
+		cmd.Env, cmd.Stdin = env, strings.NewReader(input)
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Split(string(out), "\n")
+	}
+	login(stepInstall + "\n" + program)
+	got := login(stepAttach + "\n")
+	for _, v := range exported {
+		if !slices.Contains(got, v) {
+			t.Errorf("the worker lacks %s", v)
+		}
 	}
 }
 
