@@ -158,6 +158,9 @@ func testEndings(u user) {
 		u.must(p.Process.Signal(signal))
 		_ = p.Wait() // the signal has ended it
 		u.awaitEmptyQueue()
+		u.await("each salloc has ended", func() bool {
+			return !strings.Contains(u.run("sh", "-c", "cat /proc/[0-9]*/cmdline 2>/dev/null; true"), "-J\x00"+u.name+"\x00")
+		})
 		u.sh("rm mark")
 	}
 	if got := u.sh("touch go; " + strings.Replace(job, "-c 1", "-c 1 -t 10", 1)); got != "1\n2\n3\n4\n" {

@@ -24,8 +24,9 @@ const (
 	holder = tellVariables + `echo ` + grantWord + ` "$SLURM_JOB_ID" "$SLURM_JOB_NUM_NODES" "$SLURM_JOB_NODELIST"; ` +
 		`timeout "$0" /bin/sh -c 'read -r line'; [ $? = 124 ] || while read -r line; do :; done; exit 0`
 	claimSeconds = "300"
-	// guard is the script that ends a salloc that still waits in the queue when farm dies.
-	guard = `read -r line; kill "$0"`
+	// guard is the script that ends a salloc that still waits in the queue when farm dies. After SIGTERM, a salloc that has
+	// its allocation can miss the end of the holder, and then uses a processor for ever. SIGHUP ends it in both states.
+	guard = `read -r line; kill -HUP "$0"`
 )
 
 // accepted matches the line in which salloc names its job.
