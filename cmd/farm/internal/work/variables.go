@@ -138,17 +138,47 @@ func (c *VariableCheck) warn(source string, mentioned []string) {
 		c.streams.Message("warning: %s names your %s %s, which %s; add --env %s, unless a value is secret, because everybody who can see the work can read it",
 			source, console.Plural(len(names), "variable"), strings.Join(names, ", "), lack, strings.Join(names, " --env "))
 	}
-	c.warnOfJobID(source, mentioned)
+	if c.place.Slurm {
+		c.warnOfAllocation(source, mentioned)
+	}
 }
 
-// warnOfJobID warns of the usual way in which a batch script names its files, because inputs would overwrite each other's.
-func (c *VariableCheck) warnOfJobID(source string, mentioned []string) {
-	const id = "SLURM_JOB_ID"
-	namesID := slices.Contains(mentioned, id) || slices.Contains(mentioned, "SLURM_JOBID")
-	if c.place.Slurm && namesID && !c.told[id] {
-		c.told[id] = true
-		c.streams.Message("warning: %s names %s, which is the same for all inputs in an allocation; if it is part of the name of a file, add $FARM_TASK", source, id)
+// warnOfAllocation warns of the variables with which jobs of sbatch keep their files and their work apart, but inputs cannot.
+func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
+	knowsTask := slices.Contains(mentioned, "FARM_TASK")
+	for _, name := range mentioned {
+		var text string
+		switch _, isSent := c.place.Env[name]; {
+		case isSent, c.told[name]:
+			continue
+		case name == "SLURM_ARRAY_TASK_ID":
+			text = "which farm does not set; give the command the number of its input, for example with --grid i=1..100 and {i}"
+		case knowsTask:
+			continue
+		case name == "SLURM_JOB_ID", name == "SLURM_JOBID":
+			text = "which is the same for all inputs in an allocation; if it is part of the name of a file, add $FARM_TASK"
+		case c.place.mayBeJobFolder(name):
+			text = "which all inputs in an allocation share if your site sets it; use $TMPDIR, or a subfolder with the name $FARM_TASK"
+		default:
+			continue
+		}
+		c.told[name] = true
+		c.streams.Message("warning: %s names %s, %s", source, name, text)
 	}
+}
+
+// jobFolderName matches the names that sites give the folder of a job, such as LOCAL_SCRATCH, JOBSCRATCH and SLURM_JOB_TMP.
+var jobFolderName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Z_]*(SCRATCH|(JOB|LOCAL|SLURM|SNIC)_?TMP|PFSDIR)[A-Z_]*$`)
+})
+
+// mayBeJobFolder reports whether a variable can give a run a folder that the site has made for its whole allocation. Each run has
+// its own SLURM_TMPDIR, and jobs of sbatch also share the folders that this process knows.
+func (s Surroundings) mayBeJobFolder(name string) bool {
+	arrives := s.Here || strings.HasPrefix(name, "SLURM")
+	isNew := os.Getenv(name) == "" || os.Getenv("SLURM_JOB_ID") != ""
+	isShared := name != "SLURM_TMPDIR" && jobFolderName().MatchString(name)
+	return arrives && isNew && isShared
 }
 
 // variablesOfScript is like namedVariables for the small text file or the program that a word names, if there is one.

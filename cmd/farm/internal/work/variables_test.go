@@ -12,9 +12,10 @@ import (
 )
 
 func TestWarnOfVariables(t *testing.T) {
-	for _, name := range []string{"MINIMUM", "TERM", "JAVA_HOME", "HOSTNAME", "HOME"} {
+	for _, name := range []string{"MINIMUM", "TERM", "JAVA_HOME", "HOSTNAME", "HOME", "SCRATCH"} {
 		t.Setenv(name, "hunter2")
 	}
+	t.Setenv("SLURM_JOB_ID", "")
 	for _, c := range []struct {
 		line string
 		s    Surroundings
@@ -36,6 +37,12 @@ func TestWarnOfVariables(t *testing.T) {
 		{`echo $MINIMUM`, Surroundings{Slurm: true, Here: true}, ""},
 		{`echo $MINIMUM`, Surroundings{Slurm: true, Here: true, Reuse: true}, "--reuse does not compare; add --env MINIMUM"},
 		{`mkdir /scratch/$SLURM_JOB_ID`, Surroundings{Slurm: true}, "add $FARM_TASK"},
+		{`mkdir /scratch/$SLURM_JOB_ID.$FARM_TASK`, Surroundings{Slurm: true}, ""},
+		{`cd $LOCAL_SCRATCH`, Surroundings{Slurm: true, Here: true}, "all inputs in an allocation share"},
+		{`cd $SLURM_JOB_TMP`, Surroundings{Slurm: true}, "all inputs in an allocation share"},
+		{`cd $LOCAL_SCRATCH/$FARM_TASK`, Surroundings{Slurm: true, Here: true}, ""},
+		{`cp $SCRATCH/in $TMPDIR $SLURM_TMPDIR`, Surroundings{Slurm: true, Here: true}, ""},
+		{`sed -n ${SLURM_ARRAY_TASK_ID}p`, Surroundings{Slurm: true, Here: true}, "farm does not set"},
 		{`trap tidy INT TERM`, Surroundings{}, ""},
 		{`MINIMUM=1 kill -TERM {MINIMUM}`, Surroundings{}, ""},
 	} {
