@@ -161,7 +161,10 @@ func testRetryOnSharedWorker(u user) {
 	u.dev()
 	u.fails(`KEY=mine farm run --id again --slurm "-J $JOB -c 1" --here -- sh -c 'test -e go && echo "[$KEY$SLURM_JOB_ID]"'`, "exit")
 	u.start(`KEY=other exec farm worker --slurm "-J $JOB -c 1" --allow commands --allocations 1`)
-	if got := u.sh("touch go; farm job retry again && farm job wait again && farm job results again"); got != "[]\n" {
+	if got := u.sh("touch go; farm job retry again 2>&1"); !strings.Contains(got, "without your environment") {
+		u.Errorf("the retry says %q", got)
+	}
+	if got := u.sh("farm job wait again && farm job results again"); got != "[]\n" {
 		u.Errorf("the retry prints %q", got)
 	}
 }

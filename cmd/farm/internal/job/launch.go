@@ -73,7 +73,7 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 			return err
 		}
 		defer a.fleet.Close()
-		defer a.warnOfSharedWorkers(ctx, conn, o) // they start only when inputs wait
+		defer a.watchSharedWorkers(ctx, conn, o, sharingPause)()
 	} else if err := work.CheckLocalFarm(ctx, conn, o.kind()); err != nil {
 		return err
 	}

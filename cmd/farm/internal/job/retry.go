@@ -88,6 +88,9 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 		if retried && before.StopAfter > 0 && before.Stopped != "" && !c.IsSet("max-failures") {
 			a.io.Message("job %s has stopped at its limit of failures, and stops there again if the same inputs fail; --max-failures -1 runs all inputs", id)
 		}
+		if retried && before.Folder != "" {
+			a.tellOfBatchEnvironment(ctx, conn, id)
+		}
 		return a.io.PrintObject(c.Bool("json"), view.Job(j), func() { a.io.Message("job %s is %s: %s inputs done", j.ID, j.State, view.DoneText(j)) })
 	}, nil
 }

@@ -8,6 +8,8 @@ import (
 	"encoding/hex"
 	"maps"
 	"slices"
+	"sync"
+	"time"
 
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
@@ -21,6 +23,9 @@ import (
 
 // jobIdleExit is the time without a task after which a job gives an allocation back.
 const jobIdleExit = "1m"
+
+// sharingPause is the time between two looks for shared workers. An idle one stays for five minutes by default.
+const sharingPause = 30 * time.Second
 
 // requireSlurm lets a job with --slurm require the labels of its workers, so that the login machine runs no input.
 func (o *jobOptions) requireSlurm() error {
@@ -108,6 +113,27 @@ func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connecti
 	return nil
 }
 
+// watchSharedWorkers calls warnOfSharedWorkers after each pause, and once more in stop. Such workers start only when inputs wait,
+// and can end long before the job.
+func (a *actions) watchSharedWorkers(ctx context.Context, conn *connect.Connection, o *jobOptions, pause time.Duration) (stop func()) {
+	stopped := make(chan struct{})
+	var watch sync.WaitGroup
+	watch.Go(func() {
+		for isLast := false; !isLast; {
+			select {
+			case <-stopped:
+				isLast = true
+			case <-time.After(pause):
+			}
+			a.warnOfSharedWorkers(ctx, conn, o)
+		}
+	})
+	return func() {
+		close(stopped)
+		watch.Wait()
+	}
+}
+
 // warnOfSharedWorkers warns once if workers that the command has not started can run the commands of its job.
 func (a *actions) warnOfSharedWorkers(ctx context.Context, conn *connect.Connection, o *jobOptions) {
 	hash, hasMark := label.Shared(remote.OptionsLabel, o.Labels[remote.OptionsLabel])
@@ -123,6 +149,17 @@ func (a *actions) warnOfSharedWorkers(ctx context.Context, conn *connect.Connect
 		o.toldOfSharing = true
 		a.io.Message("warning: worker %s has the same options for Slurm, so it can run inputs too, but without your environment; "+
 			"to keep a new job from it, add an option such as --job-name=NAME to --slurm", s.Workers[i].ID)
+	}
+}
+
+// tellOfBatchEnvironment says how the retried inputs of a job with --here get the same environment as its other inputs.
+func (a *actions) tellOfBatchEnvironment(ctx context.Context, conn *connect.Connection, id string) {
+	first, _ := conn.MapOptions(ctx, id) // the retry has succeeded
+	if first == nil {
+		return
+	}
+	if _, hasMark := label.Shared(remote.OptionsLabel, first.Labels[remote.OptionsLabel]); hasMark {
+		a.io.Message(`job %s began with --slurm, so repeat its command with "--id %[1]s"; "farm worker --slurm" would run its inputs without your environment`, id)
 	}
 }
 
