@@ -77,10 +77,21 @@ func (e *cellExecutor) maxRemains(stored int64) int64 {
 	return subprocess.MaxRoom(2*stored, memoryCeiling(e.cfg.Memory)/2)
 }
 
+// leastRoom returns the room that a cell gets whatever its child measures. Cells that were written for a release rely on it.
+func (e *cellExecutor) leastRoom(cr *childRequest) int64 {
+	const largeNamespace, base, perByte = 4 << 20, 256 << 20, 3
+	if cr.request.allotment.memory > 0 || cr.namespaceBytes < largeNamespace {
+		return 0
+	}
+	return min(base+perByte*cr.namespaceBytes, e.cfg.Memory)
+}
+
 // setRoom sets the limits of a busy child, and returns the memory limit for its Go runtime.
 func (c *child) setRoom(cr *childRequest, room int64) (goal int64, err error) {
 	p, a, l := c.process, cr.request.allotment, c.executor.cfg.Limits
-	kernel := p.mappable(a, l) + max(room, p.meter.Remains())
+	least := c.executor.leastRoom(cr)
+	room = max(room, least)
+	kernel := p.mappable(a, l) + max(room, least+p.meter.Remains())
 	if kernel != p.kernelLimit {
 		if err := confine.SetDataLimit(p.cmd.Process, uint64(kernel)); err != nil {
 			return 0, fmt.Errorf("cannot set the memory limit of the cell's process: %w", err)
@@ -104,8 +115,10 @@ func (c *child) exchange(cr *childRequest, progress func(body []byte) error) res
 	p, req := c.process, cr.request
 	arriving := req.itemBytes()
 	req.stored = max(cr.namespaceBytes, arriving) // a transaction has only the items of its request
+	// The child copies the items from their frame, and keeps them if it asks for further ones.
+	cr.room = min(cr.room+2*arriving, c.executor.cfg.Memory)
 	var err error
-	req.heapGoal, err = c.setRoom(cr, min(cr.room+2*arriving, c.executor.cfg.Memory)) // the child copies items from their frame
+	req.heapGoal, err = c.setRoom(cr, cr.room)
 	if err != nil {
 		return result{response: brokenChild(err)}
 	}
@@ -178,7 +191,7 @@ func (e *cellExecutor) retireVacated() {
 		if c.room == 0 || c.busy {
 			continue
 		}
-		if ns := c.namespace; ns == nil || ns.Items == nil || e.maxRoom(ns.ItemBytes) < c.room/2 {
+		if ns := c.namespace; ns == nil || ns.Items == nil || subprocess.Oversized(c.room, e.maxRoom(ns.ItemBytes)) {
 			e.retire(c)
 			e.startSpares()
 		}

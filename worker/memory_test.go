@@ -4,6 +4,7 @@ package worker
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"farm/api"
@@ -92,7 +93,7 @@ func TestNamespaceExplainsItsMemory(t *testing.T) {
 }
 
 func TestCellHasItsMemoryBesideTheVariablesOfEarlierCells(t *testing.T) {
-	const variables, work = 4, "len(bytes.Repeat([]byte{1}, 150<<20))"
+	const variables, work = 5, "len(bytes.Repeat([]byte{1}, 150<<20))"
 	n := startNotebook(t)
 	n.mustRun(0, `import "bytes"`)
 	for i := range variables {
@@ -106,6 +107,28 @@ func TestCellHasItsMemoryBesideTheVariablesOfEarlierCells(t *testing.T) {
 	}
 	n.mustRun(0, work)
 	n.wantLoads(2)
+}
+
+// The last release has added 256 MiB and three times the size of the namespace to the default limit.
+func TestCellKeepsTheMemoryOfTheRelease(t *testing.T) {
+	n := startNotebook(t)
+	n.mustRun(0, "x := make([]byte, 8<<20)")
+	n.mustRun(0, "len(x) + len(make([]byte, 400<<20))")
+}
+
+// The child gets the small variables first, and then asks for the large one.
+func TestSmallVariablesKeepTheirRoom(t *testing.T) {
+	n := startNotebook(t)
+	for i := range 4 {
+		var source strings.Builder
+		for j := range 75 {
+			fmt.Fprintf(&source, "small%d_%d := make([]byte, 200<<10)\n", i, j)
+		}
+		n.mustRun(0, source.String())
+	}
+	n.mustRun(0, "large := make([]byte, 1<<20)")
+	n.move()
+	n.mustRun(8*mib, "len(large)")
 }
 
 // Loading and storing may use the whole offer, but the code around them may not.

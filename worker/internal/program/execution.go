@@ -264,7 +264,8 @@ func (x *execution) prepare() (err error) {
 	p := &process{identity: x.identity}
 	if x.method != nil {
 		x.attempt.Unload(slow.NewProcess)
-		p.receiver = &receiver{room: x.maxRoom(), held: heldItems{}, heldLarge: largeItems{}}
+		p.widestRoom = x.leastRoom()
+		p.receiver = &receiver{room: p.widestRoom, held: heldItems{}, heldLarge: largeItems{}}
 	}
 	defer func() {
 		if err != nil {
@@ -315,7 +316,7 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	if f != nil || err != nil {
 		p.kill()
 	}
-	used := p.meter.Measure(p.death, p.cpu, 0, x.sizeLimit(x.maxRoom()))
+	used := p.meter.Measure(p.death, p.cpu, 0, x.sizeLimit(p.widestRoom))
 	p.cpu += time.Duration(used.Cpu)
 	a.Usage.Cpu, a.Usage.PeakMemory = a.Usage.Cpu+used.Cpu, max(a.Usage.PeakMemory, used.PeakMemory)
 	// The sandbox misses a short peak. A peak that the heap cannot explain consists of mapped files.

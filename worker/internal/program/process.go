@@ -30,6 +30,7 @@ type process struct {
 	executable *workdir.Cached
 	folder     *workdir.Folder
 	receiver   *receiver // nil unless it calls methods
+	widestRoom int64     // the most room that it could have used so far, see room.go
 
 	witness *sandbox.Witness // older than child
 	child   *sandbox.Process
@@ -79,14 +80,14 @@ func (x *execution) start(p *process) (err error) {
 		Path: p.executable.Path,
 		Args: append([]string{subject}, x.attempt.Work.Argv...),
 		Env: []string{protocol.Variable + "=" + setting.String(), "TZ=UTC", "TMPDIR=" + p.folder.Scratch(), "HOME=" + home,
-			fmt.Sprint("GOMAXPROCS=", x.processors()), fmt.Sprint("GOMEMLIMIT=", gcpace.HeapGoal(x.memory+x.maxRoom()))},
+			fmt.Sprint("GOMAXPROCS=", x.processors()), fmt.Sprint("GOMEMLIMIT=", gcpace.HeapGoal(x.memory+p.widestRoom))},
 		Folders: []string{p.folder.Path(), p.folder.Temp()},
 		Grants:  x.grants,
 		Stdout:  pipes.Stdout, Stderr: pipes.Stderr,
 		Files:     []*os.File{pipes.Requests, pipes.Responses},
 		FileBytes: x.cfg.FileBytes,
 		Plain:     x.cfg.Plain != nil,
-		Limits:    x.sandboxLimits(x.maxRoom()),
+		Limits:    x.sandboxLimits(p, p.widestRoom),
 	})
 	if err := pipes.Started(err); err != nil {
 		return err

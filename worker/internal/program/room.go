@@ -13,29 +13,31 @@ import (
 )
 
 // A method gets its memory on top of the room for its namespace, as a cell does; see subprocess.Room. A process starts with
-// the greatest room. A program of an earlier release measures nothing, and keeps that room.
+// the least room. A program of an earlier release measures nothing, and keeps that room.
 
 // runtimeBytes is about the memory that the Go runtime maps before a program allocates anything.
 const runtimeBytes = 64 << 20
 
-// maxRoom returns the greatest room for the namespace of the attempt, or 0 if it has none.
+// maxRoom returns the greatest room for the namespace of a method.
 func (x *execution) maxRoom() int64 {
-	if x.method == nil {
-		return 0
-	}
 	return subprocess.MaxRoom(x.method.storedBytes+x.method.changedBytes, x.cfg.Limits.RoomBytes)
 }
 
-// sizeLimit returns the size of a process with this room beyond which the attempt fails. A process cannot unmap
-// what loading has mapped, so the greatest room applies to the mapped memory.
-func (x *execution) sizeLimit(room int64) subprocess.Size {
-	return subprocess.Size{Resident: x.memory + subprocess.Slack(x.memory) + room, Mapped: runtimeBytes + subprocess.Mappable(x.memory+max(room, x.maxRoom()))}
+// leastRoom returns the room that a method gets whatever its process measures. Methods that were written for a release rely on it.
+func (x *execution) leastRoom() int64 {
+	const perByte, step = 3, 256 << 20
+	return perByte * x.method.storedBytes / step * step
 }
 
-// sandboxLimits is sizeLimit for the sandbox.
-func (x *execution) sandboxLimits(room int64) sandbox.Limits {
-	limit := x.sizeLimit(room)
-	return sandbox.Limits{Memory: limit.Resident, Mapped: int64(confine.DataLimit(limit.Mapped, x.processors()))}
+// sizeLimit returns the size of a process with this room beyond which the attempt fails.
+func (x *execution) sizeLimit(room int64) subprocess.Size {
+	return subprocess.Size{Resident: x.memory + subprocess.Slack(x.memory) + room, Mapped: runtimeBytes + subprocess.Mappable(x.memory+room)}
+}
+
+// sandboxLimits is sizeLimit for the sandbox. A process cannot unmap memory, so its widest room applies to the mapped memory.
+func (x *execution) sandboxLimits(p *process, room int64) sandbox.Limits {
+	mapped := x.sizeLimit(p.widestRoom).Mapped
+	return sandbox.Limits{Memory: x.sizeLimit(room).Resident, Mapped: int64(confine.DataLimit(mapped, x.processors()))}
 }
 
 // processors returns the number of threads that run Go code in the process.
@@ -49,7 +51,8 @@ func (x *execution) processors() int {
 // setRoom changes the limits of the process.
 func (c *exchange) setRoom(room int64) error {
 	c.receiver.room = room
-	return c.child.SetLimits(c.sandboxLimits(room))
+	c.widestRoom = max(c.widestRoom, c.maxRoom(), c.leastRoom())
+	return c.child.SetLimits(c.sandboxLimits(c.process, max(room, c.leastRoom())))
 }
 
 // enterPhase answers protocol.FramePhase.
@@ -66,19 +69,22 @@ func (c *exchange) enterPhase(body []byte) error {
 	if err := c.setRoom(room); err != nil {
 		return err
 	}
-	return c.link.Reply(protocol.FrameReply, wire.AppendInt(nil, gcpace.HeapGoal(c.memory+room)), nil)
+	return c.link.Reply(protocol.FrameReply, wire.AppendInt(nil, gcpace.HeapGoal(c.memory+max(room, c.leastRoom()))), nil)
 }
 
-// isOversized reports whether a namespace with this greatest room has shrunk so much that the process holds mostly garbage.
-func (r *receiver) isOversized(maxRoom int64) bool { return r.measures && maxRoom < r.room/2 }
+func (r *receiver) isOversized(maxRoom int64) bool {
+	return r.measures && subprocess.Oversized(r.room, maxRoom)
+}
 
 // fitsNamespace reports whether the room of a process suits the namespace of the attempt.
 func (x *execution) fitsNamespace(r *receiver) bool {
-	if r == nil {
+	switch {
+	case r == nil:
 		return true
+	case r.measures:
+		return !r.isOversized(x.maxRoom())
 	}
-	outgrown := !r.measures && x.maxRoom() > 2*r.room+x.cfg.Limits.MemoryBytes
-	return !outgrown && !r.isOversized(x.maxRoom())
+	return r.room == x.leastRoom()
 }
 
 // limitRooms ends the processes that have waited longest, until the measured rooms of the others fit into Limits.RoomBytes.

@@ -35,3 +35,18 @@ func TestNamespaceExplainsTheMemoryOfItsProcess(t *testing.T) {
 		t.Error("the process that has loaded the namespace was replaced")
 	}
 }
+
+func TestProcessKeepsItsCacheWhileTheNamespaceShrinksALittle(t *testing.T) {
+	u := use(t, sample)
+	task := u.program.Method("Backlog.Take")
+	task.Namespace = "backlog"
+	var processes [4]int
+	for i := range processes {
+		info := u.run(task)
+		u.must(info.Err())
+		u.must(info.Decode(&processes[i]))
+		if processes[i] != processes[0] {
+			t.Fatalf("call %d has needed a new process", i+1)
+		}
+	}
+}

@@ -29,6 +29,10 @@ func Room(held, maxRoom int64) int64 {
 	return min(gcpace.WithGarbage(held), maxRoom)
 }
 
+// Oversized reports whether a namespace with this greatest room has shrunk so much that a process with the given room
+// holds mostly garbage. The room after a task counts the old and the new variables, so it can be twice as large without that.
+func Oversized(room, maxRoom int64) bool { return maxRoom < room/4 }
+
 // ReadPhase decodes the frame with which a child announces a phase.
 func ReadPhase(body []byte) (p gcpace.Phase, held int64, err error) {
 	r := wire.NewReader(body)

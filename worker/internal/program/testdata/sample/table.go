@@ -22,3 +22,20 @@ func (t *Table) Use(mib int) int {
 }
 
 var ballast []byte
+
+// Backlog needs far more memory than its field explains.
+type Backlog struct{ Left []byte }
+
+var model []byte
+
+// Take shortens the backlog a little, and returns the ID of the process.
+func (b *Backlog) Take() int {
+	if model == nil {
+		model = make([]byte, 100<<20)
+	}
+	if b.Left == nil {
+		b.Left = make([]byte, 200<<10)
+	}
+	b.Left = make([]byte, len(b.Left)-10<<10)
+	return os.Getpid()
+}
