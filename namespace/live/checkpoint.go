@@ -182,9 +182,27 @@ func (t *tx) checkUnchanged(of string) error {
 		if err != nil {
 			return err
 		}
-		if !bytes.Equal(old.Data, u.Data) {
+		if !t.hasSameValues(old.Data, u) {
 			return fmt.Errorf("the code has changed the variable %s%s, %s", strings.Join(u.Names, " or "), of, remedy)
 		}
 	}
 	return nil
+}
+
+// hasSameValues reports whether stored data has the values of a complete encoding. A patch can have given other numbers
+// to its objects, so data with other bytes is decoded and encoded again.
+func (t *tx) hasSameValues(stored []byte, u value.Unit) bool {
+	if bytes.Equal(stored, u.Data) {
+		return true
+	}
+	copies := make([]value.Root, len(u.Names))
+	for i, name := range u.Names {
+		copies[i] = value.Root{Name: name, Type: t.touched[name].Type, Value: reflect.New(t.inst.vars[name].v.Type()).Elem()}
+	}
+	codec := t.codec(t.env, t.live.lim.variable)
+	if codec.Decode(stored, copies) != nil { // other variables share the memory
+		return false
+	}
+	again, err := codec.Encode(copies)
+	return err == nil && bytes.Equal(again[0].Data, u.Data)
 }

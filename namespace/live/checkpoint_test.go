@@ -96,6 +96,38 @@ func checkpointAfterEffects(t *testing.T, engine string) {
 	}
 }
 
+// A patch gives the objects of a variable other numbers than the encoding with which a checkpoint compares it.
+func TestCheckpointAfterPatch(t *testing.T) { onEngines(t, checkpointAfterPatch) }
+
+func checkpointAfterPatch(t *testing.T, engine string) {
+	l := newOn(t, engine, savedCheckpoints{}.options())
+	defer l.Close()
+	mustRun(t, l, "import (\"farm\"; \"fmt\")\ntype Row struct{ N int }\nrows := map[int]*Row{}\nfor i := 0; i < 100; i++ { rows[i] = &Row{i} }\nlast := rows[99]")
+	if engine == ns.EngineVM { // only the engine can decode these values
+		mustRun(t, l, "type Box[T any] struct{ V T }\nvar held any = Box[*Row]{last}\nget := func(r *Row) func() int { return func() int { return r.N } }(last)")
+	}
+	mustRun(t, l, "rows[-1] = &Row{7}")
+	for _, discard := range []bool{false, true} {
+		for _, c := range []struct{ before, want string }{
+			{"_ = rows[3].N", "<nil>"},
+			{"rows[3].N++", "the code has changed the variable"},
+			{"rows[4], rows[5] = rows[5], rows[4]", "the code has changed the variable"},
+		} {
+			res, err := l.Run(t.Context(), ns.Run{Source: c.before + "\nfmt.Sprint(farm.SaveCheckpoint(1))", Discard: discard})
+			if err != nil {
+				t.Fatal(err)
+			}
+			var got string
+			if err := json.Unmarshal(res.JSON, &got); err != nil {
+				t.Fatal(err)
+			}
+			if !strings.Contains(got, c.want) {
+				t.Errorf("after %q with Discard %t: %s, want %s", c.before, discard, got, c.want)
+			}
+		}
+	}
+}
+
 func TestCheckpointWithImports(t *testing.T) {
 	l := New(savedCheckpoints{}.options())
 	defer l.Close()
