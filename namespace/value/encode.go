@@ -205,7 +205,8 @@ type writer struct {
 	lim          CodecLimits
 	static       *typeTable      // types of the roots
 	dynamic      *typeTable      // types that occur only in interfaces
-	objs         []*region       // objects by number
+	objs         []*region       // objects by number, from firstNumber on
+	firstNumber  int             // is 0 unless an outline has the earlier objects
 	out          []byte          // bodies of the objects
 	trialNumbers map[*region]int // object numbers during a trial encoding, see keyorder.go; nil otherwise
 	decls        []string        // names of the declarations that functions need
@@ -488,7 +489,7 @@ func (w *writer) objectNumber(r *region) {
 		return
 	}
 	if r.id < 0 {
-		r.id = len(w.objs)
+		r.id = w.firstNumber + len(w.objs)
 		w.objs = append(w.objs, r)
 		if r.form == formMap {
 			r.count = mapValue(r.plan, r.addr).Len()

@@ -331,10 +331,11 @@ func (g *graph) addMap(m unsafe.Pointer, pl *plan) {
 
 // mapAt returns the region of the map at address m, or nil.
 func (g *graph) mapAt(m unsafe.Pointer, pl *plan) *region {
+	found := g.byKey[regionKey{m, "", formMap}]
 	if g.known == nil {
-		return g.byKey[regionKey{m, "", formMap}]
+		return found
 	}
-	if r := g.known.regionAt(m); r != nil && sameType(r.plan, pl) {
+	if r := cmp.Or(found, g.known.regionAt(m)); r != nil && sameType(r.plan, pl) {
 		return r
 	}
 	return nil
@@ -620,7 +621,9 @@ func sameType(a, b *plan) bool { return a == b || (a.id == b.id || a.rt == b.rt)
 // regionAt returns the outermost region that contains p.
 func (g *graph) regionAt(p unsafe.Pointer) *region {
 	if g.known != nil {
-		return g.known.regionAt(p)
+		if r := g.known.regionAt(p); r != nil {
+			return r
+		}
 	}
 	i, ok := slices.BinarySearchFunc(g.memory, uintptr(p), func(r *region, p uintptr) int { return cmp.Compare(uintptr(r.addr), p) })
 	if !ok {

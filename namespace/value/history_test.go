@@ -363,6 +363,31 @@ func TestPatchesFollowSharing(t *testing.T) {
 	}
 }
 
+// A notebook finds its running job by a hash of the variables, also after it has run all its cells again.
+func TestSameStepsGiveSameBytes(t *testing.T) {
+	run := func(loads bool) (data []byte) {
+		s := grownReceiver(t, growingShapes[1].add, 3000)
+		for step := range 3 {
+			if loads {
+				s = newStoredReceiver[growingState](t, s.units)
+			}
+			for name, row := range s.state.Rows { // the order of the addresses differs each time
+				if strings.HasSuffix(name, "0"+strconv.Itoa(step)) {
+					s.state.Rows[name] = &growingRow{Next: [2]*growingRow{{Name: row.Name}}}
+				}
+			}
+			s.store()
+			if s.patched != 1 {
+				t.Fatalf("step %d stores %d patches, want 1", step, s.patched)
+			}
+		}
+		return s.units["Rows"].Data
+	}
+	if !bytes.Equal(run(false), run(true)) {
+		t.Error("two runs store different bytes")
+	}
+}
+
 // The table that had the deleted key is gone when the step ends.
 func TestDeleteWhileTablesGrow(t *testing.T) {
 	type state struct{ M map[int]int }

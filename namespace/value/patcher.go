@@ -140,10 +140,10 @@ func (p *patcher) rewriteStale() error {
 	if err := p.walkStale(g); err != nil {
 		return err
 	}
-	if err := p.addObjects(g); err != nil {
+	if err := p.expectObjects(g.objects()); err != nil {
 		return err
 	}
-	w := &writer{g: g, lim: g.lim, dynamic: p.types}
+	w := &writer{g: g, lim: g.lim, dynamic: p.types, firstNumber: len(p.objects)}
 	sections := make([]*section, 0, len(p.sections))
 	for _, s := range p.sections {
 		now, err := []*section{s}, error(nil)
@@ -158,6 +158,7 @@ func (p *patcher) rewriteStale() error {
 		sections = append(sections, now...)
 	}
 	p.sections = sections
+	p.addToIndex(w.firstNumber)
 	p.Decls = slices.Sorted(slices.Values(w.decls)) // all functions are in volatile pieces
 	return nil
 }
@@ -187,24 +188,35 @@ func (p *patcher) walkStale(g *graph) error {
 	return g.mergeRegions()
 }
 
-// addObjects gives the next numbers to the objects that a walk has found.
-func (p *patcher) addObjects(g *graph) error {
-	added := g.objects()
+// expectObjects prepares the last section for the new objects that a walk has found.
+func (p *patcher) expectObjects(added []object) error {
 	if len(added) == 0 {
 		return nil
 	}
 	if p.frozen || p.overlaps(added) {
 		return errNoPatch
 	}
-	first := len(p.objects)
-	p.objects, p.added = append(p.objects, added...), append(p.added, added...)
-	p.addToIndex(first)
+	p.added = append(p.added, added...)
 	last := p.sections[len(p.sections)-1]
 	if last.large {
-		last = &section{first: first}
+		last = &section{first: last.end, end: last.end}
 		p.sections = append(p.sections, last)
 	}
-	last.end, last.stale = len(p.objects), true
+	last.stale = true
+	return nil
+}
+
+// write encodes an object or a part of it, and appends the new objects that it mentions to the last section. So their
+// numbers do not depend on addresses, and the same steps give the same bytes.
+func (p *patcher) write(w *writer, r *region) error {
+	w.g.current = r
+	if err := w.objectBody(r); err != nil {
+		return err
+	}
+	for _, mentioned := range w.objs[len(p.objects)-w.firstNumber:] {
+		p.objects = append(p.objects, mentioned.object())
+	}
+	p.sections[len(p.sections)-1].end = len(p.objects)
 	return nil
 }
 
@@ -212,12 +224,11 @@ func (p *patcher) addObjects(g *graph) error {
 func (p *patcher) rewriteSection(w *writer, s *section) ([]*section, error) {
 	p.beginOutput(w, s.pieces)
 	for i := s.first; i < s.end; i++ {
-		x, from := &p.objects[i], len(w.out)
-		w.g.current = x.region()
-		if err := w.objectBody(w.g.current); err != nil {
+		x, from := p.objects[i].region(), len(w.out)
+		if err := p.write(w, x); err != nil {
 			return nil, err
 		}
-		x.count = w.g.current.count
+		p.objects[i].count = x.count
 		if x.form == formMap && (x.plan.layoutOfMap() == nil || !isPlainKey(x.plan.key)) {
 			p.wholeMaps += len(w.out) - from
 		}
@@ -242,14 +253,14 @@ func (p *patcher) rewritePieces(w *writer, s *section) error {
 		}
 		old := []*piece{x}
 		p.beginOutput(w, old)
-		w.g.current = x.span.region()
-		if err := w.objectBody(w.g.current); err != nil {
+		span := x.span.region()
+		if err := p.write(w, span); err != nil {
 			return err
 		}
 		from, scan := len(pieces), p.scan(w, s)
 		switch {
 		case s.watch != nil:
-			pieces = append(pieces, scan.entryPieces(x.span.plan, w.g.current.count)...)
+			pieces = append(pieces, scan.entryPieces(x.span.plan, span.count)...)
 		case x.span.plan.refs || x.volatile:
 			pieces = scan.appendSpans(pieces, x.span.plan, x.span.addr, x.span.count)
 		default: // a scan would find nothing

@@ -18,11 +18,11 @@
 //
 // # New and dropped objects
 //
-// A walk from the changed pieces finds the new objects, which get the next numbers. Each piece knows the objects that it
-// refers to. If a piece loses a reference, these lists show which objects are still reachable. The last objects take
-// the numbers of the others, and all pieces that mention these numbers are encoded again. An object that is
-// referred to only in part is dropped too, and the walk finds its used parts as new objects. Only an array whose
-// first elements are unused is shortened in place.
+// A walk from the changed pieces finds the new objects, which get the next numbers in the order of their first mention.
+// Each piece knows the objects that it refers to. If a piece loses a reference, these lists show which objects are still
+// reachable. The last objects take the numbers of the others, and all pieces that mention these numbers are encoded
+// again. An object that is referred to only in part is dropped too, and the walk finds its used parts as new objects.
+// Only an array whose first elements are unused is shortened in place.
 //
 // # Invariants
 //
