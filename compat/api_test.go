@@ -22,9 +22,6 @@ var harmless = map[string]string{
 	"farm/scheduler: NewestLevel: value changed from 6 to 7":              "it is defined as the highest level of the build",
 	"farm/scheduler: MaxNamespaces: value changed from 100000 to 1000000": "the farm accepts all that it did",
 
-	"farm/engine/vm: (*Machine).Journal: removed":    ownJournal,
-	"farm/namespace/value: Tracker.Journal: removed": ownJournal,
-
 	"farm/replica/consensus: (*Raft).Bootstrap: changed from func([]Server) error to func([]Server) error":                                                                                             movedType,
 	"farm/replica/consensus: (*Raft).Leadership: changed from func() <-chan LeadershipChange to func() <-chan LeadershipChange":                                                                        movedType,
 	"farm/replica/consensus: (*Raft).Promote: changed from func(context.Context, Server) error to func(context.Context, Server) error":                                                                 movedType,
@@ -33,8 +30,6 @@ var harmless = map[string]string{
 	"farm/replica/consensus: Members: changed from func(string, github.com/hashicorp/raft.SnapshotStore) ([]Server, error) to func(string, github.com/hashicorp/raft.SnapshotStore) ([]Server, error)": movedType,
 	"farm/replica/consensus: Server: changed from Server to farm/replica/internal/logtypes.Server":                                                                                                     movedType,
 }
-
-const ownJournal = "its type was internal, and its documentation reserved it for farm's own packages"
 
 const movedType = "the type has moved with all its fields, and its old name is an alias"
 

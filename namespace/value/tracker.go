@@ -19,6 +19,9 @@ type Tracker struct {
 	// Notes gets the large variables that Encode has encoded as a whole.
 	Notes changes.Notes
 
+	// Deprecated: the tracker finds the writes to maps by itself, and ignores this field.
+	Journal *changes.Journal
+
 	outlines map[string]*outline // by each of their names
 }
 
