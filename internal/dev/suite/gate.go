@@ -57,6 +57,8 @@ var gateChoices = map[string]choice{
 		"TestDropWaitsForTheUpgrade", "TestHistoryAcrossAnUpgrade", "TestLostHoldersAcrossTheUpgrade",
 		"TestMixedMajorityOutlastsALongSnapshot", "TestSeriesRulesWaitForTheUpgrade",
 		"TestChangedTypesInAMixedFarm", "TestExactTimersAndReplies", "TestGoValues",
+		"TestAllocationsAcrossAnUpgrade", "TestReleaseReadsPatchedVariables", "TestSlowStepsDuringAnUpgrade",
+		"TestSmallerNamespacesStayAfterAnUpgrade",
 	}},
 	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestRightsOfTheToken"}},
 	"farm/engine/fuzzgen": {except: []string{"FuzzPrograms", "TestPrograms", "TestProgramsAsCells"}},
