@@ -240,7 +240,7 @@ func (t *tx) codec(env *cell.Env, maxBytes int) value.Codec {
 func limitError(what string, err error) error {
 	if e, ok := errors.AsType[*value.LimitError](err); ok {
 		if e.What == "MaxNodes" {
-			what += ", counted in pointers, slices, maps, interfaces and the structs around them"
+			what += ", counted in pointers, slices, maps and interfaces"
 		}
 		return &ns.LimitError{What: what, Limit: int64(e.Limit), Got: int64(e.Got)}
 	}

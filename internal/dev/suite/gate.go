@@ -58,7 +58,7 @@ var gateChoices = map[string]choice{
 		"TestMixedMajorityOutlastsALongSnapshot", "TestSeriesRulesWaitForTheUpgrade",
 		"TestChangedTypesInAMixedFarm", "TestExactTimersAndReplies", "TestGoValues",
 		"TestAllocationsAcrossAnUpgrade", "TestReleaseReadsPatchedVariables", "TestSlowStepsDuringAnUpgrade",
-		"TestSmallerNamespacesStayAfterAnUpgrade",
+		"TestSmallerNamespacesStayAfterAnUpgrade", "TestReleasedMethodKeepsItsMemoryLimit", "TestSharedAllocationWaitsForTheUpgrade",
 	}},
 	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestRightsOfTheToken"}},
 	"farm/engine/fuzzgen": {except: []string{"FuzzPrograms", "TestPrograms", "TestProgramsAsCells"}},
