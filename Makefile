@@ -257,7 +257,6 @@ bench-all: build ## measure all figures of docs/performance.md, in about half an
 	$(MAKE) bench-peers ROUNDS=3 PEERS="-in-flight 256 $(PEERS)"
 	$(MAKE) bench-peers ROUNDS=3 PEERS="-only methods $(PEERS)"
 	$(GO) test ./bench -run XXX -bench 'Submit|Programs|LargeValue|Reuse|Restart|BesideTransfer' -benchtime 3x -timeout 30m
-	$(GO) test ./bench -run XXX -bench ContextSteps -benchtime 9x
 	$(GO) test ./bench -run XXX -bench 'Shapes|Moves' -benchtime 9x -timeout 30m
 	$(GO) test ./bench -run XXX -bench ContextResume -benchtime 3x
 	$(GO) test ./bench -run XXX -bench Methods -benchtime 3s
