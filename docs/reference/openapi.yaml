@@ -478,6 +478,15 @@ components:
         next: {type: string, description: "cursor of the next page; none after the last input that the job has received"}
         incomplete: {type: string, description: "if the job has not received the end of its input: a sentence that says so"}
         other_failures: {type: array, items: {allOf: [{$ref: "#/components/schemas/Failure"}]}, description: "on the last page: up to 1,000 failed tasks that have joined the job or belong to its fold"}
+    Slow:
+      type: object
+      required: [namespace, variable, bytes, cause, text]
+      properties:
+        namespace: {type: string, description: "namespace of the variable"}
+        variable: {type: string, description: "name of the variable"}
+        bytes: {type: integer, format: int64, description: "its encoded size"}
+        cause: {type: string, description: "a word for programs, such as arrived, moved, process or new; later releases can add causes"}
+        text: {type: string, description: "the same as a sentence for people"}
     StartedJob:
       type: object
       required: [id, state, total, succeeded, failed, created]
@@ -643,6 +652,7 @@ components:
         cpu_seconds: {type: number, description: "processor time of the attempt, after its end; none if it is not known"}
         peak_memory: {type: integer, format: int64, description: "peak memory of the attempt in bytes, after its end; none if it is not known"}
         earlier: {type: array, items: {allOf: [{$ref: "#/components/schemas/Earlier"}]}, description: "failed attempts before the last one whose usage is known; only in task show"}
+        slow: {type: array, items: {allOf: [{$ref: "#/components/schemas/Slow"}]}, description: "large variables that the last attempt has loaded or encoded as a whole"}
         uses: {type: array, items: {type: string}, description: "grants that it needs, as in --use"}
         created_bytes: {type: integer, format: int64, description: "size of the created files that farm keeps"}
         reused_from: {type: string, description: "task that has computed the result, if --reuse has taken it from there"}

@@ -176,6 +176,7 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 	if err := x.fetchArguments(); err != nil {
 		return nil, err
 	}
+	allInputs := x.request.Inputs
 	for {
 		if err := x.prepare(); err != nil {
 			return nil, err
@@ -202,6 +203,8 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 		case errors.Is(err, errStale): // only the first process comes from the pool
 			x.results, x.resultBytes, x.subtasks = outcome.Results{}, 0, subtasks{}
 			x.attempt.Lost = workdir.Created{}
+			// The process may have answered before the worker saw that it had exceeded its memory.
+			x.request.Inputs, x.request.Skipped = allInputs, 0
 		case f != nil || err != nil || len(x.request.Inputs) == 0:
 			return f, err
 		}
