@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"farm/internal/resources"
@@ -25,11 +26,13 @@ func (o Options) setting(long, short, ending string) string {
 }
 
 // timeText matches the forms of --time: days, and up to three further numbers.
-var timeText = regexp.MustCompile(`^(?:(\d{1,4})-)?(\d{1,6})(?::(\d{1,6}))?(?::(\d{1,6}))?$`)
+var timeText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:(\d{1,4})-)?(\d{1,6})(?::(\d{1,6}))?(?::(\d{1,6}))?$`)
+})
 
 // timeLimit returns the time limit, or 0.
 func (o Options) timeLimit() (limit time.Duration) {
-	m := timeText.FindStringSubmatch(o.setting("--time", "-t", "TIMELIMIT"))
+	m := timeText().FindStringSubmatch(o.setting("--time", "-t", "TIMELIMIT"))
 	if m == nil {
 		return 0
 	}
@@ -67,10 +70,12 @@ func (o Options) hasAny(names ...string) bool {
 }
 
 // sizeText matches a size of Slurm. Without a unit, it counts MiB.
-var sizeText = regexp.MustCompile(`^(\d{1,6})(?:([KMGT])B?)?$`)
+var sizeText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(\d{1,6})(?:([KMGT])B?)?$`)
+})
 
 func parseSize(text string) int64 {
-	m := sizeText.FindStringSubmatch(strings.ToUpper(text))
+	m := sizeText().FindStringSubmatch(strings.ToUpper(text))
 	if m == nil {
 		return 0
 	}
@@ -88,7 +93,9 @@ func (o Options) memory() int64 {
 }
 
 // gpuText matches the GPUs in the value of --gres. The group has their number, unless that is 1.
-var gpuText = regexp.MustCompile(`^gpu(?::[^:,]*[^:,\d][^:,]*)?(?::(\d{1,4}))?$`)
+var gpuText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^gpu(?::[^:,]*[^:,\d][^:,]*)?(?::(\d{1,4}))?$`)
+})
 
 // gpus returns the number of GPUs, or -1 if it is unknown.
 func (o Options) gpus() int {
@@ -102,7 +109,7 @@ func (o Options) gpus() int {
 	case gres == "":
 		return 0
 	}
-	m := gpuText.FindStringSubmatch(gres)
+	m := gpuText().FindStringSubmatch(gres)
 	if m == nil {
 		return -1
 	}

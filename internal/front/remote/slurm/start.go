@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -41,7 +42,9 @@ const (
 )
 
 // shellName matches the variables that every sh passes on. An exported function of bash has a name such as BASH_FUNC_module%%.
-var shellName = regexp.MustCompile(`^[A-Za-z_]\w*=`)
+var shellName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^[A-Za-z_]\w*=`)
+})
 
 // lostVariables returns the entries of an environment that sbatch would pass to a script, but that do not reach a worker.
 func lostVariables(environ []string) (lost []string) {
@@ -49,7 +52,7 @@ func lostVariables(environ []string) (lost []string) {
 	inAllocation := slices.ContainsFunc(environ, func(v string) bool { return strings.HasPrefix(v, "SLURM_JOB_ID=") })
 	for _, v := range environ {
 		isDefault := isForSlurm(v) && (!inAllocation || strings.HasPrefix(v, "SLURM_MPI_TYPE="))
-		if (isDefault || !shellName.MatchString(v)) && !hasToken(v) {
+		if (isDefault || !shellName().MatchString(v)) && !hasToken(v) {
 			lost = append(lost, v)
 		}
 	}
@@ -80,7 +83,7 @@ func isForSlurm(entry string) bool {
 
 // hasToken reports whether an entry has a token of farm, or leads to one.
 func hasToken(entry string) bool {
-	return begins(entry, "FARM_TOKEN", "FARM_WORKER_TOKEN", "FARM_WORKER_CONFIG") || tokenText.MatchString(entry)
+	return begins(entry, "FARM_TOKEN", "FARM_WORKER_TOKEN", "FARM_WORKER_CONFIG") || tokenText().MatchString(entry)
 }
 
 func begins(text string, prefixes ...string) bool {
@@ -88,4 +91,6 @@ func begins(text string, prefixes ...string) bool {
 }
 
 // tokenText matches a token in a variable of the user's choice.
-var tokenText = regexp.MustCompile(`farm1-[a-z]+-[a-z2-7]{52}-`)
+var tokenText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`farm1-[a-z]+-[a-z2-7]{52}-`)
+})
