@@ -50,7 +50,7 @@ type Allowance struct {
 	// and refuses all others.
 	NoSandboxFor string
 	// SlurmJob is the ID of a job for which this process runs in an allocation of Slurm. The commands of that job get the
-	// variables of the allocation, and in the folder of their client all variables of this process but those of farm.
+	// variables of the allocation, and in the folder of their client all variables of this process except farm's own.
 	SlurmJob string
 }
 

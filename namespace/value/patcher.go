@@ -46,7 +46,9 @@ func (o *outline) update(c Codec) (revision, error) {
 	switch size := len(o.Data) + patch.Growth(); {
 	case size < changes.BlockBytes:
 		return revision{}, errMostlyNew
-	case size > c.Limits.MaxBytes, p.lostEdge && !o.isConnected(), len(patch) > 0 && (o.frozen || o.hasUnusedType()):
+	case size > c.Limits.MaxBytes, p.lostEdge && !o.isConnected():
+		return revision{}, errNoPatch
+	case len(patch) > 0 && (o.frozen || o.hasUnusedType()):
 		return revision{}, errNoPatch
 	}
 	return revision{Unit: o.Unit, patch: patch, outline: o, added: p.added, wholeMaps: p.wholeMaps}, nil

@@ -115,7 +115,8 @@ func (s *scanner) entryPieces(m *plan, n int) (pieces []*piece) {
 
 // appendSpans reads n consecutive values of a large object, block by block.
 func (s *scanner) appendSpans(pieces []*piece, pl *plan, p unsafe.Pointer, n int) []*piece {
-	divisible := pl.kind == kArray || (pl.kind == kStruct && !isStdPackage(pl.pkg) && !pl.rt.ConvertibleTo(timeType))
+	isPlainStruct := pl.kind == kStruct && !isStdPackage(pl.pkg) && !pl.rt.ConvertibleTo(timeType)
+	divisible := pl.kind == kArray || isPlainStruct
 	perBlock := max(changes.BlockBytes/max(int(pl.size), 1), 1)
 	for i := 0; i < n; i += perBlock {
 		span := object{addr: unsafe.Add(p, uintptr(i)*pl.size), plan: pl, form: formArray, count: min(perBlock, n-i)}

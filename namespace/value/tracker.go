@@ -190,7 +190,7 @@ func (o *outline) rootsAmong(roots []Root) (own []Root) {
 	return own
 }
 
-// addOthers encodes the roots that have no outline, and adds their revisions to those of the outlines. Outlines that have
+// addOthers encodes the roots that have no outline, and adds their revisions to the list. Outlines that have
 // begun to share memory with other variables are forgotten, and their roots join the others.
 func (t *Tracker) addOthers(c Codec, roots []Root, list []revision, reshaped map[string]bool) ([]revision, error) {
 	keepApart := func(objects []object, owner *outline) {

@@ -1,4 +1,4 @@
-// Package moving estimates what it costs to move a namespace to another worker. A worker adds the time
+// Package moving estimates the cost of moving a namespace to another worker. A worker adds the time
 // that its own loads have taken. The estimate is a rule of the scheduler, so a change needs a new feature level.
 package moving
 

@@ -100,7 +100,7 @@ type Setting struct {
 	ExactReplies bool
 	// ReadsWhole reports whether the worker knows FrameWhole.
 	ReadsWhole bool
-	// Memory is that of each task, in bytes. It is 0 unless the worker knows FramePhase.
+	// Memory has the bytes for each task. It is 0 unless the worker knows FramePhase.
 	Memory int64
 }
 
