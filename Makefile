@@ -167,9 +167,10 @@ test-search: command program-runtime ## run the generated cases with a new seed;
 # TestAllNodesMove and TestMovedNodeRemovesNoMember run only without the race detector. When the address of a member changes,
 # hashicorp/raft writes its record of the member again, which its function updateLastAppended and a log message read without the lock.
 # TestConformanceOfLimits and TestOldKernelWithoutTheSandbox exhaust the memory, where the race detector ends a process by itself.
+# TestChildMemory would count the shadow memory of the race detector.
 # The budgets of large chunks and entries rely on sync.Pool, which drops memory at random under the race detector.
 # The others in this list mostly wait, or repeat one path with many values. The targets without the race detector run them.
-NO_RACE := TestAllNodesMove|TestMovedNodeRemovesNoMember|TestBudgetOfLargeChunks|TestBudgetsOfLargeEntries|TestConformanceOfLimits|TestOldestKernel|TestOldKernelWithoutTheSandbox|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestFullFarmRecoversAfterARemoval|TestLargeValue|TestMachineRunsEveryCell
+NO_RACE := TestAllNodesMove|TestChildMemory|TestMovedNodeRemovesNoMember|TestBudgetOfLargeChunks|TestBudgetsOfLargeEntries|TestConformanceOfLimits|TestOldestKernel|TestOldKernelWithoutTheSandbox|TestEveryFieldOf(Calls|Reports)|TestFirstStartSurvivesEveryCrash|TestForeignDataMakesNoDifference|TestTroubleInLargeBatches|TestFullFarmRecoversAfterARemoval|TestLargeValue|TestMachineRunsEveryCell
 .PHONY: test-race
 test-race: ## run the tests of the concurrent packages with the race detector
 	$(GO) test -race $(QUICK) -short -vet=off -timeout 30m -skip '^($(NO_RACE)$(SLOW))$$' $(RACE)

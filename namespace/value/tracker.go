@@ -255,6 +255,10 @@ func (g *graph) leastBytes() []int {
 // verifyRevisions panics unless the revisions have the same values, objects and types as the complete encoding of the roots.
 func verifyRevisions(c Codec, roots []Root, list []revision) {
 	units, err := c.Encode(roots)
+	if err != nil {
+		roots, list = withoutReadOnly(c, roots, list)
+		units, err = c.Encode(roots)
+	}
 	if err != nil || len(units) != len(list) {
 		panic(fmt.Sprintf("value: the tracker has %d units, but a complete encoding has %d, and the error %v", len(list), len(units), err))
 	}
@@ -281,6 +285,19 @@ func verifyRevisions(c Codec, roots []Root, list []revision) {
 			panic(fmt.Sprintf("value: %v has %v instead of %v objects and types", u.Names, got, want))
 		}
 	}
+}
+
+// withoutReadOnly removes the unpatched units that this engine can decode but not encode, and their roots. Such a unit has
+// an interface whose unnamed type only the code of an earlier process has mentioned.
+func withoutReadOnly(c Codec, roots []Root, list []revision) (rest []Root, others []revision) {
+	for _, r := range list {
+		own := slices.DeleteFunc(slices.Clone(roots), func(root Root) bool { return !slices.Contains(r.Names, root.Name) })
+		_, err := encodeAgain(c, r.Data, slices.Clone(own))
+		if _, refused := errors.AsType[*UnserializableError](err); !refused || len(r.patch) > 0 {
+			rest, others = append(rest, own...), append(others, r)
+		}
+	}
+	return rest, others
 }
 
 // encodeAgain decodes a unit into new variables, and returns their complete encoding.
