@@ -56,6 +56,8 @@ func checkRoads(t *testing.T, binary string, command ...string) {
 	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
 	cmd.Env = append(os.Environ(), "FARM_ADDR="+start(t, binary, t.TempDir(), nil, nodeReadyLine, args).addrs)
 	out, err := cmd.CombinedOutput()
+	// The generated types mix exported and unexported fields on purpose.
+	out = regexp.MustCompile(`(?m)^.* WARN farm: of the type \S+ farm stores the unexported fields .*\n`).ReplaceAll(out, nil)
 	if err != nil || !regexp.MustCompile(`^compared [1-9]\d+\n$`).Match(out) {
 		t.Fatalf("the program ended with %v:\n%s", err, out)
 	}

@@ -117,7 +117,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "rank", what: "the task with the lowest priority starts first", promise: "limits of queues", scenario: "queues",
-		edits: []edit{{"scheduler/internal/placement/task.go", "return c.priority > o.priority", "return c.priority < o.priority"}},
+		edits: []edit{{"scheduler/internal/placement/task.go", "return c.Task.priority > o.Task.priority", "return c.Task.priority < o.Task.priority"}},
 	},
 	{
 		name: "delay", what: "a delayed task starts a little too early", promise: "times and dependencies", scenario: "queues",

@@ -15,9 +15,6 @@ import (
 const maxRepetitions = 32000
 
 func TestGenericCodeIsSeldomRepeated(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it compiles the command")
-	}
 	var archives []string // in the order of their imports
 	isOwn := map[string]bool{}
 	for line := range strings.Lines(goOutput(t, "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "./cmd/farm")) {

@@ -140,14 +140,14 @@ func (t *Task) turnBefore(o *Task) bool {
 func (p *Placement) nextOf(o *owner, priority int32, fair bool) *Task {
 	var first *subqueue
 	for _, sub := range o.subqueues {
-		if sub.heapIndex.InHeap() && sub.best().priority == priority && (first == nil || sub.Before(first)) && p.isOpen(sub) {
+		if sub.heapIndex.InHeap() && sub.best().Task.priority == priority && (first == nil || sub.Before(first)) && p.isOpen(sub) {
 			first = sub
 		}
 	}
 	switch {
 	case first == nil:
 		return nil
-	case !fair || first.best().bucket.key == nil || first.request != nil && p.firstWithRoom(first) == nil:
+	case !fair || first.best().Task.bucket.key == nil || first.request != nil && p.firstWithRoom(first) == nil:
 		return first.best().Task
 	}
 	var turn *bucket

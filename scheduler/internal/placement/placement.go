@@ -91,8 +91,8 @@ func (p *Placement) NextDeadline() (at int64) {
 	if len(p.timers) > 0 {
 		at = p.timers[0].until
 	}
-	if len(p.expiries) > 0 && (at == 0 || p.expiries[0].servedUntil < at) {
-		at = p.expiries[0].servedUntil + 1
+	if len(p.expiries) > 0 && (at == 0 || p.expiries[0].sub.servedUntil < at) {
+		at = p.expiries[0].sub.servedUntil + 1
 	}
 	return at
 }
@@ -118,7 +118,7 @@ func (p *Placement) nextInOrder(fair bool) *Task {
 	g := p.readyGroups[0]
 	c := g.best()
 	// A candidate without a worker must not begin a turn. Take will mark its group as full.
-	if fair && c.bucket.key != nil && (!p.exact || g.freest() != nil) {
+	if fair && c.Task.bucket.key != nil && (!p.exact || g.freest() != nil) {
 		c = p.turns[0].item.next().best()
 	}
 	return c.Task

@@ -210,11 +210,11 @@ func (p *Placement) chooseFor(sub *subqueue, prefer Preference) *Worker {
 
 // ---- whether any worker is large enough ----
 
-// byEnd is a subqueue in Placement.expiries.
-type byEnd struct{ *subqueue }
+// byEnd is a subqueue in Placement.expiries. Like candidate, it embeds nothing.
+type byEnd struct{ sub *subqueue }
 
-func (a byEnd) Before(b byEnd) bool      { return a.servedUntil < b.servedUntil }
-func (a byEnd) Position() *heap.Position { return &a.endIndex }
+func (a byEnd) Before(b byEnd) bool      { return a.sub.servedUntil < b.sub.servedUntil }
+func (a byEnd) Position() *heap.Position { return &a.sub.endIndex }
 
 // findServer updates subqueue.server, and reports whether the subqueue has gained or lost it.
 func (p *Placement) findServer(sub *subqueue) bool {
@@ -262,8 +262,8 @@ func (p *Placement) updateServers() (changed bool) {
 
 // expireServers takes the server from the subqueues whose duration no worker has left. It reports whether there was one.
 func (p *Placement) expireServers() (changed bool) {
-	for len(p.expiries) > 0 && p.expiries[0].servedUntil < p.now {
-		changed = p.findServer(p.expiries[0].subqueue) || changed
+	for len(p.expiries) > 0 && p.expiries[0].sub.servedUntil < p.now {
+		changed = p.findServer(p.expiries[0].sub) || changed
 	}
 	return changed
 }

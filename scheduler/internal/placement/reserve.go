@@ -46,7 +46,7 @@ func (p *Placement) nextOfAll(fair bool) *Task {
 	switch {
 	case best.Task == nil:
 		p.endRound()
-	case fair && best.bucket.key != nil:
+	case fair && best.Task.bucket.key != nil:
 		return p.nextTurn().best().Task
 	}
 	return best.Task

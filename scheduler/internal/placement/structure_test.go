@@ -40,7 +40,7 @@ func checkBuckets(p *Placement, live []*Task) error {
 		if !ordered(b.candidates) || !ordered(sub.ready) || !ordered(g.ready) || !ordered(p.readyGroups) {
 			return fmt.Errorf("the heaps of %q are out of order", sub.needs.needs)
 		}
-		if slices.ContainsFunc(b.candidates, func(c candidate) bool { return c.bucket != b }) {
+		if slices.ContainsFunc(b.candidates, func(c candidate) bool { return c.Task.bucket != b }) {
 			return fmt.Errorf("the bucket of %q has a candidate of another one", sub.needs.needs)
 		}
 	}

@@ -92,18 +92,19 @@ func (t *Task) group() *workerGroup { return t.bucket.subqueue.needs.group }
 
 // ---- candidates ----
 
-// candidate is a task in the heap of its bucket.
-type candidate struct{ *Task }
+// candidate is a task in the heap of its bucket. It does not embed the task, because the compiler would repeat all its methods
+// for the heap, in many packages.
+type candidate struct{ Task *Task }
 
 // Before orders candidates by priority, then by submission.
 func (c candidate) Before(o candidate) bool {
-	if c.priority != o.priority {
-		return c.priority > o.priority
+	if c.Task.priority != o.Task.priority {
+		return c.Task.priority > o.Task.priority
 	}
-	return c.order < o.order
+	return c.Task.order < o.Task.order
 }
 
-func (c candidate) Position() *heap.Position { return &c.heapIndex }
+func (c candidate) Position() *heap.Position { return &c.Task.heapIndex }
 
 // IsCandidate reports whether the task is between Enqueue and Dequeue or Take.
 func (t *Task) IsCandidate() bool { return t.heapIndex.InHeap() }

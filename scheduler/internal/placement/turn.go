@@ -34,7 +34,7 @@ func (b *bucket) turnBefore(o *bucket) bool { return b.before(o, b.subqueue.requ
 
 // before compares the turns of two buckets. With reservations, a key that has one comes last, see Placement.reserve.
 func (b *bucket) before(o *bucket, reservations bool) bool {
-	mine, other := b.best(), o.best()
+	mine, other := b.best().Task, o.best().Task
 	if mine.priority != other.priority {
 		return mine.priority > other.priority
 	}
