@@ -147,7 +147,7 @@ func (p *Placement) nextOf(o *owner, priority int32, fair bool) *Task {
 	switch {
 	case first == nil:
 		return nil
-	case !fair || first.best().Task.bucket.key == nil || first.request != nil && p.firstWithRoom(first) == nil:
+	case !fair, first.best().Task.bucket.key == nil, first.request != nil && p.firstWithRoom(first) == nil:
 		return first.best().Task
 	}
 	var turn *bucket
