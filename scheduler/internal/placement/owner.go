@@ -140,7 +140,9 @@ func (t *Task) turnBefore(o *Task) bool {
 func (p *Placement) nextOf(o *owner, priority int32, fair bool) *Task {
 	var first *subqueue
 	for _, sub := range o.subqueues {
-		if sub.heapIndex.InHeap() && sub.best().Task.priority == priority && (first == nil || sub.Before(first)) && p.isOpen(sub) {
+		hasPriority := sub.heapIndex.InHeap() && sub.best().Task.priority == priority
+		isEarliest := hasPriority && (first == nil || sub.Before(first))
+		if isEarliest && p.isOpen(sub) {
 			first = sub
 		}
 	}

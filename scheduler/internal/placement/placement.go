@@ -117,8 +117,10 @@ func (p *Placement) nextInOrder(fair bool) *Task {
 	}
 	g := p.readyGroups[0]
 	c := g.best()
+	keysTakeTurns := fair && c.Task.bucket.key != nil
 	// A candidate without a worker must not begin a turn. Take will mark its group as full.
-	if fair && c.Task.bucket.key != nil && (!p.exact || g.freest() != nil) {
+	beginsTurn := keysTakeTurns && (!p.exact || g.freest() != nil)
+	if beginsTurn {
 		c = p.turns[0].item.next().best()
 	}
 	return c.Task

@@ -1,6 +1,8 @@
-// Package command is the executor for commands. It gives each attempt a private folder and a small
-// environment, or those of its client or of a batch script, and makes a result of its standard output. Package sandbox
-// supervises the processes. It never interprets a command line.
+// Package command is the executor for commands. An attempt normally runs in a private folder with a small environment.
+// With --here, it runs in the folder of its client, and gets the client's variables or the environment of a batch script.
+// The standard output of the command becomes the result.
+//
+// Package sandbox supervises the processes. This package never interprets a command line.
 package command
 
 import (
