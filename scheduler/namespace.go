@@ -150,7 +150,7 @@ func (d *namespaceStore) load(b []byte) error {
 	d.byName[n.Name] = n
 	d.nameBytes += len(n.Name)
 	if n.Exists() {
-		d.existing.Put(n.Name, struct{}{})
+		sorted.Put(&d.existing, n.Name, struct{}{})
 	}
 	d.usage.countSize(n, namespaceSize{})
 	d.countLarge(n)
@@ -232,7 +232,7 @@ func (d *namespaceStore) newItems(n *NamespaceRecord, c *Delta) (count uint64) {
 // apply makes the next version of a namespace from the delta of a task. The delta must have been checked.
 func (d *namespaceStore) apply(n *NamespaceRecord, task string, c *Delta, now int64) {
 	if !n.Exists() {
-		d.existing.Put(n.Name, struct{}{})
+		sorted.Put(&d.existing, n.Name, struct{}{})
 	}
 	before := n.size()
 	n.Version++
@@ -322,7 +322,7 @@ func (d *namespaceStore) conditionsHold(n *NamespaceRecord, c *Delta) bool {
 func (d *namespaceStore) clear(n *NamespaceRecord, now int64, level uint64) {
 	if n.Exists() {
 		d.noteDrop(n, now, level)
-		d.existing.Delete(n.Name)
+		sorted.Delete(&d.existing, n.Name)
 	}
 	keys := d.variableUseKeys(n.Name, level)
 	var held []Item

@@ -1,5 +1,7 @@
 package scheduler
 
+import "farm/scheduler/internal/sorted"
+
 // Namespace returns a namespace, or nil. It also returns one that does not exist yet but has
 // waiting tasks.
 func (s *State) Namespace(name string) *NamespaceRecord { return s.namespaces.get(name) }
@@ -8,7 +10,7 @@ func (s *State) Namespace(name string) *NamespaceRecord { return s.namespaces.ge
 // is from, or the next one after it.
 func (s *State) Namespaces(from string, limit int) []*NamespaceRecord {
 	var out []*NamespaceRecord
-	for _, name := range s.namespaces.existing.Keys(from, limit) {
+	for _, name := range sorted.Keys(&s.namespaces.existing, from, limit) {
 		out = append(out, s.namespaces.get(name))
 	}
 	return out

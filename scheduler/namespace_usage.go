@@ -15,13 +15,13 @@ func (f *fullest) move(name string, from, to uint64) {
 	if from == to {
 		return
 	}
-	if others := f.amounts.Get(from) - 1; others > 0 {
-		f.amounts.Put(from, others)
+	if others := sorted.Get(&f.amounts, from) - 1; others > 0 {
+		sorted.Put(&f.amounts, from, others)
 	} else {
-		f.amounts.Delete(from)
+		sorted.Delete(&f.amounts, from)
 	}
 	if to > 0 {
-		f.amounts.Put(to, f.amounts.Get(to)+1)
+		sorted.Put(&f.amounts, to, sorted.Get(&f.amounts, to)+1)
 	}
 	if to <= f.limit/2 {
 		delete(f.crowded, name)
@@ -42,7 +42,7 @@ func (f *fullest) usage(limitName string, t *Token) LimitUsage {
 		}
 	}
 	if t == nil {
-		l.Used = f.amounts.Max()
+		l.Used = sorted.Max(&f.amounts)
 	}
 	return l
 }

@@ -95,10 +95,14 @@ func TestIndexesOfNamespaces(t *testing.T) {
 }
 
 // orderedRecords are Records whose scans do not visit all keys.
-type orderedRecords struct{ sorted.Map[string, []byte] }
+type orderedRecords struct{ values sorted.Map[string, []byte] }
+
+func (r *orderedRecords) Get(key string) []byte        { return sorted.Get(&r.values, key) }
+func (r *orderedRecords) Put(key string, value []byte) { sorted.Put(&r.values, key, value) }
+func (r *orderedRecords) Delete(key string)            { sorted.Delete(&r.values, key) }
 
 func (r *orderedRecords) Scan(prefix, from string, fn func(string, []byte) bool) {
-	for keys := r.Keys(max(prefix, from), 8); len(keys) > 0; keys = r.Keys(keys[len(keys)-1]+"\x00", 256) {
+	for keys := sorted.Keys(&r.values, max(prefix, from), 8); len(keys) > 0; keys = sorted.Keys(&r.values, keys[len(keys)-1]+"\x00", 256) {
 		for _, key := range keys {
 			if !strings.HasPrefix(key, prefix) || !fn(key, r.Get(key)) {
 				return

@@ -12,6 +12,7 @@ import (
 const maxBlock = 512
 
 // Map is an ordered map. The zero value is empty. Several goroutines can read it at the same time.
+// It has functions instead of methods, because Go compiles the methods of a generic type again in each package that can reach it.
 type Map[K cmp.Ordered, V any] struct {
 	// Only a single block can be empty. Two neighbours have more than maxBlock/2 entries together, so the memory follows
 	// the number of entries.
@@ -24,7 +25,7 @@ type entry[K cmp.Ordered, V any] struct {
 }
 
 // find returns the block of a key and its position there, or the place for a new entry with that key.
-func (m *Map[K, V]) find(key K) (block, at int, found bool) {
+func find[K cmp.Ordered, V any](m *Map[K, V], key K) (block, at int, found bool) {
 	if len(m.blocks) == 0 {
 		return 0, 0, false
 	}
@@ -35,16 +36,16 @@ func (m *Map[K, V]) find(key K) (block, at int, found bool) {
 }
 
 // Get returns the value of a key, or the zero value.
-func (m *Map[K, V]) Get(key K) (value V) {
-	if block, at, found := m.find(key); found {
+func Get[K cmp.Ordered, V any](m *Map[K, V], key K) (value V) {
+	if block, at, found := find(m, key); found {
 		return m.blocks[block][at].value
 	}
 	return value
 }
 
 // Put sets the value of a key.
-func (m *Map[K, V]) Put(key K, value V) {
-	block, at, found := m.find(key)
+func Put[K cmp.Ordered, V any](m *Map[K, V], key K, value V) {
+	block, at, found := find(m, key)
 	if found {
 		m.blocks[block][at].value = value
 		return
@@ -63,18 +64,18 @@ func (m *Map[K, V]) Put(key K, value V) {
 }
 
 // Delete removes a key, if the map has it.
-func (m *Map[K, V]) Delete(key K) {
-	block, at, found := m.find(key)
+func Delete[K cmp.Ordered, V any](m *Map[K, V], key K) {
+	block, at, found := find(m, key)
 	if !found {
 		return
 	}
 	m.blocks[block] = slices.Delete(m.blocks[block], at, at+1)
-	m.joinIfSmall(block)
-	m.joinIfSmall(block - 1)
+	joinIfSmall(m, block)
+	joinIfSmall(m, block-1)
 }
 
 // joinIfSmall joins a block with the next one if one of them is empty, or if they have few entries together.
-func (m *Map[K, V]) joinIfSmall(block int) {
+func joinIfSmall[K cmp.Ordered, V any](m *Map[K, V], block int) {
 	if block < 0 || block+1 >= len(m.blocks) {
 		return
 	}
@@ -86,7 +87,7 @@ func (m *Map[K, V]) joinIfSmall(block int) {
 }
 
 // Max returns the greatest key, or the zero value if the map is empty.
-func (m *Map[K, V]) Max() (key K) {
+func Max[K cmp.Ordered, V any](m *Map[K, V]) (key K) {
 	if len(m.blocks) == 0 {
 		return key
 	}
@@ -98,8 +99,8 @@ func (m *Map[K, V]) Max() (key K) {
 }
 
 // Keys returns up to limit keys in ascending order. The first one is from, or the next one after it.
-func (m *Map[K, V]) Keys(from K, limit int) (keys []K) {
-	block, at, _ := m.find(from)
+func Keys[K cmp.Ordered, V any](m *Map[K, V], from K, limit int) (keys []K) {
+	block, at, _ := find(m, from)
 	for _, entries := range m.blocks[block:] {
 		for _, e := range entries[at:] {
 			if len(keys) >= limit {

@@ -25,13 +25,13 @@ func TestAgainstAMap(t *testing.T) {
 			key := order(i)
 			if grows {
 				model[key] = 1 + rnd.IntN(100)
-				m.Put(key, model[key])
+				Put(&m, key, model[key])
 			} else {
 				delete(model, key)
-				m.Delete(key)
+				Delete(&m, key)
 			}
-			if other := rnd.IntN(keys); m.Get(other) != model[other] {
-				t.Fatalf("round %d: key %d has the value %d, want %d", round, other, m.Get(other), model[other])
+			if other := rnd.IntN(keys); Get(&m, other) != model[other] {
+				t.Fatalf("round %d: key %d has the value %d, want %d", round, other, Get(&m, other), model[other])
 			}
 			checkBlocks(t, &m)
 			if i%512 == 511 {
@@ -44,11 +44,11 @@ func TestAgainstAMap(t *testing.T) {
 func checkOrder(t *testing.T, m *Map[int, int], all []int, from, limit int) {
 	t.Helper()
 	first, _ := slices.BinarySearch(all, from)
-	if got, want := m.Keys(from, limit), all[first:min(first+limit, len(all))]; !slices.Equal(got, want) {
+	if got, want := Keys(m, from, limit), all[first:min(first+limit, len(all))]; !slices.Equal(got, want) {
 		t.Fatalf("%d keys from %d are %v, want %v", limit, from, got, want)
 	}
-	if want := slices.Max(append(all, 0)); m.Max() != want {
-		t.Fatalf("the greatest key is %d, want %d", m.Max(), want)
+	if want := slices.Max(append(all, 0)); Max(m) != want {
+		t.Fatalf("the greatest key is %d, want %d", Max(m), want)
 	}
 }
 
