@@ -91,10 +91,19 @@ func (a *assignment) warnOfDropped(effects string) string {
 		return ""
 	}
 	message := "Snooze has discarded " + effects + ": to keep them, succeed and submit the next step with a Delay"
-	if _, warned := a.runner.warned.LoadOrStore(a.visible.Handler, true); !warned {
+	if a.runner.firstWarning(a.visible.Handler) {
 		a.runner.warnings.Warn(message, "task", a.Task, "handler", a.visible.Handler)
 	}
 	return "dropped: " + message
+}
+
+// firstWarning reports whether the worker has not yet warned about a handler, and records that it has.
+func (r *runner) firstWarning(handler string) bool {
+	r.warnedMu.Lock()
+	defer r.warnedMu.Unlock()
+	first := !r.warned[handler]
+	r.warned[handler] = true
+	return first
 }
 
 // uncommitted describes the subtasks and writes of the attempt, and reports whether it has read a namespace. The

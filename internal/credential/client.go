@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -96,7 +97,10 @@ type HandshakeFunc func(ctx context.Context, raw net.Conn) (net.Conn, error)
 // Channel is a gRPC connection to a node.
 type Channel struct {
 	*grpc.ClientConn
-	handshakeErr atomic.Pointer[error] // result of the newest handshake
+
+	// An atomic.Pointer would do, but Go compiles its methods again in each package that can reach a Channel.
+	mu           sync.Mutex
+	handshakeErr error // result of the newest handshake
 }
 
 // Dial returns a channel that connects when it is first used. It ignores the proxy settings in the
@@ -105,7 +109,9 @@ func Dial(addr string, handshake HandshakeFunc, options ...grpc.DialOption) (*Ch
 	c := &Channel{}
 	secure := transportCredentials{insecure.NewCredentials(), func(ctx context.Context, raw net.Conn) (net.Conn, error) {
 		conn, err := handshake(ctx, raw)
-		c.handshakeErr.Store(&err)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.handshakeErr = err
 		return conn, err
 	}}
 	var err error
@@ -116,8 +122,13 @@ func Dial(addr string, handshake HandshakeFunc, options ...grpc.DialOption) (*Ch
 // Explain replaces the error of a call by the reason why the node is not trusted, if there is one.
 // gRPC itself keeps only the text of that reason.
 func (c *Channel) Explain(err error) error {
-	if why := c.handshakeErr.Load(); err != nil && why != nil && Untrusted(*why) {
-		return *why
+	if err == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if Untrusted(c.handshakeErr) {
+		return c.handshakeErr
 	}
 	return err
 }

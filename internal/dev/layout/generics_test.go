@@ -12,12 +12,16 @@ import (
 // maxRepetitions limits the functions that farm's packages compile although an earlier package has compiled them.
 // Go compiles the methods of a generic type again in each package that can reach the type, also in the programs of users.
 // A type argument that embeds another type adds the methods of that type.
-const maxRepetitions = 32000
+const maxRepetitions = 30000
+
+// countedBuild has the compiler flags of the gate. They replace the flags of GOFLAGS, because the count depends on them:
+// with the data for debuggers it is up to 2,000 higher.
+const countedBuild = "-gcflags=all=-dwarf=false"
 
 func TestGenericCodeIsSeldomRepeated(t *testing.T) {
 	var archives []string // in the order of their imports
 	isOwn := map[string]bool{}
-	for line := range strings.Lines(goOutput(t, "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "./cmd/farm")) {
+	for line := range strings.Lines(goOutput(t, "list", countedBuild, "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "./cmd/farm")) {
 		if pkg, archive, _ := strings.Cut(strings.TrimSpace(line), " "); archive != "" {
 			archives = append(archives, archive)
 			isOwn[archive] = strings.HasPrefix(pkg, module+"/")

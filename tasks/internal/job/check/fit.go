@@ -91,7 +91,7 @@ func (m *Plan) yieldChecked(yield func(json.RawMessage, error) bool) {
 			told++
 		}
 		if err == nil && !bytes.Equal(fitted, original) {
-			m.fitted.Store(position, fitted)
+			m.fitted.put(position, fitted)
 			m.anyFitted.Store(true)
 		}
 		if errors.Is(err, errEndOfInputs) || !yield(original, err) || err != nil {
@@ -110,11 +110,7 @@ func (m *Plan) fittedBatch(first uint64, inputs []json.RawMessage) []json.RawMes
 		return inputs
 	}
 	inputs = slices.Clone(inputs)
-	for i := range inputs {
-		if fitted, ok := m.fitted.Load(first + uint64(i)); ok {
-			inputs[i] = fitted.(json.RawMessage)
-		}
-	}
+	m.fitted.replace(first, inputs)
 	return inputs
 }
 
@@ -123,9 +119,7 @@ func (m *Plan) ForgetInputs(first uint64, count int) {
 	if !m.anyFitted.Load() || m.Listed != nil {
 		return
 	}
-	for i := range uint64(count) {
-		m.fitted.Delete(first + i)
-	}
+	m.fitted.forget(first, count)
 }
 
 // MatchTask reports whether an existing task has these inputs. If an older client has submitted them without their

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
@@ -34,7 +33,7 @@ type Plan struct {
 	farm record.Farm
 
 	inputType     *records.Type // nil unless the map fits its inputs
-	fitted        sync.Map      // by position: the json.RawMessage of each converted input that is not yet submitted
+	fitted        fittedInputs  // the converted inputs that are not yet submitted
 	anyFitted     atomic.Bool   // fitted has had an entry
 	staysUnfitted atomic.Bool   // see MatchTask
 
