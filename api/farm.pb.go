@@ -429,6 +429,10 @@ type Call struct {
 	//	*Call_GetSchedule
 	//	*Call_ListSchedules
 	//	*Call_ChangeSchedule
+	//	*Call_Deploy
+	//	*Call_ListDeployments
+	//	*Call_GetDeployment
+	//	*Call_RemoveDeployment
 	//	*Call_DrainWorker
 	//	*Call_StopWorker
 	//	*Call_ChangeTasks
@@ -907,6 +911,42 @@ func (x *Call) GetChangeSchedule() *ChangeSchedule {
 	return nil
 }
 
+func (x *Call) GetDeploy() *Deploy {
+	if x != nil {
+		if x, ok := x.Op.(*Call_Deploy); ok {
+			return x.Deploy
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetListDeployments() *ListDeployments {
+	if x != nil {
+		if x, ok := x.Op.(*Call_ListDeployments); ok {
+			return x.ListDeployments
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetGetDeployment() *GetDeployment {
+	if x != nil {
+		if x, ok := x.Op.(*Call_GetDeployment); ok {
+			return x.GetDeployment
+		}
+	}
+	return nil
+}
+
+func (x *Call) GetRemoveDeployment() *RemoveDeployment {
+	if x != nil {
+		if x, ok := x.Op.(*Call_RemoveDeployment); ok {
+			return x.RemoveDeployment
+		}
+	}
+	return nil
+}
+
 func (x *Call) GetDrainWorker() *DrainWorker {
 	if x != nil {
 		if x, ok := x.Op.(*Call_DrainWorker); ok {
@@ -1209,6 +1249,22 @@ type Call_ChangeSchedule struct {
 	ChangeSchedule *ChangeSchedule `protobuf:"bytes,115,opt,name=change_schedule,json=changeSchedule,proto3,oneof"`
 }
 
+type Call_Deploy struct {
+	Deploy *Deploy `protobuf:"bytes,1900,opt,name=deploy,proto3,oneof"`
+}
+
+type Call_ListDeployments struct {
+	ListDeployments *ListDeployments `protobuf:"bytes,1901,opt,name=list_deployments,json=listDeployments,proto3,oneof"`
+}
+
+type Call_GetDeployment struct {
+	GetDeployment *GetDeployment `protobuf:"bytes,1902,opt,name=get_deployment,json=getDeployment,proto3,oneof"`
+}
+
+type Call_RemoveDeployment struct {
+	RemoveDeployment *RemoveDeployment `protobuf:"bytes,1903,opt,name=remove_deployment,json=removeDeployment,proto3,oneof"`
+}
+
 type Call_DrainWorker struct {
 	DrainWorker *DrainWorker `protobuf:"bytes,120,opt,name=drain_worker,json=drainWorker,proto3,oneof"`
 }
@@ -1351,6 +1407,14 @@ func (*Call_ListSchedules) isCall_Op() {}
 
 func (*Call_ChangeSchedule) isCall_Op() {}
 
+func (*Call_Deploy) isCall_Op() {}
+
+func (*Call_ListDeployments) isCall_Op() {}
+
+func (*Call_GetDeployment) isCall_Op() {}
+
+func (*Call_RemoveDeployment) isCall_Op() {}
+
 func (*Call_DrainWorker) isCall_Op() {}
 
 func (*Call_StopWorker) isCall_Op() {}
@@ -1406,6 +1470,8 @@ type Reply struct {
 	//	*Reply_Queues
 	//	*Reply_Schedule
 	//	*Reply_Schedules
+	//	*Reply_Deployment
+	//	*Reply_Deployments
 	//	*Reply_Worker
 	//	*Reply_Refusals
 	//	*Reply_Security
@@ -1654,6 +1720,24 @@ func (x *Reply) GetSchedules() *ScheduleList {
 	return nil
 }
 
+func (x *Reply) GetDeployment() *Deployment {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Deployment); ok {
+			return x.Deployment
+		}
+	}
+	return nil
+}
+
+func (x *Reply) GetDeployments() *DeploymentList {
+	if x != nil {
+		if x, ok := x.Result.(*Reply_Deployments); ok {
+			return x.Deployments
+		}
+	}
+	return nil
+}
+
 func (x *Reply) GetWorker() *WorkerInfo {
 	if x != nil {
 		if x, ok := x.Result.(*Reply_Worker); ok {
@@ -1785,6 +1869,14 @@ type Reply_Schedules struct {
 	Schedules *ScheduleList `protobuf:"bytes,114,opt,name=schedules,proto3,oneof"`
 }
 
+type Reply_Deployment struct {
+	Deployment *Deployment `protobuf:"bytes,1900,opt,name=deployment,proto3,oneof"` // for Deploy, GetDeployment and RemoveDeployment
+}
+
+type Reply_Deployments struct {
+	Deployments *DeploymentList `protobuf:"bytes,1901,opt,name=deployments,proto3,oneof"`
+}
+
 type Reply_Worker struct {
 	Worker *WorkerInfo `protobuf:"bytes,120,opt,name=worker,proto3,oneof"` // for DrainWorker
 }
@@ -1844,6 +1936,10 @@ func (*Reply_Queues) isReply_Result() {}
 func (*Reply_Schedule) isReply_Result() {}
 
 func (*Reply_Schedules) isReply_Result() {}
+
+func (*Reply_Deployment) isReply_Result() {}
+
+func (*Reply_Deployments) isReply_Result() {}
 
 func (*Reply_Worker) isReply_Result() {}
 
@@ -3317,6 +3413,383 @@ func (x *ChangeSchedule) GetId() string {
 	return ""
 }
 
+// Deployment is one version of the program that the namespaces of a pattern run. From feature level 7.
+//
+// A Submit with a namespace, the call of a method and no program calls the deployed one.
+type Deployment struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Pattern string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`  // '*' stands for any text. No name matches the patterns of two deployments
+	Version uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // from 1
+	Created int64                  `protobuf:"varint,3,opt,name=created,proto3" json:"created,omitempty"` // time at which this version took effect
+	By      string                 `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`            // token that has deployed it, and whose rights its subtasks have
+	Source  string                 `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`    // for people: the import path of the package
+	// The program with its files, grants, labels, arguments and resources, as for a task. It has no other options, and calls nothing.
+	Program       *Submit       `protobuf:"bytes,6,opt,name=program,proto3" json:"program,omitempty"`
+	Methods       []string      `protobuf:"bytes,7,rep,name=methods,proto3" json:"methods,omitempty"`         // sorted names such as Account.Deposit
+	Description   []byte        `protobuf:"bytes,8,opt,name=description,proto3" json:"description,omitempty"` // of the fields and methods, which clients compare; only in Deploy and in the reply to GetDeployment
+	Restores      uint64        `protobuf:"varint,9,opt,name=restores,proto3" json:"restores,omitempty"`      // for a rollback: the version that it repeats
+	Earlier       []*Deployment `protobuf:"bytes,10,rep,name=earlier,proto3" json:"earlier,omitempty"`        // the kept versions before it, the newest first; only in the reply to GetDeployment
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Deployment) Reset() {
+	*x = Deployment{}
+	mi := &file_farm_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Deployment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Deployment) ProtoMessage() {}
+
+func (x *Deployment) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Deployment.ProtoReflect.Descriptor instead.
+func (*Deployment) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Deployment) GetPattern() string {
+	if x != nil {
+		return x.Pattern
+	}
+	return ""
+}
+
+func (x *Deployment) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Deployment) GetCreated() int64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
+func (x *Deployment) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
+}
+
+func (x *Deployment) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Deployment) GetProgram() *Submit {
+	if x != nil {
+		return x.Program
+	}
+	return nil
+}
+
+func (x *Deployment) GetMethods() []string {
+	if x != nil {
+		return x.Methods
+	}
+	return nil
+}
+
+func (x *Deployment) GetDescription() []byte {
+	if x != nil {
+		return x.Description
+	}
+	return nil
+}
+
+func (x *Deployment) GetRestores() uint64 {
+	if x != nil {
+		return x.Restores
+	}
+	return 0
+}
+
+func (x *Deployment) GetEarlier() []*Deployment {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+type DeploymentList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Deployments   []*Deployment          `protobuf:"bytes,1,rep,name=deployments,proto3" json:"deployments,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeploymentList) Reset() {
+	*x = DeploymentList{}
+	mi := &file_farm_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeploymentList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeploymentList) ProtoMessage() {}
+
+func (x *DeploymentList) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeploymentList.ProtoReflect.Descriptor instead.
+func (*DeploymentList) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *DeploymentList) GetDeployments() []*Deployment {
+	if x != nil {
+		return x.Deployments
+	}
+	return nil
+}
+
+// Deploy adds a version to a deployment, or creates it. To deploy the present version again has no effect.
+type Deploy struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Deployment *Deployment            `protobuf:"bytes,1,opt,name=deployment,proto3" json:"deployment,omitempty"` // the farm sets version, created and by
+	Base       uint64                 `protobuf:"varint,2,opt,name=base,proto3" json:"base,omitempty"`            // version with which the client has compared it, or 0 if there is none; another one is a CONFLICT
+	// Sorted methods that cannot take all arguments of that version. A waiting call or a schedule of such a method, or
+	// of one that is gone, is a CONFLICT unless force is set.
+	Changed       []string `protobuf:"bytes,3,rep,name=changed,proto3" json:"changed,omitempty"`
+	Force         bool     `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Deploy) Reset() {
+	*x = Deploy{}
+	mi := &file_farm_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Deploy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Deploy) ProtoMessage() {}
+
+func (x *Deploy) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Deploy.ProtoReflect.Descriptor instead.
+func (*Deploy) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Deploy) GetDeployment() *Deployment {
+	if x != nil {
+		return x.Deployment
+	}
+	return nil
+}
+
+func (x *Deploy) GetBase() uint64 {
+	if x != nil {
+		return x.Base
+	}
+	return 0
+}
+
+func (x *Deploy) GetChanged() []string {
+	if x != nil {
+		return x.Changed
+	}
+	return nil
+}
+
+func (x *Deploy) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+// ListDeployments returns the present versions of the deployments to which the token applies, sorted by pattern.
+type ListDeployments struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDeployments) Reset() {
+	*x = ListDeployments{}
+	mi := &file_farm_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDeployments) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDeployments) ProtoMessage() {}
+
+func (x *ListDeployments) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDeployments.ProtoReflect.Descriptor instead.
+func (*ListDeployments) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{23}
+}
+
+type GetDeployment struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Pattern       string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`
+	Version       uint64                 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"` // 0: the present one
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetDeployment) Reset() {
+	*x = GetDeployment{}
+	mi := &file_farm_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetDeployment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetDeployment) ProtoMessage() {}
+
+func (x *GetDeployment) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetDeployment.ProtoReflect.Descriptor instead.
+func (*GetDeployment) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *GetDeployment) GetPattern() string {
+	if x != nil {
+		return x.Pattern
+	}
+	return ""
+}
+
+func (x *GetDeployment) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+// RemoveDeployment ends a deployment, and keeps its namespaces. Waiting calls and schedules are a CONFLICT.
+type RemoveDeployment struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Pattern       string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`
+	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"` // cancel the waiting calls instead, and ignore the schedules
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveDeployment) Reset() {
+	*x = RemoveDeployment{}
+	mi := &file_farm_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveDeployment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveDeployment) ProtoMessage() {}
+
+func (x *RemoveDeployment) ProtoReflect() protoreflect.Message {
+	mi := &file_farm_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveDeployment.ProtoReflect.Descriptor instead.
+func (*RemoveDeployment) Descriptor() ([]byte, []int) {
+	return file_farm_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *RemoveDeployment) GetPattern() string {
+	if x != nil {
+		return x.Pattern
+	}
+	return ""
+}
+
+func (x *RemoveDeployment) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
 // Unique gives a task a unique key. While the task holds it, other submissions with this key
 // return that task and create none.
 type Unique struct {
@@ -3332,7 +3805,7 @@ type Unique struct {
 
 func (x *Unique) Reset() {
 	*x = Unique{}
-	mi := &file_farm_proto_msgTypes[20]
+	mi := &file_farm_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3344,7 +3817,7 @@ func (x *Unique) String() string {
 func (*Unique) ProtoMessage() {}
 
 func (x *Unique) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[20]
+	mi := &file_farm_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3357,7 +3830,7 @@ func (x *Unique) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unique.ProtoReflect.Descriptor instead.
 func (*Unique) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{20}
+	return file_farm_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Unique) GetKey() string {
@@ -3391,7 +3864,7 @@ type ListQueues struct {
 
 func (x *ListQueues) Reset() {
 	*x = ListQueues{}
-	mi := &file_farm_proto_msgTypes[21]
+	mi := &file_farm_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3403,7 +3876,7 @@ func (x *ListQueues) String() string {
 func (*ListQueues) ProtoMessage() {}
 
 func (x *ListQueues) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[21]
+	mi := &file_farm_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3416,7 +3889,7 @@ func (x *ListQueues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueues.ProtoReflect.Descriptor instead.
 func (*ListQueues) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{21}
+	return file_farm_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListQueues) GetName() string {
@@ -3441,7 +3914,7 @@ type SetQueue struct {
 
 func (x *SetQueue) Reset() {
 	*x = SetQueue{}
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3453,7 +3926,7 @@ func (x *SetQueue) String() string {
 func (*SetQueue) ProtoMessage() {}
 
 func (x *SetQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[22]
+	mi := &file_farm_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3466,7 +3939,7 @@ func (x *SetQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueue.ProtoReflect.Descriptor instead.
 func (*SetQueue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{22}
+	return file_farm_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetQueue) GetName() string {
@@ -3523,7 +3996,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3535,7 +4008,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[23]
+	mi := &file_farm_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3548,7 +4021,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{23}
+	return file_farm_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Rate) GetCount() uint32 {
@@ -3581,7 +4054,7 @@ type QueueList struct {
 
 func (x *QueueList) Reset() {
 	*x = QueueList{}
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3593,7 +4066,7 @@ func (x *QueueList) String() string {
 func (*QueueList) ProtoMessage() {}
 
 func (x *QueueList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[24]
+	mi := &file_farm_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3606,7 +4079,7 @@ func (x *QueueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueList.ProtoReflect.Descriptor instead.
 func (*QueueList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{24}
+	return file_farm_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *QueueList) GetQueues() []*Queue {
@@ -3638,7 +4111,7 @@ type Queue struct {
 
 func (x *Queue) Reset() {
 	*x = Queue{}
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3650,7 +4123,7 @@ func (x *Queue) String() string {
 func (*Queue) ProtoMessage() {}
 
 func (x *Queue) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[25]
+	mi := &file_farm_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3663,7 +4136,7 @@ func (x *Queue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Queue.ProtoReflect.Descriptor instead.
 func (*Queue) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{25}
+	return file_farm_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Queue) GetName() string {
@@ -3775,7 +4248,7 @@ type QueueKey struct {
 
 func (x *QueueKey) Reset() {
 	*x = QueueKey{}
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3787,7 +4260,7 @@ func (x *QueueKey) String() string {
 func (*QueueKey) ProtoMessage() {}
 
 func (x *QueueKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[26]
+	mi := &file_farm_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3800,7 +4273,7 @@ func (x *QueueKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueKey.ProtoReflect.Descriptor instead.
 func (*QueueKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{26}
+	return file_farm_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *QueueKey) GetKey() string {
@@ -3834,7 +4307,7 @@ type Wait struct {
 
 func (x *Wait) Reset() {
 	*x = Wait{}
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3846,7 +4319,7 @@ func (x *Wait) String() string {
 func (*Wait) ProtoMessage() {}
 
 func (x *Wait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[27]
+	mi := &file_farm_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3859,7 +4332,7 @@ func (x *Wait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wait.ProtoReflect.Descriptor instead.
 func (*Wait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{27}
+	return file_farm_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Wait) GetId() string {
@@ -3885,7 +4358,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3897,7 +4370,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[28]
+	mi := &file_farm_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3910,7 +4383,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{28}
+	return file_farm_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Cancel) GetId() string {
@@ -3931,7 +4404,7 @@ type GetTask struct {
 
 func (x *GetTask) Reset() {
 	*x = GetTask{}
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3943,7 +4416,7 @@ func (x *GetTask) String() string {
 func (*GetTask) ProtoMessage() {}
 
 func (x *GetTask) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[29]
+	mi := &file_farm_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3956,7 +4429,7 @@ func (x *GetTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTask.ProtoReflect.Descriptor instead.
 func (*GetTask) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{29}
+	return file_farm_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetTask) GetId() string {
@@ -3999,7 +4472,7 @@ type ListTasks struct {
 
 func (x *ListTasks) Reset() {
 	*x = ListTasks{}
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4011,7 +4484,7 @@ func (x *ListTasks) String() string {
 func (*ListTasks) ProtoMessage() {}
 
 func (x *ListTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[30]
+	mi := &file_farm_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4024,7 +4497,7 @@ func (x *ListTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasks.ProtoReflect.Descriptor instead.
 func (*ListTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{30}
+	return file_farm_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListTasks) GetNamespace() string {
@@ -4115,7 +4588,7 @@ type GetKey struct {
 
 func (x *GetKey) Reset() {
 	*x = GetKey{}
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4127,7 +4600,7 @@ func (x *GetKey) String() string {
 func (*GetKey) ProtoMessage() {}
 
 func (x *GetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[31]
+	mi := &file_farm_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4140,7 +4613,7 @@ func (x *GetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetKey.ProtoReflect.Descriptor instead.
 func (*GetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{31}
+	return file_farm_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetKey) GetNamespace() string {
@@ -4195,7 +4668,7 @@ type SetKey struct {
 
 func (x *SetKey) Reset() {
 	*x = SetKey{}
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4207,7 +4680,7 @@ func (x *SetKey) String() string {
 func (*SetKey) ProtoMessage() {}
 
 func (x *SetKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[32]
+	mi := &file_farm_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4220,7 +4693,7 @@ func (x *SetKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKey.ProtoReflect.Descriptor instead.
 func (*SetKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{32}
+	return file_farm_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetKey) GetId() string {
@@ -4318,7 +4791,7 @@ type DeleteKey struct {
 
 func (x *DeleteKey) Reset() {
 	*x = DeleteKey{}
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4330,7 +4803,7 @@ func (x *DeleteKey) String() string {
 func (*DeleteKey) ProtoMessage() {}
 
 func (x *DeleteKey) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[33]
+	mi := &file_farm_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4343,7 +4816,7 @@ func (x *DeleteKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKey.ProtoReflect.Descriptor instead.
 func (*DeleteKey) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{33}
+	return file_farm_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteKey) GetId() string {
@@ -4378,7 +4851,7 @@ type ListNamespaces struct {
 
 func (x *ListNamespaces) Reset() {
 	*x = ListNamespaces{}
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4390,7 +4863,7 @@ func (x *ListNamespaces) String() string {
 func (*ListNamespaces) ProtoMessage() {}
 
 func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[34]
+	mi := &file_farm_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4403,7 +4876,7 @@ func (x *ListNamespaces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamespaces.ProtoReflect.Descriptor instead.
 func (*ListNamespaces) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{34}
+	return file_farm_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListNamespaces) GetFrom() string {
@@ -4437,7 +4910,7 @@ type GetNamespace struct {
 
 func (x *GetNamespace) Reset() {
 	*x = GetNamespace{}
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4449,7 +4922,7 @@ func (x *GetNamespace) String() string {
 func (*GetNamespace) ProtoMessage() {}
 
 func (x *GetNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[35]
+	mi := &file_farm_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4462,7 +4935,7 @@ func (x *GetNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNamespace.ProtoReflect.Descriptor instead.
 func (*GetNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{35}
+	return file_farm_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetNamespace) GetName() string {
@@ -4489,7 +4962,7 @@ type DropNamespace struct {
 
 func (x *DropNamespace) Reset() {
 	*x = DropNamespace{}
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4501,7 +4974,7 @@ func (x *DropNamespace) String() string {
 func (*DropNamespace) ProtoMessage() {}
 
 func (x *DropNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[36]
+	mi := &file_farm_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4514,7 +4987,7 @@ func (x *DropNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropNamespace.ProtoReflect.Descriptor instead.
 func (*DropNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{36}
+	return file_farm_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DropNamespace) GetId() string {
@@ -4540,7 +5013,7 @@ type GetHistory struct {
 
 func (x *GetHistory) Reset() {
 	*x = GetHistory{}
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4552,7 +5025,7 @@ func (x *GetHistory) String() string {
 func (*GetHistory) ProtoMessage() {}
 
 func (x *GetHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[37]
+	mi := &file_farm_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4565,7 +5038,7 @@ func (x *GetHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHistory.ProtoReflect.Descriptor instead.
 func (*GetHistory) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{37}
+	return file_farm_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetHistory) GetNamespace() string {
@@ -4587,7 +5060,7 @@ type RestoreNamespace struct {
 
 func (x *RestoreNamespace) Reset() {
 	*x = RestoreNamespace{}
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4599,7 +5072,7 @@ func (x *RestoreNamespace) String() string {
 func (*RestoreNamespace) ProtoMessage() {}
 
 func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[38]
+	mi := &file_farm_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4612,7 +5085,7 @@ func (x *RestoreNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreNamespace.ProtoReflect.Descriptor instead.
 func (*RestoreNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{38}
+	return file_farm_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RestoreNamespace) GetId() string {
@@ -4649,7 +5122,7 @@ type ForkNamespace struct {
 
 func (x *ForkNamespace) Reset() {
 	*x = ForkNamespace{}
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4661,7 +5134,7 @@ func (x *ForkNamespace) String() string {
 func (*ForkNamespace) ProtoMessage() {}
 
 func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[39]
+	mi := &file_farm_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4674,7 +5147,7 @@ func (x *ForkNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkNamespace.ProtoReflect.Descriptor instead.
 func (*ForkNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{39}
+	return file_farm_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ForkNamespace) GetId() string {
@@ -4711,7 +5184,7 @@ type ImportNamespace struct {
 
 func (x *ImportNamespace) Reset() {
 	*x = ImportNamespace{}
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4723,7 +5196,7 @@ func (x *ImportNamespace) String() string {
 func (*ImportNamespace) ProtoMessage() {}
 
 func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[40]
+	mi := &file_farm_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4736,7 +5209,7 @@ func (x *ImportNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportNamespace.ProtoReflect.Descriptor instead.
 func (*ImportNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{40}
+	return file_farm_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ImportNamespace) GetId() string {
@@ -4774,7 +5247,7 @@ type CheckCode struct {
 
 func (x *CheckCode) Reset() {
 	*x = CheckCode{}
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4786,7 +5259,7 @@ func (x *CheckCode) String() string {
 func (*CheckCode) ProtoMessage() {}
 
 func (x *CheckCode) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[41]
+	mi := &file_farm_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4799,7 +5272,7 @@ func (x *CheckCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckCode.ProtoReflect.Descriptor instead.
 func (*CheckCode) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{41}
+	return file_farm_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CheckCode) GetSource() string {
@@ -4841,7 +5314,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4853,7 +5326,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[42]
+	mi := &file_farm_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4866,7 +5339,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{42}
+	return file_farm_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Findings) GetFindings() []*Finding {
@@ -4897,7 +5370,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4909,7 +5382,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[43]
+	mi := &file_farm_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4922,7 +5395,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{43}
+	return file_farm_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Finding) GetCode() string {
@@ -4971,7 +5444,7 @@ type OpenJob struct {
 
 func (x *OpenJob) Reset() {
 	*x = OpenJob{}
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4983,7 +5456,7 @@ func (x *OpenJob) String() string {
 func (*OpenJob) ProtoMessage() {}
 
 func (x *OpenJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[44]
+	mi := &file_farm_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4996,7 +5469,7 @@ func (x *OpenJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenJob.ProtoReflect.Descriptor instead.
 func (*OpenJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{44}
+	return file_farm_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *OpenJob) GetId() string {
@@ -5051,7 +5524,7 @@ type JobSpec struct {
 
 func (x *JobSpec) Reset() {
 	*x = JobSpec{}
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5063,7 +5536,7 @@ func (x *JobSpec) String() string {
 func (*JobSpec) ProtoMessage() {}
 
 func (x *JobSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[45]
+	mi := &file_farm_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5076,7 +5549,7 @@ func (x *JobSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobSpec.ProtoReflect.Descriptor instead.
 func (*JobSpec) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{45}
+	return file_farm_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *JobSpec) GetSource() string {
@@ -5219,7 +5692,7 @@ type Here struct {
 
 func (x *Here) Reset() {
 	*x = Here{}
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5231,7 +5704,7 @@ func (x *Here) String() string {
 func (*Here) ProtoMessage() {}
 
 func (x *Here) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[46]
+	mi := &file_farm_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5244,7 +5717,7 @@ func (x *Here) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Here.ProtoReflect.Descriptor instead.
 func (*Here) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{46}
+	return file_farm_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Here) GetFolder() *FileID {
@@ -5294,7 +5767,7 @@ type FileID struct {
 
 func (x *FileID) Reset() {
 	*x = FileID{}
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5306,7 +5779,7 @@ func (x *FileID) String() string {
 func (*FileID) ProtoMessage() {}
 
 func (x *FileID) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[47]
+	mi := &file_farm_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5319,7 +5792,7 @@ func (x *FileID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileID.ProtoReflect.Descriptor instead.
 func (*FileID) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{47}
+	return file_farm_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FileID) GetPath() string {
@@ -5354,7 +5827,7 @@ type SealJob struct {
 
 func (x *SealJob) Reset() {
 	*x = SealJob{}
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5366,7 +5839,7 @@ func (x *SealJob) String() string {
 func (*SealJob) ProtoMessage() {}
 
 func (x *SealJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[48]
+	mi := &file_farm_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5379,7 +5852,7 @@ func (x *SealJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealJob.ProtoReflect.Descriptor instead.
 func (*SealJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{48}
+	return file_farm_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SealJob) GetId() string {
@@ -5414,7 +5887,7 @@ type GetJob struct {
 
 func (x *GetJob) Reset() {
 	*x = GetJob{}
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5426,7 +5899,7 @@ func (x *GetJob) String() string {
 func (*GetJob) ProtoMessage() {}
 
 func (x *GetJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[49]
+	mi := &file_farm_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5439,7 +5912,7 @@ func (x *GetJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJob.ProtoReflect.Descriptor instead.
 func (*GetJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{49}
+	return file_farm_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *GetJob) GetId() string {
@@ -5482,7 +5955,7 @@ type LimitJob struct {
 
 func (x *LimitJob) Reset() {
 	*x = LimitJob{}
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5494,7 +5967,7 @@ func (x *LimitJob) String() string {
 func (*LimitJob) ProtoMessage() {}
 
 func (x *LimitJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[50]
+	mi := &file_farm_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5507,7 +5980,7 @@ func (x *LimitJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitJob.ProtoReflect.Descriptor instead.
 func (*LimitJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{50}
+	return file_farm_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LimitJob) GetId() string {
@@ -5563,7 +6036,7 @@ type CancelJob struct {
 
 func (x *CancelJob) Reset() {
 	*x = CancelJob{}
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5575,7 +6048,7 @@ func (x *CancelJob) String() string {
 func (*CancelJob) ProtoMessage() {}
 
 func (x *CancelJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[51]
+	mi := &file_farm_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5588,7 +6061,7 @@ func (x *CancelJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJob.ProtoReflect.Descriptor instead.
 func (*CancelJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{51}
+	return file_farm_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CancelJob) GetId() string {
@@ -5617,7 +6090,7 @@ type ListFailures struct {
 
 func (x *ListFailures) Reset() {
 	*x = ListFailures{}
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5629,7 +6102,7 @@ func (x *ListFailures) String() string {
 func (*ListFailures) ProtoMessage() {}
 
 func (x *ListFailures) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[52]
+	mi := &file_farm_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5642,7 +6115,7 @@ func (x *ListFailures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListFailures.ProtoReflect.Descriptor instead.
 func (*ListFailures) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{52}
+	return file_farm_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListFailures) GetJob() string {
@@ -5678,7 +6151,7 @@ type RetryJob struct {
 
 func (x *RetryJob) Reset() {
 	*x = RetryJob{}
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5690,7 +6163,7 @@ func (x *RetryJob) String() string {
 func (*RetryJob) ProtoMessage() {}
 
 func (x *RetryJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[53]
+	mi := &file_farm_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5703,7 +6176,7 @@ func (x *RetryJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJob.ProtoReflect.Descriptor instead.
 func (*RetryJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{53}
+	return file_farm_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RetryJob) GetId() string {
@@ -5767,7 +6240,7 @@ type JobLimits struct {
 
 func (x *JobLimits) Reset() {
 	*x = JobLimits{}
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5779,7 +6252,7 @@ func (x *JobLimits) String() string {
 func (*JobLimits) ProtoMessage() {}
 
 func (x *JobLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[54]
+	mi := &file_farm_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5792,7 +6265,7 @@ func (x *JobLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobLimits.ProtoReflect.Descriptor instead.
 func (*JobLimits) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{54}
+	return file_farm_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *JobLimits) GetTimeout() int64 {
@@ -5828,7 +6301,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5840,7 +6313,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[55]
+	mi := &file_farm_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5853,7 +6326,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{55}
+	return file_farm_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Receipt) GetKey() string {
@@ -5882,7 +6355,7 @@ type ListJobs struct {
 
 func (x *ListJobs) Reset() {
 	*x = ListJobs{}
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5894,7 +6367,7 @@ func (x *ListJobs) String() string {
 func (*ListJobs) ProtoMessage() {}
 
 func (x *ListJobs) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[56]
+	mi := &file_farm_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5907,7 +6380,7 @@ func (x *ListJobs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobs.ProtoReflect.Descriptor instead.
 func (*ListJobs) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{56}
+	return file_farm_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListJobs) GetState() string {
@@ -5941,7 +6414,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5953,7 +6426,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[57]
+	mi := &file_farm_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5966,7 +6439,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{57}
+	return file_farm_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *GetStatus) GetOwn() bool {
@@ -5994,7 +6467,7 @@ type DrainWorker struct {
 
 func (x *DrainWorker) Reset() {
 	*x = DrainWorker{}
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6006,7 +6479,7 @@ func (x *DrainWorker) String() string {
 func (*DrainWorker) ProtoMessage() {}
 
 func (x *DrainWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[58]
+	mi := &file_farm_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6019,7 +6492,7 @@ func (x *DrainWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainWorker.ProtoReflect.Descriptor instead.
 func (*DrainWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{58}
+	return file_farm_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DrainWorker) GetWorker() string {
@@ -6047,7 +6520,7 @@ type StopWorker struct {
 
 func (x *StopWorker) Reset() {
 	*x = StopWorker{}
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6059,7 +6532,7 @@ func (x *StopWorker) String() string {
 func (*StopWorker) ProtoMessage() {}
 
 func (x *StopWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[59]
+	mi := &file_farm_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6072,7 +6545,7 @@ func (x *StopWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWorker.ProtoReflect.Descriptor instead.
 func (*StopWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{59}
+	return file_farm_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *StopWorker) GetWorker() string {
@@ -6171,7 +6644,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6183,7 +6656,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[60]
+	mi := &file_farm_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6196,7 +6669,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{60}
+	return file_farm_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Task) GetId() string {
@@ -6689,7 +7162,7 @@ type AttemptLog struct {
 
 func (x *AttemptLog) Reset() {
 	*x = AttemptLog{}
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6701,7 +7174,7 @@ func (x *AttemptLog) String() string {
 func (*AttemptLog) ProtoMessage() {}
 
 func (x *AttemptLog) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[61]
+	mi := &file_farm_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6714,7 +7187,7 @@ func (x *AttemptLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptLog.ProtoReflect.Descriptor instead.
 func (*AttemptLog) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{61}
+	return file_farm_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *AttemptLog) GetAttempt() uint32 {
@@ -6772,7 +7245,7 @@ type TaskError struct {
 
 func (x *TaskError) Reset() {
 	*x = TaskError{}
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6784,7 +7257,7 @@ func (x *TaskError) String() string {
 func (*TaskError) ProtoMessage() {}
 
 func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[62]
+	mi := &file_farm_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6797,7 +7270,7 @@ func (x *TaskError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
 func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{62}
+	return file_farm_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *TaskError) GetKind() string {
@@ -6865,7 +7338,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6877,7 +7350,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[63]
+	mi := &file_farm_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6890,7 +7363,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{63}
+	return file_farm_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Outcome) GetValue() []byte {
@@ -7081,7 +7554,7 @@ type SlowStep struct {
 
 func (x *SlowStep) Reset() {
 	*x = SlowStep{}
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7093,7 +7566,7 @@ func (x *SlowStep) String() string {
 func (*SlowStep) ProtoMessage() {}
 
 func (x *SlowStep) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[64]
+	mi := &file_farm_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7106,7 +7579,7 @@ func (x *SlowStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlowStep.ProtoReflect.Descriptor instead.
 func (*SlowStep) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{64}
+	return file_farm_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SlowStep) GetNamespace() string {
@@ -7148,7 +7621,7 @@ type InputError struct {
 
 func (x *InputError) Reset() {
 	*x = InputError{}
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7160,7 +7633,7 @@ func (x *InputError) String() string {
 func (*InputError) ProtoMessage() {}
 
 func (x *InputError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[65]
+	mi := &file_farm_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7173,7 +7646,7 @@ func (x *InputError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputError.ProtoReflect.Descriptor instead.
 func (*InputError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{65}
+	return file_farm_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *InputError) GetIndex() uint32 {
@@ -7201,7 +7674,7 @@ type FailureList struct {
 
 func (x *FailureList) Reset() {
 	*x = FailureList{}
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7213,7 +7686,7 @@ func (x *FailureList) String() string {
 func (*FailureList) ProtoMessage() {}
 
 func (x *FailureList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[66]
+	mi := &file_farm_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7226,7 +7699,7 @@ func (x *FailureList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureList.ProtoReflect.Descriptor instead.
 func (*FailureList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{66}
+	return file_farm_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *FailureList) GetFailures() []*Failure {
@@ -7264,7 +7737,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7276,7 +7749,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[67]
+	mi := &file_farm_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7289,7 +7762,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{67}
+	return file_farm_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Failure) GetTask() string {
@@ -7350,7 +7823,7 @@ type TaskList struct {
 
 func (x *TaskList) Reset() {
 	*x = TaskList{}
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7362,7 +7835,7 @@ func (x *TaskList) String() string {
 func (*TaskList) ProtoMessage() {}
 
 func (x *TaskList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[68]
+	mi := &file_farm_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7375,7 +7848,7 @@ func (x *TaskList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskList.ProtoReflect.Descriptor instead.
 func (*TaskList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{68}
+	return file_farm_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *TaskList) GetTasks() []*Task {
@@ -7431,7 +7904,7 @@ type InputRange struct {
 
 func (x *InputRange) Reset() {
 	*x = InputRange{}
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7443,7 +7916,7 @@ func (x *InputRange) String() string {
 func (*InputRange) ProtoMessage() {}
 
 func (x *InputRange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[69]
+	mi := &file_farm_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7456,7 +7929,7 @@ func (x *InputRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputRange.ProtoReflect.Descriptor instead.
 func (*InputRange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{69}
+	return file_farm_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *InputRange) GetFirst() uint64 {
@@ -7493,7 +7966,7 @@ type SearchTasks struct {
 
 func (x *SearchTasks) Reset() {
 	*x = SearchTasks{}
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7505,7 +7978,7 @@ func (x *SearchTasks) String() string {
 func (*SearchTasks) ProtoMessage() {}
 
 func (x *SearchTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[70]
+	mi := &file_farm_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7518,7 +7991,7 @@ func (x *SearchTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchTasks.ProtoReflect.Descriptor instead.
 func (*SearchTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{70}
+	return file_farm_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SearchTasks) GetList() *ListTasks {
@@ -7585,7 +8058,7 @@ type GetOverview struct {
 
 func (x *GetOverview) Reset() {
 	*x = GetOverview{}
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7597,7 +8070,7 @@ func (x *GetOverview) String() string {
 func (*GetOverview) ProtoMessage() {}
 
 func (x *GetOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[71]
+	mi := &file_farm_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7610,7 +8083,7 @@ func (x *GetOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOverview.ProtoReflect.Descriptor instead.
 func (*GetOverview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{71}
+	return file_farm_proto_rawDescGZIP(), []int{77}
 }
 
 type Overview struct {
@@ -7632,7 +8105,7 @@ type Overview struct {
 
 func (x *Overview) Reset() {
 	*x = Overview{}
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7644,7 +8117,7 @@ func (x *Overview) String() string {
 func (*Overview) ProtoMessage() {}
 
 func (x *Overview) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[72]
+	mi := &file_farm_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7657,7 +8130,7 @@ func (x *Overview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Overview.ProtoReflect.Descriptor instead.
 func (*Overview) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{72}
+	return file_farm_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Overview) GetTime() int64 {
@@ -7755,7 +8228,7 @@ type QueueActivity struct {
 
 func (x *QueueActivity) Reset() {
 	*x = QueueActivity{}
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7767,7 +8240,7 @@ func (x *QueueActivity) String() string {
 func (*QueueActivity) ProtoMessage() {}
 
 func (x *QueueActivity) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[73]
+	mi := &file_farm_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7780,7 +8253,7 @@ func (x *QueueActivity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueActivity.ProtoReflect.Descriptor instead.
 func (*QueueActivity) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{73}
+	return file_farm_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *QueueActivity) GetName() string {
@@ -7866,7 +8339,7 @@ type FailureGroup struct {
 
 func (x *FailureGroup) Reset() {
 	*x = FailureGroup{}
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7878,7 +8351,7 @@ func (x *FailureGroup) String() string {
 func (*FailureGroup) ProtoMessage() {}
 
 func (x *FailureGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[74]
+	mi := &file_farm_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7891,7 +8364,7 @@ func (x *FailureGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureGroup.ProtoReflect.Descriptor instead.
 func (*FailureGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{74}
+	return file_farm_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *FailureGroup) GetCause() string {
@@ -7946,7 +8419,7 @@ type WaitingGroup struct {
 
 func (x *WaitingGroup) Reset() {
 	*x = WaitingGroup{}
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7958,7 +8431,7 @@ func (x *WaitingGroup) String() string {
 func (*WaitingGroup) ProtoMessage() {}
 
 func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[75]
+	mi := &file_farm_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7971,7 +8444,7 @@ func (x *WaitingGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingGroup.ProtoReflect.Descriptor instead.
 func (*WaitingGroup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{75}
+	return file_farm_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *WaitingGroup) GetReason() string {
@@ -8052,7 +8525,7 @@ type ListAttempts struct {
 
 func (x *ListAttempts) Reset() {
 	*x = ListAttempts{}
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8064,7 +8537,7 @@ func (x *ListAttempts) String() string {
 func (*ListAttempts) ProtoMessage() {}
 
 func (x *ListAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[76]
+	mi := &file_farm_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8077,7 +8550,7 @@ func (x *ListAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAttempts.ProtoReflect.Descriptor instead.
 func (*ListAttempts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{76}
+	return file_farm_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ListAttempts) GetTask() string {
@@ -8134,7 +8607,7 @@ type AttemptSpans struct {
 
 func (x *AttemptSpans) Reset() {
 	*x = AttemptSpans{}
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8146,7 +8619,7 @@ func (x *AttemptSpans) String() string {
 func (*AttemptSpans) ProtoMessage() {}
 
 func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[77]
+	mi := &file_farm_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8159,7 +8632,7 @@ func (x *AttemptSpans) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpans.ProtoReflect.Descriptor instead.
 func (*AttemptSpans) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{77}
+	return file_farm_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *AttemptSpans) GetSpans() []*AttemptSpan {
@@ -8211,7 +8684,7 @@ type AttemptSpan struct {
 
 func (x *AttemptSpan) Reset() {
 	*x = AttemptSpan{}
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8223,7 +8696,7 @@ func (x *AttemptSpan) String() string {
 func (*AttemptSpan) ProtoMessage() {}
 
 func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[78]
+	mi := &file_farm_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8236,7 +8709,7 @@ func (x *AttemptSpan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptSpan.ProtoReflect.Descriptor instead.
 func (*AttemptSpan) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{78}
+	return file_farm_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *AttemptSpan) GetTask() string {
@@ -8339,7 +8812,7 @@ type GetWork struct {
 
 func (x *GetWork) Reset() {
 	*x = GetWork{}
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8351,7 +8824,7 @@ func (x *GetWork) String() string {
 func (*GetWork) ProtoMessage() {}
 
 func (x *GetWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[79]
+	mi := &file_farm_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8364,7 +8837,7 @@ func (x *GetWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetWork.ProtoReflect.Descriptor instead.
 func (*GetWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{79}
+	return file_farm_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *GetWork) GetTask() string {
@@ -8386,7 +8859,7 @@ type TaskWork struct {
 
 func (x *TaskWork) Reset() {
 	*x = TaskWork{}
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8398,7 +8871,7 @@ func (x *TaskWork) String() string {
 func (*TaskWork) ProtoMessage() {}
 
 func (x *TaskWork) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[80]
+	mi := &file_farm_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8411,7 +8884,7 @@ func (x *TaskWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskWork.ProtoReflect.Descriptor instead.
 func (*TaskWork) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{80}
+	return file_farm_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *TaskWork) GetKind() string {
@@ -8451,7 +8924,7 @@ type ListChanges struct {
 
 func (x *ListChanges) Reset() {
 	*x = ListChanges{}
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8463,7 +8936,7 @@ func (x *ListChanges) String() string {
 func (*ListChanges) ProtoMessage() {}
 
 func (x *ListChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[81]
+	mi := &file_farm_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8476,7 +8949,7 @@ func (x *ListChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChanges.ProtoReflect.Descriptor instead.
 func (*ListChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{81}
+	return file_farm_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ListChanges) GetNamespace() string {
@@ -8495,7 +8968,7 @@ type ChangeList struct {
 
 func (x *ChangeList) Reset() {
 	*x = ChangeList{}
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8507,7 +8980,7 @@ func (x *ChangeList) String() string {
 func (*ChangeList) ProtoMessage() {}
 
 func (x *ChangeList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[82]
+	mi := &file_farm_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8520,7 +8993,7 @@ func (x *ChangeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeList.ProtoReflect.Descriptor instead.
 func (*ChangeList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{82}
+	return file_farm_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ChangeList) GetVersions() []*VersionChanges {
@@ -8542,7 +9015,7 @@ type VersionChanges struct {
 
 func (x *VersionChanges) Reset() {
 	*x = VersionChanges{}
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8554,7 +9027,7 @@ func (x *VersionChanges) String() string {
 func (*VersionChanges) ProtoMessage() {}
 
 func (x *VersionChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[83]
+	mi := &file_farm_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8567,7 +9040,7 @@ func (x *VersionChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionChanges.ProtoReflect.Descriptor instead.
 func (*VersionChanges) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{83}
+	return file_farm_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *VersionChanges) GetVersion() uint64 {
@@ -8609,7 +9082,7 @@ type ItemChange struct {
 
 func (x *ItemChange) Reset() {
 	*x = ItemChange{}
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8621,7 +9094,7 @@ func (x *ItemChange) String() string {
 func (*ItemChange) ProtoMessage() {}
 
 func (x *ItemChange) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[84]
+	mi := &file_farm_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8634,7 +9107,7 @@ func (x *ItemChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ItemChange.ProtoReflect.Descriptor instead.
 func (*ItemChange) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{84}
+	return file_farm_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ItemChange) GetName() string {
@@ -8673,7 +9146,7 @@ type ListMapTasks struct {
 
 func (x *ListMapTasks) Reset() {
 	*x = ListMapTasks{}
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8685,7 +9158,7 @@ func (x *ListMapTasks) String() string {
 func (*ListMapTasks) ProtoMessage() {}
 
 func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[85]
+	mi := &file_farm_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8698,7 +9171,7 @@ func (x *ListMapTasks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMapTasks.ProtoReflect.Descriptor instead.
 func (*ListMapTasks) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{85}
+	return file_farm_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ListMapTasks) GetJob() string {
@@ -8748,7 +9221,7 @@ type Variable struct {
 
 func (x *Variable) Reset() {
 	*x = Variable{}
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8760,7 +9233,7 @@ func (x *Variable) String() string {
 func (*Variable) ProtoMessage() {}
 
 func (x *Variable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[86]
+	mi := &file_farm_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8773,7 +9246,7 @@ func (x *Variable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variable.ProtoReflect.Descriptor instead.
 func (*Variable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{86}
+	return file_farm_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Variable) GetJson() []byte {
@@ -8842,7 +9315,7 @@ type NamespaceList struct {
 
 func (x *NamespaceList) Reset() {
 	*x = NamespaceList{}
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8854,7 +9327,7 @@ func (x *NamespaceList) String() string {
 func (*NamespaceList) ProtoMessage() {}
 
 func (x *NamespaceList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[87]
+	mi := &file_farm_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8867,7 +9340,7 @@ func (x *NamespaceList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceList.ProtoReflect.Descriptor instead.
 func (*NamespaceList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{87}
+	return file_farm_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *NamespaceList) GetNamespaces() []*Namespace {
@@ -8905,7 +9378,7 @@ type Namespace struct {
 
 func (x *Namespace) Reset() {
 	*x = Namespace{}
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8917,7 +9390,7 @@ func (x *Namespace) String() string {
 func (*Namespace) ProtoMessage() {}
 
 func (x *Namespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[88]
+	mi := &file_farm_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8930,7 +9403,7 @@ func (x *Namespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Namespace.ProtoReflect.Descriptor instead.
 func (*Namespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{88}
+	return file_farm_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Namespace) GetName() string {
@@ -9034,7 +9507,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9046,7 +9519,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[89]
+	mi := &file_farm_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9059,7 +9532,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{89}
+	return file_farm_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *History) GetVersions() []*Version {
@@ -9082,7 +9555,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9094,7 +9567,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[90]
+	mi := &file_farm_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9107,7 +9580,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{90}
+	return file_farm_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Version) GetNumber() uint64 {
@@ -9157,7 +9630,7 @@ type VariableInfo struct {
 
 func (x *VariableInfo) Reset() {
 	*x = VariableInfo{}
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9169,7 +9642,7 @@ func (x *VariableInfo) String() string {
 func (*VariableInfo) ProtoMessage() {}
 
 func (x *VariableInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[91]
+	mi := &file_farm_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9182,7 +9655,7 @@ func (x *VariableInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableInfo.ProtoReflect.Descriptor instead.
 func (*VariableInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{91}
+	return file_farm_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *VariableInfo) GetName() string {
@@ -9224,7 +9697,7 @@ type Declaration struct {
 
 func (x *Declaration) Reset() {
 	*x = Declaration{}
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9236,7 +9709,7 @@ func (x *Declaration) String() string {
 func (*Declaration) ProtoMessage() {}
 
 func (x *Declaration) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[92]
+	mi := &file_farm_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9249,7 +9722,7 @@ func (x *Declaration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Declaration.ProtoReflect.Descriptor instead.
 func (*Declaration) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{92}
+	return file_farm_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Declaration) GetName() string {
@@ -9338,7 +9811,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9350,7 +9823,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[93]
+	mi := &file_farm_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9363,7 +9836,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{93}
+	return file_farm_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Job) GetId() string {
@@ -9751,7 +10224,7 @@ type JobWorker struct {
 
 func (x *JobWorker) Reset() {
 	*x = JobWorker{}
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9763,7 +10236,7 @@ func (x *JobWorker) String() string {
 func (*JobWorker) ProtoMessage() {}
 
 func (x *JobWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[94]
+	mi := &file_farm_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9776,7 +10249,7 @@ func (x *JobWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWorker.ProtoReflect.Descriptor instead.
 func (*JobWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{94}
+	return file_farm_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *JobWorker) GetId() string {
@@ -9834,7 +10307,7 @@ type Straggler struct {
 
 func (x *Straggler) Reset() {
 	*x = Straggler{}
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9846,7 +10319,7 @@ func (x *Straggler) String() string {
 func (*Straggler) ProtoMessage() {}
 
 func (x *Straggler) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[95]
+	mi := &file_farm_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9859,7 +10332,7 @@ func (x *Straggler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Straggler.ProtoReflect.Descriptor instead.
 func (*Straggler) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{95}
+	return file_farm_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Straggler) GetJob() string {
@@ -9956,7 +10429,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9968,7 +10441,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[96]
+	mi := &file_farm_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9981,7 +10454,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{96}
+	return file_farm_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *JobWait) GetCause() string {
@@ -10051,7 +10524,7 @@ type RemoveJob struct {
 
 func (x *RemoveJob) Reset() {
 	*x = RemoveJob{}
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10063,7 +10536,7 @@ func (x *RemoveJob) String() string {
 func (*RemoveJob) ProtoMessage() {}
 
 func (x *RemoveJob) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[97]
+	mi := &file_farm_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10076,7 +10549,7 @@ func (x *RemoveJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveJob.ProtoReflect.Descriptor instead.
 func (*RemoveJob) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{97}
+	return file_farm_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *RemoveJob) GetId() string {
@@ -10096,7 +10569,7 @@ type JobList struct {
 
 func (x *JobList) Reset() {
 	*x = JobList{}
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10108,7 +10581,7 @@ func (x *JobList) String() string {
 func (*JobList) ProtoMessage() {}
 
 func (x *JobList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[98]
+	mi := &file_farm_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10121,7 +10594,7 @@ func (x *JobList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobList.ProtoReflect.Descriptor instead.
 func (*JobList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{98}
+	return file_farm_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *JobList) GetJobs() []*Job {
@@ -10168,7 +10641,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10180,7 +10653,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[99]
+	mi := &file_farm_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10193,7 +10666,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{99}
+	return file_farm_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Status) GetLeader() string {
@@ -10356,7 +10829,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10368,7 +10841,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[100]
+	mi := &file_farm_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10381,7 +10854,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{100}
+	return file_farm_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Retention) GetUsual() int64 {
@@ -10422,7 +10895,7 @@ type QueueRetention struct {
 
 func (x *QueueRetention) Reset() {
 	*x = QueueRetention{}
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10434,7 +10907,7 @@ func (x *QueueRetention) String() string {
 func (*QueueRetention) ProtoMessage() {}
 
 func (x *QueueRetention) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[101]
+	mi := &file_farm_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10447,7 +10920,7 @@ func (x *QueueRetention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRetention.ProtoReflect.Descriptor instead.
 func (*QueueRetention) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{101}
+	return file_farm_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *QueueRetention) GetQueue() string {
@@ -10479,7 +10952,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10491,7 +10964,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[102]
+	mi := &file_farm_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10504,7 +10977,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{102}
+	return file_farm_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Problem) GetKind() string {
@@ -10561,7 +11034,7 @@ type LimitUsage struct {
 
 func (x *LimitUsage) Reset() {
 	*x = LimitUsage{}
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10573,7 +11046,7 @@ func (x *LimitUsage) String() string {
 func (*LimitUsage) ProtoMessage() {}
 
 func (x *LimitUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[103]
+	mi := &file_farm_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10586,7 +11059,7 @@ func (x *LimitUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
 func (*LimitUsage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{103}
+	return file_farm_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *LimitUsage) GetName() string {
@@ -10627,7 +11100,7 @@ type ConfirmBackup struct {
 
 func (x *ConfirmBackup) Reset() {
 	*x = ConfirmBackup{}
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10639,7 +11112,7 @@ func (x *ConfirmBackup) String() string {
 func (*ConfirmBackup) ProtoMessage() {}
 
 func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[104]
+	mi := &file_farm_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10652,7 +11125,7 @@ func (x *ConfirmBackup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmBackup.ProtoReflect.Descriptor instead.
 func (*ConfirmBackup) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{104}
+	return file_farm_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ConfirmBackup) GetTaken() int64 {
@@ -10705,7 +11178,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10717,7 +11190,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[105]
+	mi := &file_farm_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10730,7 +11203,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{105}
+	return file_farm_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -10964,7 +11437,7 @@ type CopiesReport struct {
 
 func (x *CopiesReport) Reset() {
 	*x = CopiesReport{}
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10976,7 +11449,7 @@ func (x *CopiesReport) String() string {
 func (*CopiesReport) ProtoMessage() {}
 
 func (x *CopiesReport) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[106]
+	mi := &file_farm_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10989,7 +11462,7 @@ func (x *CopiesReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesReport.ProtoReflect.Descriptor instead.
 func (*CopiesReport) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{106}
+	return file_farm_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *CopiesReport) GetChecked() uint64 {
@@ -11041,7 +11514,7 @@ type StoreCopies struct {
 
 func (x *StoreCopies) Reset() {
 	*x = StoreCopies{}
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11053,7 +11526,7 @@ func (x *StoreCopies) String() string {
 func (*StoreCopies) ProtoMessage() {}
 
 func (x *StoreCopies) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[107]
+	mi := &file_farm_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11066,7 +11539,7 @@ func (x *StoreCopies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoreCopies.ProtoReflect.Descriptor instead.
 func (*StoreCopies) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{107}
+	return file_farm_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *StoreCopies) GetNode() string {
@@ -11119,7 +11592,7 @@ type CopiesStored struct {
 
 func (x *CopiesStored) Reset() {
 	*x = CopiesStored{}
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11131,7 +11604,7 @@ func (x *CopiesStored) String() string {
 func (*CopiesStored) ProtoMessage() {}
 
 func (x *CopiesStored) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[108]
+	mi := &file_farm_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11144,7 +11617,7 @@ func (x *CopiesStored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopiesStored.ProtoReflect.Descriptor instead.
 func (*CopiesStored) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{108}
+	return file_farm_proto_rawDescGZIP(), []int{114}
 }
 
 type FenceRequest struct {
@@ -11156,7 +11629,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11168,7 +11641,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[109]
+	mi := &file_farm_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11181,7 +11654,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{109}
+	return file_farm_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *FenceRequest) GetTicket() uint64 {
@@ -11200,7 +11673,7 @@ type FenceReply struct {
 
 func (x *FenceReply) Reset() {
 	*x = FenceReply{}
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11212,7 +11685,7 @@ func (x *FenceReply) String() string {
 func (*FenceReply) ProtoMessage() {}
 
 func (x *FenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[110]
+	mi := &file_farm_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11225,7 +11698,7 @@ func (x *FenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceReply.ProtoReflect.Descriptor instead.
 func (*FenceReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{110}
+	return file_farm_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *FenceReply) GetApplied() uint64 {
@@ -11243,7 +11716,7 @@ type TidyRequest struct {
 
 func (x *TidyRequest) Reset() {
 	*x = TidyRequest{}
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11255,7 +11728,7 @@ func (x *TidyRequest) String() string {
 func (*TidyRequest) ProtoMessage() {}
 
 func (x *TidyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[111]
+	mi := &file_farm_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11268,7 +11741,7 @@ func (x *TidyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyRequest.ProtoReflect.Descriptor instead.
 func (*TidyRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{111}
+	return file_farm_proto_rawDescGZIP(), []int{117}
 }
 
 type TidyReply struct {
@@ -11279,7 +11752,7 @@ type TidyReply struct {
 
 func (x *TidyReply) Reset() {
 	*x = TidyReply{}
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11291,7 +11764,7 @@ func (x *TidyReply) String() string {
 func (*TidyReply) ProtoMessage() {}
 
 func (x *TidyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[112]
+	mi := &file_farm_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11304,7 +11777,7 @@ func (x *TidyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TidyReply.ProtoReflect.Descriptor instead.
 func (*TidyReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{112}
+	return file_farm_proto_rawDescGZIP(), []int{118}
 }
 
 // Mark is a hash of the log up to an entry and of the scheduler's decisions about it. It is equal
@@ -11319,7 +11792,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11331,7 +11804,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[113]
+	mi := &file_farm_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11344,7 +11817,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{113}
+	return file_farm_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Mark) GetIndex() uint64 {
@@ -11389,7 +11862,7 @@ type WorkerInfo struct {
 
 func (x *WorkerInfo) Reset() {
 	*x = WorkerInfo{}
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11401,7 +11874,7 @@ func (x *WorkerInfo) String() string {
 func (*WorkerInfo) ProtoMessage() {}
 
 func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[114]
+	mi := &file_farm_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11414,7 +11887,7 @@ func (x *WorkerInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerInfo.ProtoReflect.Descriptor instead.
 func (*WorkerInfo) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{114}
+	return file_farm_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *WorkerInfo) GetId() string {
@@ -11550,7 +12023,7 @@ type SetAside struct {
 
 func (x *SetAside) Reset() {
 	*x = SetAside{}
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11562,7 +12035,7 @@ func (x *SetAside) String() string {
 func (*SetAside) ProtoMessage() {}
 
 func (x *SetAside) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[115]
+	mi := &file_farm_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11575,7 +12048,7 @@ func (x *SetAside) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
 func (*SetAside) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{115}
+	return file_farm_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *SetAside) GetWork() string {
@@ -11624,7 +12097,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11636,7 +12109,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[116]
+	mi := &file_farm_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11649,7 +12122,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{116}
+	return file_farm_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *WatchRequest) GetId() string {
@@ -11688,7 +12161,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11700,7 +12173,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[117]
+	mi := &file_farm_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11713,7 +12186,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{117}
+	return file_farm_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Event) GetEvent() isEvent_Event {
@@ -11800,7 +12273,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11812,7 +12285,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[118]
+	mi := &file_farm_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11825,7 +12298,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{118}
+	return file_farm_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Output) GetTask() string {
@@ -11876,7 +12349,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11888,7 +12361,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[119]
+	mi := &file_farm_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11901,7 +12374,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{119}
+	return file_farm_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Progress) GetTask() string {
@@ -11962,7 +12435,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11974,7 +12447,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[120]
+	mi := &file_farm_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11987,7 +12460,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{120}
+	return file_farm_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *FromWorker) GetHello() *Hello {
@@ -12103,7 +12576,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12115,7 +12588,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[121]
+	mi := &file_farm_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12128,7 +12601,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{121}
+	return file_farm_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *CheckpointRequest) GetNumber() uint64 {
@@ -12216,7 +12689,7 @@ type CheckpointReply struct {
 
 func (x *CheckpointReply) Reset() {
 	*x = CheckpointReply{}
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12228,7 +12701,7 @@ func (x *CheckpointReply) String() string {
 func (*CheckpointReply) ProtoMessage() {}
 
 func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[122]
+	mi := &file_farm_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12241,7 +12714,7 @@ func (x *CheckpointReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointReply.ProtoReflect.Descriptor instead.
 func (*CheckpointReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{122}
+	return file_farm_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *CheckpointReply) GetNumber() uint64 {
@@ -12297,7 +12770,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12309,7 +12782,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[123]
+	mi := &file_farm_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12322,7 +12795,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{123}
+	return file_farm_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Use) GetMillicpus() uint32 {
@@ -12348,7 +12821,7 @@ type Slots struct {
 
 func (x *Slots) Reset() {
 	*x = Slots{}
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12360,7 +12833,7 @@ func (x *Slots) String() string {
 func (*Slots) ProtoMessage() {}
 
 func (x *Slots) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[124]
+	mi := &file_farm_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12373,7 +12846,7 @@ func (x *Slots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slots.ProtoReflect.Descriptor instead.
 func (*Slots) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{124}
+	return file_farm_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *Slots) GetSlots() uint32 {
@@ -12413,7 +12886,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12425,7 +12898,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[125]
+	mi := &file_farm_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12438,7 +12911,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{125}
+	return file_farm_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Hello) GetWorker() string {
@@ -12565,7 +13038,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12577,7 +13050,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[126]
+	mi := &file_farm_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12590,7 +13063,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{126}
+	return file_farm_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Resources) GetCpus() uint32 {
@@ -12625,7 +13098,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12637,7 +13110,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[127]
+	mi := &file_farm_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12650,7 +13123,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{127}
+	return file_farm_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Usage) GetCpu() int64 {
@@ -12675,7 +13148,7 @@ type LocateRequest struct {
 
 func (x *LocateRequest) Reset() {
 	*x = LocateRequest{}
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12687,7 +13160,7 @@ func (x *LocateRequest) String() string {
 func (*LocateRequest) ProtoMessage() {}
 
 func (x *LocateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[128]
+	mi := &file_farm_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12700,7 +13173,7 @@ func (x *LocateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocateRequest.ProtoReflect.Descriptor instead.
 func (*LocateRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{128}
+	return file_farm_proto_rawDescGZIP(), []int{134}
 }
 
 type Location struct {
@@ -12716,7 +13189,7 @@ type Location struct {
 
 func (x *Location) Reset() {
 	*x = Location{}
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12728,7 +13201,7 @@ func (x *Location) String() string {
 func (*Location) ProtoMessage() {}
 
 func (x *Location) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[129]
+	mi := &file_farm_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12741,7 +13214,7 @@ func (x *Location) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Location.ProtoReflect.Descriptor instead.
 func (*Location) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{129}
+	return file_farm_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Location) GetCluster() string {
@@ -12789,7 +13262,7 @@ type Piece struct {
 
 func (x *Piece) Reset() {
 	*x = Piece{}
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12801,7 +13274,7 @@ func (x *Piece) String() string {
 func (*Piece) ProtoMessage() {}
 
 func (x *Piece) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[130]
+	mi := &file_farm_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12814,7 +13287,7 @@ func (x *Piece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Piece.ProtoReflect.Descriptor instead.
 func (*Piece) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{130}
+	return file_farm_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Piece) GetData() []byte {
@@ -12838,7 +13311,7 @@ type AttemptRef struct {
 
 func (x *AttemptRef) Reset() {
 	*x = AttemptRef{}
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12850,7 +13323,7 @@ func (x *AttemptRef) String() string {
 func (*AttemptRef) ProtoMessage() {}
 
 func (x *AttemptRef) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[131]
+	mi := &file_farm_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12863,7 +13336,7 @@ func (x *AttemptRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptRef.ProtoReflect.Descriptor instead.
 func (*AttemptRef) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{131}
+	return file_farm_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *AttemptRef) GetTask() string {
@@ -12914,13 +13387,14 @@ type Complete struct {
 	// The only chunk of files, if the worker has not uploaded it; see Welcome.bundle_bytes. A leader that does not
 	// store it answers with Instruction.missing.
 	Bundle        []byte `protobuf:"bytes,501,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	Removes       bool   `protobuf:"varint,1900,opt,name=removes,proto3" json:"removes,omitempty"` // with SUCCESS of a method, instead of put and delete: remove the namespace; see Assign.may_remove
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Complete) Reset() {
 	*x = Complete{}
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12932,7 +13406,7 @@ func (x *Complete) String() string {
 func (*Complete) ProtoMessage() {}
 
 func (x *Complete) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[132]
+	mi := &file_farm_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12945,7 +13419,7 @@ func (x *Complete) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Complete.ProtoReflect.Descriptor instead.
 func (*Complete) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{132}
+	return file_farm_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *Complete) GetTask() string {
@@ -13088,6 +13562,13 @@ func (x *Complete) GetBundle() []byte {
 	return nil
 }
 
+func (x *Complete) GetRemoves() bool {
+	if x != nil {
+		return x.Removes
+	}
+	return false
+}
+
 // Condition describes for what an attempt waits, and how it has used the channels of package coord.
 type Condition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -13103,7 +13584,7 @@ type Condition struct {
 
 func (x *Condition) Reset() {
 	*x = Condition{}
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13115,7 +13596,7 @@ func (x *Condition) String() string {
 func (*Condition) ProtoMessage() {}
 
 func (x *Condition) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[133]
+	mi := &file_farm_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13128,7 +13609,7 @@ func (x *Condition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Condition.ProtoReflect.Descriptor instead.
 func (*Condition) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{133}
+	return file_farm_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *Condition) GetGuard() uint64 {
@@ -13185,7 +13666,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13197,7 +13678,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[134]
+	mi := &file_farm_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13210,7 +13691,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{134}
+	return file_farm_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Item) GetKey() string {
@@ -13252,7 +13733,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13264,7 +13745,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[135]
+	mi := &file_farm_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13277,7 +13758,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{135}
+	return file_farm_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *Manifest) GetSize() uint64 {
@@ -13311,7 +13792,7 @@ type Attachments struct {
 
 func (x *Attachments) Reset() {
 	*x = Attachments{}
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13323,7 +13804,7 @@ func (x *Attachments) String() string {
 func (*Attachments) ProtoMessage() {}
 
 func (x *Attachments) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[136]
+	mi := &file_farm_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13336,7 +13817,7 @@ func (x *Attachments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachments.ProtoReflect.Descriptor instead.
 func (*Attachments) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{136}
+	return file_farm_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Attachments) GetProgram() []*Executable {
@@ -13385,7 +13866,7 @@ type Executable struct {
 
 func (x *Executable) Reset() {
 	*x = Executable{}
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13397,7 +13878,7 @@ func (x *Executable) String() string {
 func (*Executable) ProtoMessage() {}
 
 func (x *Executable) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[137]
+	mi := &file_farm_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13410,7 +13891,7 @@ func (x *Executable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Executable.ProtoReflect.Descriptor instead.
 func (*Executable) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{137}
+	return file_farm_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *Executable) GetArch() string {
@@ -13438,7 +13919,7 @@ type OfferParts struct {
 
 func (x *OfferParts) Reset() {
 	*x = OfferParts{}
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13450,7 +13931,7 @@ func (x *OfferParts) String() string {
 func (*OfferParts) ProtoMessage() {}
 
 func (x *OfferParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[138]
+	mi := &file_farm_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13463,7 +13944,7 @@ func (x *OfferParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferParts.ProtoReflect.Descriptor instead.
 func (*OfferParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{138}
+	return file_farm_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *OfferParts) GetHashes() []byte {
@@ -13498,7 +13979,7 @@ type PartsNeeded struct {
 
 func (x *PartsNeeded) Reset() {
 	*x = PartsNeeded{}
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13510,7 +13991,7 @@ func (x *PartsNeeded) String() string {
 func (*PartsNeeded) ProtoMessage() {}
 
 func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[139]
+	mi := &file_farm_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13523,7 +14004,7 @@ func (x *PartsNeeded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsNeeded.ProtoReflect.Descriptor instead.
 func (*PartsNeeded) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{139}
+	return file_farm_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *PartsNeeded) GetError() *Error {
@@ -13559,7 +14040,7 @@ type PutParts struct {
 
 func (x *PutParts) Reset() {
 	*x = PutParts{}
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13571,7 +14052,7 @@ func (x *PutParts) String() string {
 func (*PutParts) ProtoMessage() {}
 
 func (x *PutParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[140]
+	mi := &file_farm_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13584,7 +14065,7 @@ func (x *PutParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutParts.ProtoReflect.Descriptor instead.
 func (*PutParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{140}
+	return file_farm_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *PutParts) GetOwner() string {
@@ -13625,7 +14106,7 @@ type PartsKept struct {
 
 func (x *PartsKept) Reset() {
 	*x = PartsKept{}
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13637,7 +14118,7 @@ func (x *PartsKept) String() string {
 func (*PartsKept) ProtoMessage() {}
 
 func (x *PartsKept) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[141]
+	mi := &file_farm_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13650,7 +14131,7 @@ func (x *PartsKept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsKept.ProtoReflect.Descriptor instead.
 func (*PartsKept) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{141}
+	return file_farm_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *PartsKept) GetError() *Error {
@@ -13678,7 +14159,7 @@ type GetParts struct {
 
 func (x *GetParts) Reset() {
 	*x = GetParts{}
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13690,7 +14171,7 @@ func (x *GetParts) String() string {
 func (*GetParts) ProtoMessage() {}
 
 func (x *GetParts) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[142]
+	mi := &file_farm_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13703,7 +14184,7 @@ func (x *GetParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetParts.ProtoReflect.Descriptor instead.
 func (*GetParts) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{142}
+	return file_farm_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *GetParts) GetHashes() []byte {
@@ -13739,7 +14220,7 @@ type PartsFound struct {
 
 func (x *PartsFound) Reset() {
 	*x = PartsFound{}
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13751,7 +14232,7 @@ func (x *PartsFound) String() string {
 func (*PartsFound) ProtoMessage() {}
 
 func (x *PartsFound) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[143]
+	mi := &file_farm_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13764,7 +14245,7 @@ func (x *PartsFound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartsFound.ProtoReflect.Descriptor instead.
 func (*PartsFound) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{143}
+	return file_farm_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *PartsFound) GetError() *Error {
@@ -13805,7 +14286,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13817,7 +14298,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[144]
+	mi := &file_farm_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13830,7 +14311,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{144}
+	return file_farm_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ToWorker) GetInstructions() []*Instruction {
@@ -13861,7 +14342,7 @@ type Instruction struct {
 
 func (x *Instruction) Reset() {
 	*x = Instruction{}
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13873,7 +14354,7 @@ func (x *Instruction) String() string {
 func (*Instruction) ProtoMessage() {}
 
 func (x *Instruction) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[145]
+	mi := &file_farm_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13886,7 +14367,7 @@ func (x *Instruction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instruction.ProtoReflect.Descriptor instead.
 func (*Instruction) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{145}
+	return file_farm_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *Instruction) GetDo() isInstruction_Do {
@@ -14064,7 +14545,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14076,7 +14557,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[146]
+	mi := &file_farm_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14089,7 +14570,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{146}
+	return file_farm_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *Welcome) GetLease() int64 {
@@ -14161,13 +14642,17 @@ type Assign struct {
 	MayKeepLargeFiles  bool                   `protobuf:"varint,1280,opt,name=may_keep_large_files,json=mayKeepLargeFiles,proto3" json:"may_keep_large_files,omitempty"`  // the farm has feature level 5, so Complete.files can have more than 1 GiB of content
 	Folder             string                 `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`                                                       // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
 	Cluster            string                 `protobuf:"bytes,1000,opt,name=cluster,proto3" json:"cluster,omitempty"`                                                    // for programs and commands: ID of the farm, whose data the worker keeps from them
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// For a deployed method: the pattern of its deployment. The fields attached, by, grants, resources and work include its parts.
+	Deployment    string `protobuf:"bytes,1900,opt,name=deployment,proto3" json:"deployment,omitempty"`
+	MayRemove     bool   `protobuf:"varint,1901,opt,name=may_remove,json=mayRemove,proto3" json:"may_remove,omitempty"` // for methods: the farm has feature level 7, so every leader knows Complete.removes
+	OtherCode     string `protobuf:"bytes,1902,opt,name=other_code,json=otherCode,proto3" json:"other_code,omitempty"`  // for a client's call without a deployment: a message with another program that waits in the namespace
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Assign) Reset() {
 	*x = Assign{}
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14179,7 +14664,7 @@ func (x *Assign) String() string {
 func (*Assign) ProtoMessage() {}
 
 func (x *Assign) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[147]
+	mi := &file_farm_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14192,7 +14677,7 @@ func (x *Assign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assign.ProtoReflect.Descriptor instead.
 func (*Assign) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{147}
+	return file_farm_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *Assign) GetTask() string {
@@ -14468,6 +14953,27 @@ func (x *Assign) GetCluster() string {
 	return ""
 }
 
+func (x *Assign) GetDeployment() string {
+	if x != nil {
+		return x.Deployment
+	}
+	return ""
+}
+
+func (x *Assign) GetMayRemove() bool {
+	if x != nil {
+		return x.MayRemove
+	}
+	return false
+}
+
+func (x *Assign) GetOtherCode() string {
+	if x != nil {
+		return x.OtherCode
+	}
+	return ""
+}
+
 // Dependency contains the result of a task that another task depends on.
 type Dependency struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -14483,7 +14989,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14495,7 +15001,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[148]
+	mi := &file_farm_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14508,7 +15014,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{148}
+	return file_farm_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *Dependency) GetTask() string {
@@ -14567,7 +15073,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14579,7 +15085,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[149]
+	mi := &file_farm_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14592,7 +15098,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{149}
+	return file_farm_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *Load) GetVersion() uint64 {
@@ -14632,7 +15138,7 @@ type Shared struct {
 
 func (x *Shared) Reset() {
 	*x = Shared{}
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14644,7 +15150,7 @@ func (x *Shared) String() string {
 func (*Shared) ProtoMessage() {}
 
 func (x *Shared) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[150]
+	mi := &file_farm_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14657,7 +15163,7 @@ func (x *Shared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shared.ProtoReflect.Descriptor instead.
 func (*Shared) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{150}
+	return file_farm_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *Shared) GetOwn() string {
@@ -14706,7 +15212,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14718,7 +15224,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[151]
+	mi := &file_farm_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14731,7 +15237,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{151}
+	return file_farm_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *SharedNamespace) GetStamp() *Stamp {
@@ -14760,7 +15266,7 @@ type Stamp struct {
 
 func (x *Stamp) Reset() {
 	*x = Stamp{}
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14772,7 +15278,7 @@ func (x *Stamp) String() string {
 func (*Stamp) ProtoMessage() {}
 
 func (x *Stamp) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[152]
+	mi := &file_farm_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14785,7 +15291,7 @@ func (x *Stamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stamp.ProtoReflect.Descriptor instead.
 func (*Stamp) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{152}
+	return file_farm_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *Stamp) GetNamespace() string {
@@ -14821,7 +15327,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14833,7 +15339,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[153]
+	mi := &file_farm_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14846,7 +15352,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{153}
+	return file_farm_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *Access) GetReads() []*Stamp {
@@ -14883,7 +15389,7 @@ type NamespaceDelta struct {
 
 func (x *NamespaceDelta) Reset() {
 	*x = NamespaceDelta{}
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14895,7 +15401,7 @@ func (x *NamespaceDelta) String() string {
 func (*NamespaceDelta) ProtoMessage() {}
 
 func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[154]
+	mi := &file_farm_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14908,7 +15414,7 @@ func (x *NamespaceDelta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamespaceDelta.ProtoReflect.Descriptor instead.
 func (*NamespaceDelta) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{154}
+	return file_farm_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *NamespaceDelta) GetNamespace() string {
@@ -14955,7 +15461,7 @@ type Commit struct {
 
 func (x *Commit) Reset() {
 	*x = Commit{}
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14967,7 +15473,7 @@ func (x *Commit) String() string {
 func (*Commit) ProtoMessage() {}
 
 func (x *Commit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[155]
+	mi := &file_farm_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14980,7 +15486,7 @@ func (x *Commit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commit.ProtoReflect.Descriptor instead.
 func (*Commit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{155}
+	return file_farm_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *Commit) GetId() string {
@@ -15023,7 +15529,7 @@ type ReadVariables struct {
 
 func (x *ReadVariables) Reset() {
 	*x = ReadVariables{}
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15035,7 +15541,7 @@ func (x *ReadVariables) String() string {
 func (*ReadVariables) ProtoMessage() {}
 
 func (x *ReadVariables) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[156]
+	mi := &file_farm_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15048,7 +15554,7 @@ func (x *ReadVariables) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadVariables.ProtoReflect.Descriptor instead.
 func (*ReadVariables) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{156}
+	return file_farm_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *ReadVariables) GetKeys() []*GetKey {
@@ -15099,7 +15605,7 @@ type VariableList struct {
 
 func (x *VariableList) Reset() {
 	*x = VariableList{}
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15111,7 +15617,7 @@ func (x *VariableList) String() string {
 func (*VariableList) ProtoMessage() {}
 
 func (x *VariableList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[157]
+	mi := &file_farm_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15124,7 +15630,7 @@ func (x *VariableList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableList.ProtoReflect.Descriptor instead.
 func (*VariableList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{157}
+	return file_farm_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *VariableList) GetIndex() uint64 {
@@ -15166,7 +15672,7 @@ type VariableOrError struct {
 
 func (x *VariableOrError) Reset() {
 	*x = VariableOrError{}
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15178,7 +15684,7 @@ func (x *VariableOrError) String() string {
 func (*VariableOrError) ProtoMessage() {}
 
 func (x *VariableOrError) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[158]
+	mi := &file_farm_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15191,7 +15697,7 @@ func (x *VariableOrError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VariableOrError.ProtoReflect.Descriptor instead.
 func (*VariableOrError) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{158}
+	return file_farm_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *VariableOrError) GetVariable() *Variable {
@@ -15219,7 +15725,7 @@ type NodeStart struct {
 
 func (x *NodeStart) Reset() {
 	*x = NodeStart{}
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15231,7 +15737,7 @@ func (x *NodeStart) String() string {
 func (*NodeStart) ProtoMessage() {}
 
 func (x *NodeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[159]
+	mi := &file_farm_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15244,7 +15750,7 @@ func (x *NodeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStart.ProtoReflect.Descriptor instead.
 func (*NodeStart) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{159}
+	return file_farm_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *NodeStart) GetNumber() uint64 {
@@ -15277,7 +15783,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15289,7 +15795,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[160]
+	mi := &file_farm_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15302,7 +15808,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{160}
+	return file_farm_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *InfoRequest) GetNode() string {
@@ -15361,7 +15867,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15373,7 +15879,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[161]
+	mi := &file_farm_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15386,7 +15892,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{161}
+	return file_farm_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *JoinRequest) GetId() string {
@@ -15440,7 +15946,7 @@ type HandOverRequest struct {
 
 func (x *HandOverRequest) Reset() {
 	*x = HandOverRequest{}
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15452,7 +15958,7 @@ func (x *HandOverRequest) String() string {
 func (*HandOverRequest) ProtoMessage() {}
 
 func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[162]
+	mi := &file_farm_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15465,7 +15971,7 @@ func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
 func (*HandOverRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{162}
+	return file_farm_proto_rawDescGZIP(), []int{168}
 }
 
 type RemoveRequest struct {
@@ -15477,7 +15983,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15489,7 +15995,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[163]
+	mi := &file_farm_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15502,7 +16008,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{163}
+	return file_farm_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *RemoveRequest) GetId() string {
@@ -15523,7 +16029,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15535,7 +16041,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[164]
+	mi := &file_farm_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15548,7 +16054,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{164}
+	return file_farm_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *JoinReply) GetError() *Error {
@@ -15580,7 +16086,7 @@ type TrustRequest struct {
 
 func (x *TrustRequest) Reset() {
 	*x = TrustRequest{}
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15592,7 +16098,7 @@ func (x *TrustRequest) String() string {
 func (*TrustRequest) ProtoMessage() {}
 
 func (x *TrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[165]
+	mi := &file_farm_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15605,7 +16111,7 @@ func (x *TrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRequest.ProtoReflect.Descriptor instead.
 func (*TrustRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{165}
+	return file_farm_proto_rawDescGZIP(), []int{171}
 }
 
 type TrustReply struct {
@@ -15617,7 +16123,7 @@ type TrustReply struct {
 
 func (x *TrustReply) Reset() {
 	*x = TrustReply{}
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15629,7 +16135,7 @@ func (x *TrustReply) String() string {
 func (*TrustReply) ProtoMessage() {}
 
 func (x *TrustReply) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[166]
+	mi := &file_farm_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15642,7 +16148,7 @@ func (x *TrustReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustReply.ProtoReflect.Descriptor instead.
 func (*TrustReply) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{166}
+	return file_farm_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *TrustReply) GetRecord() []byte {
@@ -15666,7 +16172,7 @@ type Security struct {
 
 func (x *Security) Reset() {
 	*x = Security{}
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15678,7 +16184,7 @@ func (x *Security) String() string {
 func (*Security) ProtoMessage() {}
 
 func (x *Security) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[167]
+	mi := &file_farm_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15691,7 +16197,7 @@ func (x *Security) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Security.ProtoReflect.Descriptor instead.
 func (*Security) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{167}
+	return file_farm_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *Security) GetMode() string {
@@ -15744,7 +16250,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15756,7 +16262,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[168]
+	mi := &file_farm_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15769,7 +16275,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{168}
+	return file_farm_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *Token) GetId() string {
@@ -15875,7 +16381,7 @@ type CreateToken struct {
 
 func (x *CreateToken) Reset() {
 	*x = CreateToken{}
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15887,7 +16393,7 @@ func (x *CreateToken) String() string {
 func (*CreateToken) ProtoMessage() {}
 
 func (x *CreateToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[169]
+	mi := &file_farm_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15900,7 +16406,7 @@ func (x *CreateToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateToken.ProtoReflect.Descriptor instead.
 func (*CreateToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{169}
+	return file_farm_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *CreateToken) GetToken() *Token {
@@ -15934,7 +16440,7 @@ type ListTokens struct {
 
 func (x *ListTokens) Reset() {
 	*x = ListTokens{}
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15946,7 +16452,7 @@ func (x *ListTokens) String() string {
 func (*ListTokens) ProtoMessage() {}
 
 func (x *ListTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[170]
+	mi := &file_farm_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15959,7 +16465,7 @@ func (x *ListTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokens.ProtoReflect.Descriptor instead.
 func (*ListTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{170}
+	return file_farm_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *ListTokens) GetAfter() string {
@@ -15978,7 +16484,7 @@ type TokenList struct {
 
 func (x *TokenList) Reset() {
 	*x = TokenList{}
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15990,7 +16496,7 @@ func (x *TokenList) String() string {
 func (*TokenList) ProtoMessage() {}
 
 func (x *TokenList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[171]
+	mi := &file_farm_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16003,7 +16509,7 @@ func (x *TokenList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenList.ProtoReflect.Descriptor instead.
 func (*TokenList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{171}
+	return file_farm_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *TokenList) GetTokens() []*Token {
@@ -16022,7 +16528,7 @@ type RemoveToken struct {
 
 func (x *RemoveToken) Reset() {
 	*x = RemoveToken{}
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16034,7 +16540,7 @@ func (x *RemoveToken) String() string {
 func (*RemoveToken) ProtoMessage() {}
 
 func (x *RemoveToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[172]
+	mi := &file_farm_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16047,7 +16553,7 @@ func (x *RemoveToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveToken.ProtoReflect.Descriptor instead.
 func (*RemoveToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{172}
+	return file_farm_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *RemoveToken) GetId() string {
@@ -16069,7 +16575,7 @@ type HandOverToken struct {
 
 func (x *HandOverToken) Reset() {
 	*x = HandOverToken{}
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16081,7 +16587,7 @@ func (x *HandOverToken) String() string {
 func (*HandOverToken) ProtoMessage() {}
 
 func (x *HandOverToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[173]
+	mi := &file_farm_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16094,7 +16600,7 @@ func (x *HandOverToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HandOverToken.ProtoReflect.Descriptor instead.
 func (*HandOverToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{173}
+	return file_farm_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *HandOverToken) GetFrom() string {
@@ -16121,7 +16627,7 @@ type RenewToken struct {
 
 func (x *RenewToken) Reset() {
 	*x = RenewToken{}
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16133,7 +16639,7 @@ func (x *RenewToken) String() string {
 func (*RenewToken) ProtoMessage() {}
 
 func (x *RenewToken) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[174]
+	mi := &file_farm_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16146,7 +16652,7 @@ func (x *RenewToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewToken.ProtoReflect.Descriptor instead.
 func (*RenewToken) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{174}
+	return file_farm_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *RenewToken) GetId() string {
@@ -16166,7 +16672,7 @@ type ReadAudit struct {
 
 func (x *ReadAudit) Reset() {
 	*x = ReadAudit{}
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16178,7 +16684,7 @@ func (x *ReadAudit) String() string {
 func (*ReadAudit) ProtoMessage() {}
 
 func (x *ReadAudit) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[175]
+	mi := &file_farm_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16191,7 +16697,7 @@ func (x *ReadAudit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAudit.ProtoReflect.Descriptor instead.
 func (*ReadAudit) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{175}
+	return file_farm_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *ReadAudit) GetAfter() uint64 {
@@ -16210,7 +16716,7 @@ type AuditList struct {
 
 func (x *AuditList) Reset() {
 	*x = AuditList{}
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16222,7 +16728,7 @@ func (x *AuditList) String() string {
 func (*AuditList) ProtoMessage() {}
 
 func (x *AuditList) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[176]
+	mi := &file_farm_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16235,7 +16741,7 @@ func (x *AuditList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditList.ProtoReflect.Descriptor instead.
 func (*AuditList) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{176}
+	return file_farm_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *AuditList) GetEvents() []*AuditEvent {
@@ -16259,7 +16765,7 @@ type AuditEvent struct {
 
 func (x *AuditEvent) Reset() {
 	*x = AuditEvent{}
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16271,7 +16777,7 @@ func (x *AuditEvent) String() string {
 func (*AuditEvent) ProtoMessage() {}
 
 func (x *AuditEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[177]
+	mi := &file_farm_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16284,7 +16790,7 @@ func (x *AuditEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuditEvent.ProtoReflect.Descriptor instead.
 func (*AuditEvent) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{177}
+	return file_farm_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *AuditEvent) GetNumber() uint64 {
@@ -16339,7 +16845,7 @@ type SecureFarm struct {
 
 func (x *SecureFarm) Reset() {
 	*x = SecureFarm{}
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16351,7 +16857,7 @@ func (x *SecureFarm) String() string {
 func (*SecureFarm) ProtoMessage() {}
 
 func (x *SecureFarm) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[178]
+	mi := &file_farm_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16364,7 +16870,7 @@ func (x *SecureFarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecureFarm.ProtoReflect.Descriptor instead.
 func (*SecureFarm) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{178}
+	return file_farm_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *SecureFarm) GetKey() []byte {
@@ -16383,7 +16889,7 @@ type RequireTokens struct {
 
 func (x *RequireTokens) Reset() {
 	*x = RequireTokens{}
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16395,7 +16901,7 @@ func (x *RequireTokens) String() string {
 func (*RequireTokens) ProtoMessage() {}
 
 func (x *RequireTokens) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[179]
+	mi := &file_farm_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16408,7 +16914,7 @@ func (x *RequireTokens) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireTokens.ProtoReflect.Descriptor instead.
 func (*RequireTokens) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{179}
+	return file_farm_proto_rawDescGZIP(), []int{185}
 }
 
 // RotateAuthority replaces the certificate authority.
@@ -16421,7 +16927,7 @@ type RotateAuthority struct {
 
 func (x *RotateAuthority) Reset() {
 	*x = RotateAuthority{}
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16433,7 +16939,7 @@ func (x *RotateAuthority) String() string {
 func (*RotateAuthority) ProtoMessage() {}
 
 func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[180]
+	mi := &file_farm_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16446,7 +16952,7 @@ func (x *RotateAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthority.ProtoReflect.Descriptor instead.
 func (*RotateAuthority) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{180}
+	return file_farm_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *RotateAuthority) GetGeneration() uint64 {
@@ -16468,7 +16974,7 @@ type Enroll struct {
 
 func (x *Enroll) Reset() {
 	*x = Enroll{}
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16480,7 +16986,7 @@ func (x *Enroll) String() string {
 func (*Enroll) ProtoMessage() {}
 
 func (x *Enroll) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[181]
+	mi := &file_farm_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16493,7 +16999,7 @@ func (x *Enroll) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Enroll.ProtoReflect.Descriptor instead.
 func (*Enroll) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{181}
+	return file_farm_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *Enroll) GetNode() string {
@@ -16526,7 +17032,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16538,7 +17044,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[182]
+	mi := &file_farm_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16551,7 +17057,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{182}
+	return file_farm_proto_rawDescGZIP(), []int{188}
 }
 
 // BackupData is the next piece of a backup. docs/develop/format.md describes the bytes.
@@ -16564,7 +17070,7 @@ type BackupData struct {
 
 func (x *BackupData) Reset() {
 	*x = BackupData{}
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16576,7 +17082,7 @@ func (x *BackupData) String() string {
 func (*BackupData) ProtoMessage() {}
 
 func (x *BackupData) ProtoReflect() protoreflect.Message {
-	mi := &file_farm_proto_msgTypes[183]
+	mi := &file_farm_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16589,7 +17095,7 @@ func (x *BackupData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupData.ProtoReflect.Descriptor instead.
 func (*BackupData) Descriptor() ([]byte, []int) {
-	return file_farm_proto_rawDescGZIP(), []int{183}
+	return file_farm_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *BackupData) GetData() []byte {
@@ -16608,7 +17114,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05Calls\x12#\n" +
 	"\x05calls\x18\x01 \x03(\v2\r.farm.v1.CallR\x05calls\"3\n" +
 	"\aReplies\x12(\n" +
-	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\x9f\x19\n" +
+	"\areplies\x18\x01 \x03(\v2\x0e.farm.v1.ReplyR\areplies\"\xa0\x1b\n" +
 	"\x04Call\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1c\n" +
 	"\tforwarded\x18\x02 \x01(\bR\tforwarded\x12\x14\n" +
@@ -16665,7 +17171,11 @@ const file_farm_proto_rawDesc = "" +
 	"\fput_schedule\x18p \x01(\v2\x14.farm.v1.PutScheduleH\x00R\vputSchedule\x129\n" +
 	"\fget_schedule\x18q \x01(\v2\x14.farm.v1.GetScheduleH\x00R\vgetSchedule\x12?\n" +
 	"\x0elist_schedules\x18r \x01(\v2\x16.farm.v1.ListSchedulesH\x00R\rlistSchedules\x12B\n" +
-	"\x0fchange_schedule\x18s \x01(\v2\x17.farm.v1.ChangeScheduleH\x00R\x0echangeSchedule\x129\n" +
+	"\x0fchange_schedule\x18s \x01(\v2\x17.farm.v1.ChangeScheduleH\x00R\x0echangeSchedule\x12*\n" +
+	"\x06deploy\x18\xec\x0e \x01(\v2\x0f.farm.v1.DeployH\x00R\x06deploy\x12F\n" +
+	"\x10list_deployments\x18\xed\x0e \x01(\v2\x18.farm.v1.ListDeploymentsH\x00R\x0flistDeployments\x12@\n" +
+	"\x0eget_deployment\x18\xee\x0e \x01(\v2\x16.farm.v1.GetDeploymentH\x00R\rgetDeployment\x12I\n" +
+	"\x11remove_deployment\x18\xef\x0e \x01(\v2\x19.farm.v1.RemoveDeploymentH\x00R\x10removeDeployment\x129\n" +
 	"\fdrain_worker\x18x \x01(\v2\x14.farm.v1.DrainWorkerH\x00R\vdrainWorker\x127\n" +
 	"\vstop_worker\x18\xe2\x04 \x01(\v2\x13.farm.v1.StopWorkerH\x00R\n" +
 	"stopWorker\x12:\n" +
@@ -16684,7 +17194,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x10rotate_authority\x18\xba\x01 \x01(\v2\x18.farm.v1.RotateAuthorityH\x00R\x0frotateAuthority\x12*\n" +
 	"\x06enroll\x18\xbb\x01 \x01(\v2\x0f.farm.v1.EnrollH\x00R\x06enroll\x12@\n" +
 	"\x0econfirm_backup\x18\xd2\x01 \x01(\v2\x16.farm.v1.ConfirmBackupH\x00R\rconfirmBackupB\x04\n" +
-	"\x02op\"\x84\n" +
+	"\x02op\"\xfa\n" +
 	"\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12$\n" +
@@ -16712,7 +17222,11 @@ const file_farm_proto_rawDesc = "" +
 	"\x06status\x18( \x01(\v2\x0f.farm.v1.StatusH\x00R\x06status\x12,\n" +
 	"\x06queues\x18d \x01(\v2\x12.farm.v1.QueueListH\x00R\x06queues\x12/\n" +
 	"\bschedule\x18p \x01(\v2\x11.farm.v1.ScheduleH\x00R\bschedule\x125\n" +
-	"\tschedules\x18r \x01(\v2\x15.farm.v1.ScheduleListH\x00R\tschedules\x12-\n" +
+	"\tschedules\x18r \x01(\v2\x15.farm.v1.ScheduleListH\x00R\tschedules\x126\n" +
+	"\n" +
+	"deployment\x18\xec\x0e \x01(\v2\x13.farm.v1.DeploymentH\x00R\n" +
+	"deployment\x12<\n" +
+	"\vdeployments\x18\xed\x0e \x01(\v2\x17.farm.v1.DeploymentListH\x00R\vdeployments\x12-\n" +
 	"\x06worker\x18x \x01(\v2\x13.farm.v1.WorkerInfoH\x00R\x06worker\x120\n" +
 	"\brefusals\x18\xaa\x01 \x01(\v2\x11.farm.v1.RefusalsH\x00R\brefusals\x120\n" +
 	"\bsecurity\x18\xb4\x01 \x01(\v2\x11.farm.v1.SecurityH\x00R\bsecurity\x12-\n" +
@@ -16864,7 +17378,36 @@ const file_farm_proto_rawDesc = "" +
 	"\x0eChangeSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06change\x18\x02 \x01(\tR\x06change\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\tR\x02id\"H\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\"\xb4\x02\n" +
+	"\n" +
+	"Deployment\x12\x18\n" +
+	"\apattern\x18\x01 \x01(\tR\apattern\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x18\n" +
+	"\acreated\x18\x03 \x01(\x03R\acreated\x12\x0e\n" +
+	"\x02by\x18\x04 \x01(\tR\x02by\x12\x16\n" +
+	"\x06source\x18\x05 \x01(\tR\x06source\x12)\n" +
+	"\aprogram\x18\x06 \x01(\v2\x0f.farm.v1.SubmitR\aprogram\x12\x18\n" +
+	"\amethods\x18\a \x03(\tR\amethods\x12 \n" +
+	"\vdescription\x18\b \x01(\fR\vdescription\x12\x1a\n" +
+	"\brestores\x18\t \x01(\x04R\brestores\x12-\n" +
+	"\aearlier\x18\n" +
+	" \x03(\v2\x13.farm.v1.DeploymentR\aearlier\"G\n" +
+	"\x0eDeploymentList\x125\n" +
+	"\vdeployments\x18\x01 \x03(\v2\x13.farm.v1.DeploymentR\vdeployments\"\x81\x01\n" +
+	"\x06Deploy\x123\n" +
+	"\n" +
+	"deployment\x18\x01 \x01(\v2\x13.farm.v1.DeploymentR\n" +
+	"deployment\x12\x12\n" +
+	"\x04base\x18\x02 \x01(\x04R\x04base\x12\x18\n" +
+	"\achanged\x18\x03 \x03(\tR\achanged\x12\x14\n" +
+	"\x05force\x18\x04 \x01(\bR\x05force\"\x11\n" +
+	"\x0fListDeployments\"C\n" +
+	"\rGetDeployment\x12\x18\n" +
+	"\apattern\x18\x01 \x01(\tR\apattern\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"B\n" +
+	"\x10RemoveDeployment\x12\x18\n" +
+	"\apattern\x18\x01 \x01(\tR\apattern\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"H\n" +
 	"\x06Unique\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05while\x18\x02 \x01(\tR\x05while\x12\x16\n" +
@@ -17759,7 +18302,7 @@ const file_farm_proto_rawDesc = "" +
 	"AttemptRef\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x18\n" +
-	"\aversion\x18( \x01(\x04R\aversion\"\x82\x05\n" +
+	"\aversion\x18( \x01(\x04R\aversion\"\x9d\x05\n" +
 	"\bComplete\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x14\n" +
@@ -17781,7 +18324,8 @@ const file_farm_proto_rawDesc = "" +
 	"\flarge_result\x18\x96\x01 \x01(\v2\x11.farm.v1.ManifestR\vlargeResult\x12%\n" +
 	"\x05usage\x18\xd6\x03 \x01(\v2\x0e.farm.v1.UsageR\x05usage\x12(\n" +
 	"\x05files\x18\xf4\x03 \x01(\v2\x11.farm.v1.ManifestR\x05files\x12\x17\n" +
-	"\x06bundle\x18\xf5\x03 \x01(\fR\x06bundle\"\x96\x01\n" +
+	"\x06bundle\x18\xf5\x03 \x01(\fR\x06bundle\x12\x19\n" +
+	"\aremoves\x18\xec\x0e \x01(\bR\aremoves\"\x96\x01\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\x06R\x05guard\x12\x19\n" +
 	"\bguard_in\x18\x02 \x01(\tR\aguardIn\x12\x18\n" +
@@ -17856,7 +18400,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xcb\t\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xac\n" +
+	"\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1c\n" +
@@ -17899,7 +18444,14 @@ const file_farm_proto_rawDesc = "" +
 	"\x14may_keep_large_files\x18\x80\n" +
 	" \x01(\bR\x11mayKeepLargeFiles\x12\x17\n" +
 	"\x06folder\x18\xe4\x05 \x01(\tR\x06folder\x12\x19\n" +
-	"\acluster\x18\xe8\a \x01(\tR\acluster\"\xc3\x01\n" +
+	"\acluster\x18\xe8\a \x01(\tR\acluster\x12\x1f\n" +
+	"\n" +
+	"deployment\x18\xec\x0e \x01(\tR\n" +
+	"deployment\x12\x1e\n" +
+	"\n" +
+	"may_remove\x18\xed\x0e \x01(\bR\tmayRemove\x12\x1e\n" +
+	"\n" +
+	"other_code\x18\xee\x0e \x01(\tR\totherCode\"\xc3\x01\n" +
 	"\n" +
 	"Dependency\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x14\n" +
@@ -18130,7 +18682,7 @@ func file_farm_proto_rawDescGZIP() []byte {
 }
 
 var file_farm_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 193)
+var file_farm_proto_msgTypes = make([]protoimpl.MessageInfo, 199)
 var file_farm_proto_goTypes = []any{
 	(Code)(0),                 // 0: farm.v1.Code
 	(Reason)(0),               // 1: farm.v1.Reason
@@ -18156,486 +18708,502 @@ var file_farm_proto_goTypes = []any{
 	(*GetSchedule)(nil),       // 21: farm.v1.GetSchedule
 	(*ListSchedules)(nil),     // 22: farm.v1.ListSchedules
 	(*ChangeSchedule)(nil),    // 23: farm.v1.ChangeSchedule
-	(*Unique)(nil),            // 24: farm.v1.Unique
-	(*ListQueues)(nil),        // 25: farm.v1.ListQueues
-	(*SetQueue)(nil),          // 26: farm.v1.SetQueue
-	(*Rate)(nil),              // 27: farm.v1.Rate
-	(*QueueList)(nil),         // 28: farm.v1.QueueList
-	(*Queue)(nil),             // 29: farm.v1.Queue
-	(*QueueKey)(nil),          // 30: farm.v1.QueueKey
-	(*Wait)(nil),              // 31: farm.v1.Wait
-	(*Cancel)(nil),            // 32: farm.v1.Cancel
-	(*GetTask)(nil),           // 33: farm.v1.GetTask
-	(*ListTasks)(nil),         // 34: farm.v1.ListTasks
-	(*GetKey)(nil),            // 35: farm.v1.GetKey
-	(*SetKey)(nil),            // 36: farm.v1.SetKey
-	(*DeleteKey)(nil),         // 37: farm.v1.DeleteKey
-	(*ListNamespaces)(nil),    // 38: farm.v1.ListNamespaces
-	(*GetNamespace)(nil),      // 39: farm.v1.GetNamespace
-	(*DropNamespace)(nil),     // 40: farm.v1.DropNamespace
-	(*GetHistory)(nil),        // 41: farm.v1.GetHistory
-	(*RestoreNamespace)(nil),  // 42: farm.v1.RestoreNamespace
-	(*ForkNamespace)(nil),     // 43: farm.v1.ForkNamespace
-	(*ImportNamespace)(nil),   // 44: farm.v1.ImportNamespace
-	(*CheckCode)(nil),         // 45: farm.v1.CheckCode
-	(*Findings)(nil),          // 46: farm.v1.Findings
-	(*Finding)(nil),           // 47: farm.v1.Finding
-	(*OpenJob)(nil),           // 48: farm.v1.OpenJob
-	(*JobSpec)(nil),           // 49: farm.v1.JobSpec
-	(*Here)(nil),              // 50: farm.v1.Here
-	(*FileID)(nil),            // 51: farm.v1.FileID
-	(*SealJob)(nil),           // 52: farm.v1.SealJob
-	(*GetJob)(nil),            // 53: farm.v1.GetJob
-	(*LimitJob)(nil),          // 54: farm.v1.LimitJob
-	(*CancelJob)(nil),         // 55: farm.v1.CancelJob
-	(*ListFailures)(nil),      // 56: farm.v1.ListFailures
-	(*RetryJob)(nil),          // 57: farm.v1.RetryJob
-	(*JobLimits)(nil),         // 58: farm.v1.JobLimits
-	(*Receipt)(nil),           // 59: farm.v1.Receipt
-	(*ListJobs)(nil),          // 60: farm.v1.ListJobs
-	(*GetStatus)(nil),         // 61: farm.v1.GetStatus
-	(*DrainWorker)(nil),       // 62: farm.v1.DrainWorker
-	(*StopWorker)(nil),        // 63: farm.v1.StopWorker
-	(*Task)(nil),              // 64: farm.v1.Task
-	(*AttemptLog)(nil),        // 65: farm.v1.AttemptLog
-	(*TaskError)(nil),         // 66: farm.v1.TaskError
-	(*Outcome)(nil),           // 67: farm.v1.Outcome
-	(*SlowStep)(nil),          // 68: farm.v1.SlowStep
-	(*InputError)(nil),        // 69: farm.v1.InputError
-	(*FailureList)(nil),       // 70: farm.v1.FailureList
-	(*Failure)(nil),           // 71: farm.v1.Failure
-	(*TaskList)(nil),          // 72: farm.v1.TaskList
-	(*InputRange)(nil),        // 73: farm.v1.InputRange
-	(*SearchTasks)(nil),       // 74: farm.v1.SearchTasks
-	(*GetOverview)(nil),       // 75: farm.v1.GetOverview
-	(*Overview)(nil),          // 76: farm.v1.Overview
-	(*QueueActivity)(nil),     // 77: farm.v1.QueueActivity
-	(*FailureGroup)(nil),      // 78: farm.v1.FailureGroup
-	(*WaitingGroup)(nil),      // 79: farm.v1.WaitingGroup
-	(*ListAttempts)(nil),      // 80: farm.v1.ListAttempts
-	(*AttemptSpans)(nil),      // 81: farm.v1.AttemptSpans
-	(*AttemptSpan)(nil),       // 82: farm.v1.AttemptSpan
-	(*GetWork)(nil),           // 83: farm.v1.GetWork
-	(*TaskWork)(nil),          // 84: farm.v1.TaskWork
-	(*ListChanges)(nil),       // 85: farm.v1.ListChanges
-	(*ChangeList)(nil),        // 86: farm.v1.ChangeList
-	(*VersionChanges)(nil),    // 87: farm.v1.VersionChanges
-	(*ItemChange)(nil),        // 88: farm.v1.ItemChange
-	(*ListMapTasks)(nil),      // 89: farm.v1.ListMapTasks
-	(*Variable)(nil),          // 90: farm.v1.Variable
-	(*NamespaceList)(nil),     // 91: farm.v1.NamespaceList
-	(*Namespace)(nil),         // 92: farm.v1.Namespace
-	(*History)(nil),           // 93: farm.v1.History
-	(*Version)(nil),           // 94: farm.v1.Version
-	(*VariableInfo)(nil),      // 95: farm.v1.VariableInfo
-	(*Declaration)(nil),       // 96: farm.v1.Declaration
-	(*Job)(nil),               // 97: farm.v1.Job
-	(*JobWorker)(nil),         // 98: farm.v1.JobWorker
-	(*Straggler)(nil),         // 99: farm.v1.Straggler
-	(*JobWait)(nil),           // 100: farm.v1.JobWait
-	(*RemoveJob)(nil),         // 101: farm.v1.RemoveJob
-	(*JobList)(nil),           // 102: farm.v1.JobList
-	(*Status)(nil),            // 103: farm.v1.Status
-	(*Retention)(nil),         // 104: farm.v1.Retention
-	(*QueueRetention)(nil),    // 105: farm.v1.QueueRetention
-	(*Problem)(nil),           // 106: farm.v1.Problem
-	(*LimitUsage)(nil),        // 107: farm.v1.LimitUsage
-	(*ConfirmBackup)(nil),     // 108: farm.v1.ConfirmBackup
-	(*NodeInfo)(nil),          // 109: farm.v1.NodeInfo
-	(*CopiesReport)(nil),      // 110: farm.v1.CopiesReport
-	(*StoreCopies)(nil),       // 111: farm.v1.StoreCopies
-	(*CopiesStored)(nil),      // 112: farm.v1.CopiesStored
-	(*FenceRequest)(nil),      // 113: farm.v1.FenceRequest
-	(*FenceReply)(nil),        // 114: farm.v1.FenceReply
-	(*TidyRequest)(nil),       // 115: farm.v1.TidyRequest
-	(*TidyReply)(nil),         // 116: farm.v1.TidyReply
-	(*Mark)(nil),              // 117: farm.v1.Mark
-	(*WorkerInfo)(nil),        // 118: farm.v1.WorkerInfo
-	(*SetAside)(nil),          // 119: farm.v1.SetAside
-	(*WatchRequest)(nil),      // 120: farm.v1.WatchRequest
-	(*Event)(nil),             // 121: farm.v1.Event
-	(*Output)(nil),            // 122: farm.v1.Output
-	(*Progress)(nil),          // 123: farm.v1.Progress
-	(*FromWorker)(nil),        // 124: farm.v1.FromWorker
-	(*CheckpointRequest)(nil), // 125: farm.v1.CheckpointRequest
-	(*CheckpointReply)(nil),   // 126: farm.v1.CheckpointReply
-	(*Use)(nil),               // 127: farm.v1.Use
-	(*Slots)(nil),             // 128: farm.v1.Slots
-	(*Hello)(nil),             // 129: farm.v1.Hello
-	(*Resources)(nil),         // 130: farm.v1.Resources
-	(*Usage)(nil),             // 131: farm.v1.Usage
-	(*LocateRequest)(nil),     // 132: farm.v1.LocateRequest
-	(*Location)(nil),          // 133: farm.v1.Location
-	(*Piece)(nil),             // 134: farm.v1.Piece
-	(*AttemptRef)(nil),        // 135: farm.v1.AttemptRef
-	(*Complete)(nil),          // 136: farm.v1.Complete
-	(*Condition)(nil),         // 137: farm.v1.Condition
-	(*Item)(nil),              // 138: farm.v1.Item
-	(*Manifest)(nil),          // 139: farm.v1.Manifest
-	(*Attachments)(nil),       // 140: farm.v1.Attachments
-	(*Executable)(nil),        // 141: farm.v1.Executable
-	(*OfferParts)(nil),        // 142: farm.v1.OfferParts
-	(*PartsNeeded)(nil),       // 143: farm.v1.PartsNeeded
-	(*PutParts)(nil),          // 144: farm.v1.PutParts
-	(*PartsKept)(nil),         // 145: farm.v1.PartsKept
-	(*GetParts)(nil),          // 146: farm.v1.GetParts
-	(*PartsFound)(nil),        // 147: farm.v1.PartsFound
-	(*ToWorker)(nil),          // 148: farm.v1.ToWorker
-	(*Instruction)(nil),       // 149: farm.v1.Instruction
-	(*Welcome)(nil),           // 150: farm.v1.Welcome
-	(*Assign)(nil),            // 151: farm.v1.Assign
-	(*Dependency)(nil),        // 152: farm.v1.Dependency
-	(*Load)(nil),              // 153: farm.v1.Load
-	(*Shared)(nil),            // 154: farm.v1.Shared
-	(*SharedNamespace)(nil),   // 155: farm.v1.SharedNamespace
-	(*Stamp)(nil),             // 156: farm.v1.Stamp
-	(*Access)(nil),            // 157: farm.v1.Access
-	(*NamespaceDelta)(nil),    // 158: farm.v1.NamespaceDelta
-	(*Commit)(nil),            // 159: farm.v1.Commit
-	(*ReadVariables)(nil),     // 160: farm.v1.ReadVariables
-	(*VariableList)(nil),      // 161: farm.v1.VariableList
-	(*VariableOrError)(nil),   // 162: farm.v1.VariableOrError
-	(*NodeStart)(nil),         // 163: farm.v1.NodeStart
-	(*InfoRequest)(nil),       // 164: farm.v1.InfoRequest
-	(*JoinRequest)(nil),       // 165: farm.v1.JoinRequest
-	(*HandOverRequest)(nil),   // 166: farm.v1.HandOverRequest
-	(*RemoveRequest)(nil),     // 167: farm.v1.RemoveRequest
-	(*JoinReply)(nil),         // 168: farm.v1.JoinReply
-	(*TrustRequest)(nil),      // 169: farm.v1.TrustRequest
-	(*TrustReply)(nil),        // 170: farm.v1.TrustReply
-	(*Security)(nil),          // 171: farm.v1.Security
-	(*Token)(nil),             // 172: farm.v1.Token
-	(*CreateToken)(nil),       // 173: farm.v1.CreateToken
-	(*ListTokens)(nil),        // 174: farm.v1.ListTokens
-	(*TokenList)(nil),         // 175: farm.v1.TokenList
-	(*RemoveToken)(nil),       // 176: farm.v1.RemoveToken
-	(*HandOverToken)(nil),     // 177: farm.v1.HandOverToken
-	(*RenewToken)(nil),        // 178: farm.v1.RenewToken
-	(*ReadAudit)(nil),         // 179: farm.v1.ReadAudit
-	(*AuditList)(nil),         // 180: farm.v1.AuditList
-	(*AuditEvent)(nil),        // 181: farm.v1.AuditEvent
-	(*SecureFarm)(nil),        // 182: farm.v1.SecureFarm
-	(*RequireTokens)(nil),     // 183: farm.v1.RequireTokens
-	(*RotateAuthority)(nil),   // 184: farm.v1.RotateAuthority
-	(*Enroll)(nil),            // 185: farm.v1.Enroll
-	(*BackupRequest)(nil),     // 186: farm.v1.BackupRequest
-	(*BackupData)(nil),        // 187: farm.v1.BackupData
-	nil,                       // 188: farm.v1.Work.ArgsEntry
-	nil,                       // 189: farm.v1.Work.FilesEntry
-	nil,                       // 190: farm.v1.Submit.ResourcesEntry
-	nil,                       // 191: farm.v1.JobSpec.FilesEntry
-	nil,                       // 192: farm.v1.JobSpec.FoldArgsEntry
-	nil,                       // 193: farm.v1.Task.DuplicateSubtasksEntry
-	nil,                       // 194: farm.v1.Overview.TasksEntry
-	nil,                       // 195: farm.v1.TaskWork.FilesEntry
-	nil,                       // 196: farm.v1.Resources.CountedEntry
+	(*Deployment)(nil),        // 24: farm.v1.Deployment
+	(*DeploymentList)(nil),    // 25: farm.v1.DeploymentList
+	(*Deploy)(nil),            // 26: farm.v1.Deploy
+	(*ListDeployments)(nil),   // 27: farm.v1.ListDeployments
+	(*GetDeployment)(nil),     // 28: farm.v1.GetDeployment
+	(*RemoveDeployment)(nil),  // 29: farm.v1.RemoveDeployment
+	(*Unique)(nil),            // 30: farm.v1.Unique
+	(*ListQueues)(nil),        // 31: farm.v1.ListQueues
+	(*SetQueue)(nil),          // 32: farm.v1.SetQueue
+	(*Rate)(nil),              // 33: farm.v1.Rate
+	(*QueueList)(nil),         // 34: farm.v1.QueueList
+	(*Queue)(nil),             // 35: farm.v1.Queue
+	(*QueueKey)(nil),          // 36: farm.v1.QueueKey
+	(*Wait)(nil),              // 37: farm.v1.Wait
+	(*Cancel)(nil),            // 38: farm.v1.Cancel
+	(*GetTask)(nil),           // 39: farm.v1.GetTask
+	(*ListTasks)(nil),         // 40: farm.v1.ListTasks
+	(*GetKey)(nil),            // 41: farm.v1.GetKey
+	(*SetKey)(nil),            // 42: farm.v1.SetKey
+	(*DeleteKey)(nil),         // 43: farm.v1.DeleteKey
+	(*ListNamespaces)(nil),    // 44: farm.v1.ListNamespaces
+	(*GetNamespace)(nil),      // 45: farm.v1.GetNamespace
+	(*DropNamespace)(nil),     // 46: farm.v1.DropNamespace
+	(*GetHistory)(nil),        // 47: farm.v1.GetHistory
+	(*RestoreNamespace)(nil),  // 48: farm.v1.RestoreNamespace
+	(*ForkNamespace)(nil),     // 49: farm.v1.ForkNamespace
+	(*ImportNamespace)(nil),   // 50: farm.v1.ImportNamespace
+	(*CheckCode)(nil),         // 51: farm.v1.CheckCode
+	(*Findings)(nil),          // 52: farm.v1.Findings
+	(*Finding)(nil),           // 53: farm.v1.Finding
+	(*OpenJob)(nil),           // 54: farm.v1.OpenJob
+	(*JobSpec)(nil),           // 55: farm.v1.JobSpec
+	(*Here)(nil),              // 56: farm.v1.Here
+	(*FileID)(nil),            // 57: farm.v1.FileID
+	(*SealJob)(nil),           // 58: farm.v1.SealJob
+	(*GetJob)(nil),            // 59: farm.v1.GetJob
+	(*LimitJob)(nil),          // 60: farm.v1.LimitJob
+	(*CancelJob)(nil),         // 61: farm.v1.CancelJob
+	(*ListFailures)(nil),      // 62: farm.v1.ListFailures
+	(*RetryJob)(nil),          // 63: farm.v1.RetryJob
+	(*JobLimits)(nil),         // 64: farm.v1.JobLimits
+	(*Receipt)(nil),           // 65: farm.v1.Receipt
+	(*ListJobs)(nil),          // 66: farm.v1.ListJobs
+	(*GetStatus)(nil),         // 67: farm.v1.GetStatus
+	(*DrainWorker)(nil),       // 68: farm.v1.DrainWorker
+	(*StopWorker)(nil),        // 69: farm.v1.StopWorker
+	(*Task)(nil),              // 70: farm.v1.Task
+	(*AttemptLog)(nil),        // 71: farm.v1.AttemptLog
+	(*TaskError)(nil),         // 72: farm.v1.TaskError
+	(*Outcome)(nil),           // 73: farm.v1.Outcome
+	(*SlowStep)(nil),          // 74: farm.v1.SlowStep
+	(*InputError)(nil),        // 75: farm.v1.InputError
+	(*FailureList)(nil),       // 76: farm.v1.FailureList
+	(*Failure)(nil),           // 77: farm.v1.Failure
+	(*TaskList)(nil),          // 78: farm.v1.TaskList
+	(*InputRange)(nil),        // 79: farm.v1.InputRange
+	(*SearchTasks)(nil),       // 80: farm.v1.SearchTasks
+	(*GetOverview)(nil),       // 81: farm.v1.GetOverview
+	(*Overview)(nil),          // 82: farm.v1.Overview
+	(*QueueActivity)(nil),     // 83: farm.v1.QueueActivity
+	(*FailureGroup)(nil),      // 84: farm.v1.FailureGroup
+	(*WaitingGroup)(nil),      // 85: farm.v1.WaitingGroup
+	(*ListAttempts)(nil),      // 86: farm.v1.ListAttempts
+	(*AttemptSpans)(nil),      // 87: farm.v1.AttemptSpans
+	(*AttemptSpan)(nil),       // 88: farm.v1.AttemptSpan
+	(*GetWork)(nil),           // 89: farm.v1.GetWork
+	(*TaskWork)(nil),          // 90: farm.v1.TaskWork
+	(*ListChanges)(nil),       // 91: farm.v1.ListChanges
+	(*ChangeList)(nil),        // 92: farm.v1.ChangeList
+	(*VersionChanges)(nil),    // 93: farm.v1.VersionChanges
+	(*ItemChange)(nil),        // 94: farm.v1.ItemChange
+	(*ListMapTasks)(nil),      // 95: farm.v1.ListMapTasks
+	(*Variable)(nil),          // 96: farm.v1.Variable
+	(*NamespaceList)(nil),     // 97: farm.v1.NamespaceList
+	(*Namespace)(nil),         // 98: farm.v1.Namespace
+	(*History)(nil),           // 99: farm.v1.History
+	(*Version)(nil),           // 100: farm.v1.Version
+	(*VariableInfo)(nil),      // 101: farm.v1.VariableInfo
+	(*Declaration)(nil),       // 102: farm.v1.Declaration
+	(*Job)(nil),               // 103: farm.v1.Job
+	(*JobWorker)(nil),         // 104: farm.v1.JobWorker
+	(*Straggler)(nil),         // 105: farm.v1.Straggler
+	(*JobWait)(nil),           // 106: farm.v1.JobWait
+	(*RemoveJob)(nil),         // 107: farm.v1.RemoveJob
+	(*JobList)(nil),           // 108: farm.v1.JobList
+	(*Status)(nil),            // 109: farm.v1.Status
+	(*Retention)(nil),         // 110: farm.v1.Retention
+	(*QueueRetention)(nil),    // 111: farm.v1.QueueRetention
+	(*Problem)(nil),           // 112: farm.v1.Problem
+	(*LimitUsage)(nil),        // 113: farm.v1.LimitUsage
+	(*ConfirmBackup)(nil),     // 114: farm.v1.ConfirmBackup
+	(*NodeInfo)(nil),          // 115: farm.v1.NodeInfo
+	(*CopiesReport)(nil),      // 116: farm.v1.CopiesReport
+	(*StoreCopies)(nil),       // 117: farm.v1.StoreCopies
+	(*CopiesStored)(nil),      // 118: farm.v1.CopiesStored
+	(*FenceRequest)(nil),      // 119: farm.v1.FenceRequest
+	(*FenceReply)(nil),        // 120: farm.v1.FenceReply
+	(*TidyRequest)(nil),       // 121: farm.v1.TidyRequest
+	(*TidyReply)(nil),         // 122: farm.v1.TidyReply
+	(*Mark)(nil),              // 123: farm.v1.Mark
+	(*WorkerInfo)(nil),        // 124: farm.v1.WorkerInfo
+	(*SetAside)(nil),          // 125: farm.v1.SetAside
+	(*WatchRequest)(nil),      // 126: farm.v1.WatchRequest
+	(*Event)(nil),             // 127: farm.v1.Event
+	(*Output)(nil),            // 128: farm.v1.Output
+	(*Progress)(nil),          // 129: farm.v1.Progress
+	(*FromWorker)(nil),        // 130: farm.v1.FromWorker
+	(*CheckpointRequest)(nil), // 131: farm.v1.CheckpointRequest
+	(*CheckpointReply)(nil),   // 132: farm.v1.CheckpointReply
+	(*Use)(nil),               // 133: farm.v1.Use
+	(*Slots)(nil),             // 134: farm.v1.Slots
+	(*Hello)(nil),             // 135: farm.v1.Hello
+	(*Resources)(nil),         // 136: farm.v1.Resources
+	(*Usage)(nil),             // 137: farm.v1.Usage
+	(*LocateRequest)(nil),     // 138: farm.v1.LocateRequest
+	(*Location)(nil),          // 139: farm.v1.Location
+	(*Piece)(nil),             // 140: farm.v1.Piece
+	(*AttemptRef)(nil),        // 141: farm.v1.AttemptRef
+	(*Complete)(nil),          // 142: farm.v1.Complete
+	(*Condition)(nil),         // 143: farm.v1.Condition
+	(*Item)(nil),              // 144: farm.v1.Item
+	(*Manifest)(nil),          // 145: farm.v1.Manifest
+	(*Attachments)(nil),       // 146: farm.v1.Attachments
+	(*Executable)(nil),        // 147: farm.v1.Executable
+	(*OfferParts)(nil),        // 148: farm.v1.OfferParts
+	(*PartsNeeded)(nil),       // 149: farm.v1.PartsNeeded
+	(*PutParts)(nil),          // 150: farm.v1.PutParts
+	(*PartsKept)(nil),         // 151: farm.v1.PartsKept
+	(*GetParts)(nil),          // 152: farm.v1.GetParts
+	(*PartsFound)(nil),        // 153: farm.v1.PartsFound
+	(*ToWorker)(nil),          // 154: farm.v1.ToWorker
+	(*Instruction)(nil),       // 155: farm.v1.Instruction
+	(*Welcome)(nil),           // 156: farm.v1.Welcome
+	(*Assign)(nil),            // 157: farm.v1.Assign
+	(*Dependency)(nil),        // 158: farm.v1.Dependency
+	(*Load)(nil),              // 159: farm.v1.Load
+	(*Shared)(nil),            // 160: farm.v1.Shared
+	(*SharedNamespace)(nil),   // 161: farm.v1.SharedNamespace
+	(*Stamp)(nil),             // 162: farm.v1.Stamp
+	(*Access)(nil),            // 163: farm.v1.Access
+	(*NamespaceDelta)(nil),    // 164: farm.v1.NamespaceDelta
+	(*Commit)(nil),            // 165: farm.v1.Commit
+	(*ReadVariables)(nil),     // 166: farm.v1.ReadVariables
+	(*VariableList)(nil),      // 167: farm.v1.VariableList
+	(*VariableOrError)(nil),   // 168: farm.v1.VariableOrError
+	(*NodeStart)(nil),         // 169: farm.v1.NodeStart
+	(*InfoRequest)(nil),       // 170: farm.v1.InfoRequest
+	(*JoinRequest)(nil),       // 171: farm.v1.JoinRequest
+	(*HandOverRequest)(nil),   // 172: farm.v1.HandOverRequest
+	(*RemoveRequest)(nil),     // 173: farm.v1.RemoveRequest
+	(*JoinReply)(nil),         // 174: farm.v1.JoinReply
+	(*TrustRequest)(nil),      // 175: farm.v1.TrustRequest
+	(*TrustReply)(nil),        // 176: farm.v1.TrustReply
+	(*Security)(nil),          // 177: farm.v1.Security
+	(*Token)(nil),             // 178: farm.v1.Token
+	(*CreateToken)(nil),       // 179: farm.v1.CreateToken
+	(*ListTokens)(nil),        // 180: farm.v1.ListTokens
+	(*TokenList)(nil),         // 181: farm.v1.TokenList
+	(*RemoveToken)(nil),       // 182: farm.v1.RemoveToken
+	(*HandOverToken)(nil),     // 183: farm.v1.HandOverToken
+	(*RenewToken)(nil),        // 184: farm.v1.RenewToken
+	(*ReadAudit)(nil),         // 185: farm.v1.ReadAudit
+	(*AuditList)(nil),         // 186: farm.v1.AuditList
+	(*AuditEvent)(nil),        // 187: farm.v1.AuditEvent
+	(*SecureFarm)(nil),        // 188: farm.v1.SecureFarm
+	(*RequireTokens)(nil),     // 189: farm.v1.RequireTokens
+	(*RotateAuthority)(nil),   // 190: farm.v1.RotateAuthority
+	(*Enroll)(nil),            // 191: farm.v1.Enroll
+	(*BackupRequest)(nil),     // 192: farm.v1.BackupRequest
+	(*BackupData)(nil),        // 193: farm.v1.BackupData
+	nil,                       // 194: farm.v1.Work.ArgsEntry
+	nil,                       // 195: farm.v1.Work.FilesEntry
+	nil,                       // 196: farm.v1.Submit.ResourcesEntry
+	nil,                       // 197: farm.v1.JobSpec.FilesEntry
+	nil,                       // 198: farm.v1.JobSpec.FoldArgsEntry
+	nil,                       // 199: farm.v1.Task.DuplicateSubtasksEntry
+	nil,                       // 200: farm.v1.Overview.TasksEntry
+	nil,                       // 201: farm.v1.TaskWork.FilesEntry
+	nil,                       // 202: farm.v1.Resources.CountedEntry
 }
 var file_farm_proto_depIdxs = []int32{
 	6,   // 0: farm.v1.Calls.calls:type_name -> farm.v1.Call
 	7,   // 1: farm.v1.Replies.replies:type_name -> farm.v1.Reply
 	12,  // 2: farm.v1.Call.submit:type_name -> farm.v1.Submit
-	31,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
-	32,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
-	33,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
-	34,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
-	74,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
-	75,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
-	80,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
-	83,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
-	85,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
-	89,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
-	35,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
-	36,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
-	37,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
-	38,  // 16: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
-	39,  // 17: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
-	40,  // 18: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
-	41,  // 19: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
-	42,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
-	43,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
-	44,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
-	160, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
-	159, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
-	45,  // 25: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
-	48,  // 26: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
-	52,  // 27: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
-	53,  // 28: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
-	55,  // 29: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
-	54,  // 30: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
-	101, // 31: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
-	59,  // 32: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
-	60,  // 33: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
-	56,  // 34: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
-	57,  // 35: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
-	61,  // 36: farm.v1.Call.status:type_name -> farm.v1.GetStatus
-	25,  // 37: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
-	26,  // 38: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
+	37,  // 3: farm.v1.Call.wait:type_name -> farm.v1.Wait
+	38,  // 4: farm.v1.Call.cancel:type_name -> farm.v1.Cancel
+	39,  // 5: farm.v1.Call.get_task:type_name -> farm.v1.GetTask
+	40,  // 6: farm.v1.Call.list_tasks:type_name -> farm.v1.ListTasks
+	80,  // 7: farm.v1.Call.search_tasks:type_name -> farm.v1.SearchTasks
+	81,  // 8: farm.v1.Call.get_overview:type_name -> farm.v1.GetOverview
+	86,  // 9: farm.v1.Call.list_attempts:type_name -> farm.v1.ListAttempts
+	89,  // 10: farm.v1.Call.get_work:type_name -> farm.v1.GetWork
+	91,  // 11: farm.v1.Call.list_changes:type_name -> farm.v1.ListChanges
+	95,  // 12: farm.v1.Call.list_map_tasks:type_name -> farm.v1.ListMapTasks
+	41,  // 13: farm.v1.Call.get:type_name -> farm.v1.GetKey
+	42,  // 14: farm.v1.Call.set:type_name -> farm.v1.SetKey
+	43,  // 15: farm.v1.Call.delete:type_name -> farm.v1.DeleteKey
+	44,  // 16: farm.v1.Call.list_namespaces:type_name -> farm.v1.ListNamespaces
+	45,  // 17: farm.v1.Call.get_namespace:type_name -> farm.v1.GetNamespace
+	46,  // 18: farm.v1.Call.drop:type_name -> farm.v1.DropNamespace
+	47,  // 19: farm.v1.Call.get_history:type_name -> farm.v1.GetHistory
+	48,  // 20: farm.v1.Call.restore:type_name -> farm.v1.RestoreNamespace
+	49,  // 21: farm.v1.Call.fork:type_name -> farm.v1.ForkNamespace
+	50,  // 22: farm.v1.Call.import:type_name -> farm.v1.ImportNamespace
+	166, // 23: farm.v1.Call.read_variables:type_name -> farm.v1.ReadVariables
+	165, // 24: farm.v1.Call.commit:type_name -> farm.v1.Commit
+	51,  // 25: farm.v1.Call.check_code:type_name -> farm.v1.CheckCode
+	54,  // 26: farm.v1.Call.open_job:type_name -> farm.v1.OpenJob
+	58,  // 27: farm.v1.Call.seal_job:type_name -> farm.v1.SealJob
+	59,  // 28: farm.v1.Call.get_job:type_name -> farm.v1.GetJob
+	61,  // 29: farm.v1.Call.cancel_job:type_name -> farm.v1.CancelJob
+	60,  // 30: farm.v1.Call.limit_job:type_name -> farm.v1.LimitJob
+	107, // 31: farm.v1.Call.remove_job:type_name -> farm.v1.RemoveJob
+	65,  // 32: farm.v1.Call.keep_receipt:type_name -> farm.v1.Receipt
+	66,  // 33: farm.v1.Call.list_jobs:type_name -> farm.v1.ListJobs
+	62,  // 34: farm.v1.Call.list_failures:type_name -> farm.v1.ListFailures
+	63,  // 35: farm.v1.Call.retry_job:type_name -> farm.v1.RetryJob
+	67,  // 36: farm.v1.Call.status:type_name -> farm.v1.GetStatus
+	31,  // 37: farm.v1.Call.list_queues:type_name -> farm.v1.ListQueues
+	32,  // 38: farm.v1.Call.set_queue:type_name -> farm.v1.SetQueue
 	13,  // 39: farm.v1.Call.retry_task:type_name -> farm.v1.RetryTask
 	14,  // 40: farm.v1.Call.drop_task:type_name -> farm.v1.DropTask
 	20,  // 41: farm.v1.Call.put_schedule:type_name -> farm.v1.PutSchedule
 	21,  // 42: farm.v1.Call.get_schedule:type_name -> farm.v1.GetSchedule
 	22,  // 43: farm.v1.Call.list_schedules:type_name -> farm.v1.ListSchedules
 	23,  // 44: farm.v1.Call.change_schedule:type_name -> farm.v1.ChangeSchedule
-	62,  // 45: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
-	63,  // 46: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
-	15,  // 47: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
-	173, // 48: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
-	174, // 49: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
-	176, // 50: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
-	178, // 51: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
-	177, // 52: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
-	179, // 53: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
-	182, // 54: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
-	183, // 55: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
-	184, // 56: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
-	185, // 57: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
-	108, // 58: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
-	8,   // 59: farm.v1.Reply.error:type_name -> farm.v1.Error
-	64,  // 60: farm.v1.Reply.task:type_name -> farm.v1.Task
-	72,  // 61: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
-	76,  // 62: farm.v1.Reply.overview:type_name -> farm.v1.Overview
-	81,  // 63: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
-	84,  // 64: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
-	86,  // 65: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
-	90,  // 66: farm.v1.Reply.variable:type_name -> farm.v1.Variable
-	161, // 67: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
-	91,  // 68: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
-	92,  // 69: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
-	93,  // 70: farm.v1.Reply.history:type_name -> farm.v1.History
-	46,  // 71: farm.v1.Reply.findings:type_name -> farm.v1.Findings
-	97,  // 72: farm.v1.Reply.job:type_name -> farm.v1.Job
-	102, // 73: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
-	70,  // 74: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
-	59,  // 75: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
-	103, // 76: farm.v1.Reply.status:type_name -> farm.v1.Status
-	28,  // 77: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
-	18,  // 78: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
-	19,  // 79: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
-	118, // 80: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
-	16,  // 81: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
-	171, // 82: farm.v1.Reply.security:type_name -> farm.v1.Security
-	175, // 83: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
-	180, // 84: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
-	0,   // 85: farm.v1.Error.code:type_name -> farm.v1.Code
-	1,   // 86: farm.v1.Error.reason:type_name -> farm.v1.Reason
-	188, // 87: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
-	36,  // 88: farm.v1.Work.set:type_name -> farm.v1.SetKey
-	189, // 89: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
-	73,  // 90: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
-	10,  // 91: farm.v1.Work.named:type_name -> farm.v1.NamedFile
-	3,   // 92: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
-	9,   // 93: farm.v1.Submit.work:type_name -> farm.v1.Work
-	24,  // 94: farm.v1.Submit.unique:type_name -> farm.v1.Unique
-	190, // 95: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
-	140, // 96: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
-	17,  // 97: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
-	8,   // 98: farm.v1.Refusal.error:type_name -> farm.v1.Error
-	12,  // 99: farm.v1.Schedule.task:type_name -> farm.v1.Submit
-	18,  // 100: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
-	18,  // 101: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
-	27,  // 102: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
-	27,  // 103: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
-	29,  // 104: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
-	27,  // 105: farm.v1.Queue.rate:type_name -> farm.v1.Rate
-	27,  // 106: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
-	30,  // 107: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
-	139, // 108: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
-	138, // 109: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
-	47,  // 110: farm.v1.Findings.findings:type_name -> farm.v1.Finding
-	49,  // 111: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
-	191, // 112: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
-	140, // 113: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
-	192, // 114: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
-	50,  // 115: farm.v1.JobSpec.here:type_name -> farm.v1.Here
-	51,  // 116: farm.v1.Here.folder:type_name -> farm.v1.FileID
-	51,  // 117: farm.v1.Here.mark:type_name -> farm.v1.FileID
-	66,  // 118: farm.v1.Task.error:type_name -> farm.v1.TaskError
-	69,  // 119: farm.v1.Task.failed:type_name -> farm.v1.InputError
-	69,  // 120: farm.v1.Task.missing:type_name -> farm.v1.InputError
-	139, // 121: farm.v1.Task.whole:type_name -> farm.v1.Manifest
-	139, // 122: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
-	123, // 123: farm.v1.Task.progress:type_name -> farm.v1.Progress
-	65,  // 124: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
-	12,  // 125: farm.v1.Task.options:type_name -> farm.v1.Submit
-	139, // 126: farm.v1.Task.files:type_name -> farm.v1.Manifest
-	193, // 127: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
-	10,  // 128: farm.v1.Task.named:type_name -> farm.v1.NamedFile
-	11,  // 129: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
-	68,  // 130: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
-	66,  // 131: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
-	131, // 132: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
-	66,  // 133: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
-	69,  // 134: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
-	69,  // 135: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
-	139, // 136: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
-	11,  // 137: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
-	68,  // 138: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
-	66,  // 139: farm.v1.InputError.error:type_name -> farm.v1.TaskError
-	71,  // 140: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
-	66,  // 141: farm.v1.Failure.error:type_name -> farm.v1.TaskError
-	64,  // 142: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
-	73,  // 143: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
-	34,  // 144: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
-	194, // 145: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
-	77,  // 146: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
-	78,  // 147: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
-	79,  // 148: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
-	78,  // 149: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
-	99,  // 150: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
-	82,  // 151: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
-	131, // 152: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
-	9,   // 153: farm.v1.TaskWork.work:type_name -> farm.v1.Work
-	195, // 154: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
-	140, // 155: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
-	87,  // 156: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
-	88,  // 157: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
-	139, // 158: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
-	92,  // 159: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
-	95,  // 160: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
-	96,  // 161: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
-	138, // 162: farm.v1.Namespace.stored:type_name -> farm.v1.Item
-	94,  // 163: farm.v1.History.versions:type_name -> farm.v1.Version
-	49,  // 164: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
-	58,  // 165: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
-	100, // 166: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
-	99,  // 167: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
-	98,  // 168: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
-	97,  // 169: farm.v1.JobList.jobs:type_name -> farm.v1.Job
-	109, // 170: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
-	118, // 171: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
-	29,  // 172: farm.v1.Status.queues:type_name -> farm.v1.Queue
-	171, // 173: farm.v1.Status.security:type_name -> farm.v1.Security
-	106, // 174: farm.v1.Status.problems:type_name -> farm.v1.Problem
-	104, // 175: farm.v1.Status.retention:type_name -> farm.v1.Retention
-	105, // 176: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
-	117, // 177: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
-	163, // 178: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
-	107, // 179: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
-	110, // 180: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
-	130, // 181: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
-	130, // 182: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
-	119, // 183: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
-	122, // 184: farm.v1.Event.output:type_name -> farm.v1.Output
-	123, // 185: farm.v1.Event.progress:type_name -> farm.v1.Progress
-	64,  // 186: farm.v1.Event.task:type_name -> farm.v1.Task
-	129, // 187: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
-	136, // 188: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
-	135, // 189: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
-	135, // 190: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
-	122, // 191: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
-	123, // 192: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
-	128, // 193: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
-	125, // 194: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
-	127, // 195: farm.v1.FromWorker.use:type_name -> farm.v1.Use
-	139, // 196: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
-	8,   // 197: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
-	139, // 198: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
-	135, // 199: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
-	135, // 200: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
-	130, // 201: farm.v1.Hello.offers:type_name -> farm.v1.Resources
-	196, // 202: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
-	2,   // 203: farm.v1.Complete.ending:type_name -> farm.v1.Ending
-	138, // 204: farm.v1.Complete.put:type_name -> farm.v1.Item
-	67,  // 205: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
-	12,  // 206: farm.v1.Complete.submits:type_name -> farm.v1.Submit
-	157, // 207: farm.v1.Complete.access:type_name -> farm.v1.Access
-	137, // 208: farm.v1.Complete.condition:type_name -> farm.v1.Condition
-	139, // 209: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
-	131, // 210: farm.v1.Complete.usage:type_name -> farm.v1.Usage
-	139, // 211: farm.v1.Complete.files:type_name -> farm.v1.Manifest
-	139, // 212: farm.v1.Item.parts:type_name -> farm.v1.Manifest
-	141, // 213: farm.v1.Attachments.program:type_name -> farm.v1.Executable
-	139, // 214: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
-	139, // 215: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
-	139, // 216: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
-	139, // 217: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
-	139, // 218: farm.v1.Executable.content:type_name -> farm.v1.Manifest
-	8,   // 219: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
-	8,   // 220: farm.v1.PartsKept.error:type_name -> farm.v1.Error
-	8,   // 221: farm.v1.PartsFound.error:type_name -> farm.v1.Error
-	149, // 222: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
-	150, // 223: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
-	151, // 224: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
-	135, // 225: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
-	135, // 226: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
-	135, // 227: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
-	135, // 228: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
-	126, // 229: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
-	150, // 230: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
-	49,  // 231: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
-	153, // 232: farm.v1.Assign.load:type_name -> farm.v1.Load
-	154, // 233: farm.v1.Assign.shared:type_name -> farm.v1.Shared
-	139, // 234: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
-	152, // 235: farm.v1.Assign.after:type_name -> farm.v1.Dependency
-	130, // 236: farm.v1.Assign.resources:type_name -> farm.v1.Resources
-	140, // 237: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
-	139, // 238: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
-	138, // 239: farm.v1.Load.items:type_name -> farm.v1.Item
-	155, // 240: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
-	135, // 241: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
-	156, // 242: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
-	138, // 243: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
-	156, // 244: farm.v1.Access.reads:type_name -> farm.v1.Stamp
-	158, // 245: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
-	36,  // 246: farm.v1.Access.sets:type_name -> farm.v1.SetKey
-	138, // 247: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
-	157, // 248: farm.v1.Commit.access:type_name -> farm.v1.Access
-	35,  // 249: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
-	156, // 250: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
-	156, // 251: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
-	162, // 252: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
-	90,  // 253: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
-	8,   // 254: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
-	163, // 255: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
-	163, // 256: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
-	8,   // 257: farm.v1.JoinReply.error:type_name -> farm.v1.Error
-	172, // 258: farm.v1.Security.token:type_name -> farm.v1.Token
-	172, // 259: farm.v1.CreateToken.token:type_name -> farm.v1.Token
-	172, // 260: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
-	181, // 261: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
-	4,   // 262: farm.v1.Farm.Do:input_type -> farm.v1.Calls
-	6,   // 263: farm.v1.Farm.One:input_type -> farm.v1.Call
-	120, // 264: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
-	186, // 265: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
-	124, // 266: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
-	132, // 267: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
-	134, // 268: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
-	142, // 269: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
-	144, // 270: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
-	146, // 271: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
-	111, // 272: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
-	146, // 273: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
-	113, // 274: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
-	115, // 275: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
-	164, // 276: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
-	165, // 277: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
-	167, // 278: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
-	166, // 279: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
-	169, // 280: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
-	5,   // 281: farm.v1.Farm.Do:output_type -> farm.v1.Replies
-	7,   // 282: farm.v1.Farm.One:output_type -> farm.v1.Reply
-	121, // 283: farm.v1.Farm.Watch:output_type -> farm.v1.Event
-	187, // 284: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
-	148, // 285: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
-	133, // 286: farm.v1.Locator.Locate:output_type -> farm.v1.Location
-	134, // 287: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
-	143, // 288: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
-	145, // 289: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
-	147, // 290: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
-	112, // 291: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
-	147, // 292: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
-	114, // 293: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
-	116, // 294: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
-	109, // 295: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
-	168, // 296: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
-	168, // 297: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
-	168, // 298: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
-	170, // 299: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
-	281, // [281:300] is the sub-list for method output_type
-	262, // [262:281] is the sub-list for method input_type
-	262, // [262:262] is the sub-list for extension type_name
-	262, // [262:262] is the sub-list for extension extendee
-	0,   // [0:262] is the sub-list for field type_name
+	26,  // 45: farm.v1.Call.deploy:type_name -> farm.v1.Deploy
+	27,  // 46: farm.v1.Call.list_deployments:type_name -> farm.v1.ListDeployments
+	28,  // 47: farm.v1.Call.get_deployment:type_name -> farm.v1.GetDeployment
+	29,  // 48: farm.v1.Call.remove_deployment:type_name -> farm.v1.RemoveDeployment
+	68,  // 49: farm.v1.Call.drain_worker:type_name -> farm.v1.DrainWorker
+	69,  // 50: farm.v1.Call.stop_worker:type_name -> farm.v1.StopWorker
+	15,  // 51: farm.v1.Call.change_tasks:type_name -> farm.v1.ChangeTasks
+	179, // 52: farm.v1.Call.create_token:type_name -> farm.v1.CreateToken
+	180, // 53: farm.v1.Call.list_tokens:type_name -> farm.v1.ListTokens
+	182, // 54: farm.v1.Call.remove_token:type_name -> farm.v1.RemoveToken
+	184, // 55: farm.v1.Call.renew_token:type_name -> farm.v1.RenewToken
+	183, // 56: farm.v1.Call.hand_over_token:type_name -> farm.v1.HandOverToken
+	185, // 57: farm.v1.Call.read_audit:type_name -> farm.v1.ReadAudit
+	188, // 58: farm.v1.Call.secure:type_name -> farm.v1.SecureFarm
+	189, // 59: farm.v1.Call.require_tokens:type_name -> farm.v1.RequireTokens
+	190, // 60: farm.v1.Call.rotate_authority:type_name -> farm.v1.RotateAuthority
+	191, // 61: farm.v1.Call.enroll:type_name -> farm.v1.Enroll
+	114, // 62: farm.v1.Call.confirm_backup:type_name -> farm.v1.ConfirmBackup
+	8,   // 63: farm.v1.Reply.error:type_name -> farm.v1.Error
+	70,  // 64: farm.v1.Reply.task:type_name -> farm.v1.Task
+	78,  // 65: farm.v1.Reply.tasks:type_name -> farm.v1.TaskList
+	82,  // 66: farm.v1.Reply.overview:type_name -> farm.v1.Overview
+	87,  // 67: farm.v1.Reply.attempts:type_name -> farm.v1.AttemptSpans
+	90,  // 68: farm.v1.Reply.work:type_name -> farm.v1.TaskWork
+	92,  // 69: farm.v1.Reply.changes:type_name -> farm.v1.ChangeList
+	96,  // 70: farm.v1.Reply.variable:type_name -> farm.v1.Variable
+	167, // 71: farm.v1.Reply.variables:type_name -> farm.v1.VariableList
+	97,  // 72: farm.v1.Reply.namespaces:type_name -> farm.v1.NamespaceList
+	98,  // 73: farm.v1.Reply.namespace:type_name -> farm.v1.Namespace
+	99,  // 74: farm.v1.Reply.history:type_name -> farm.v1.History
+	52,  // 75: farm.v1.Reply.findings:type_name -> farm.v1.Findings
+	103, // 76: farm.v1.Reply.job:type_name -> farm.v1.Job
+	108, // 77: farm.v1.Reply.jobs:type_name -> farm.v1.JobList
+	76,  // 78: farm.v1.Reply.failures:type_name -> farm.v1.FailureList
+	65,  // 79: farm.v1.Reply.receipt:type_name -> farm.v1.Receipt
+	109, // 80: farm.v1.Reply.status:type_name -> farm.v1.Status
+	34,  // 81: farm.v1.Reply.queues:type_name -> farm.v1.QueueList
+	18,  // 82: farm.v1.Reply.schedule:type_name -> farm.v1.Schedule
+	19,  // 83: farm.v1.Reply.schedules:type_name -> farm.v1.ScheduleList
+	24,  // 84: farm.v1.Reply.deployment:type_name -> farm.v1.Deployment
+	25,  // 85: farm.v1.Reply.deployments:type_name -> farm.v1.DeploymentList
+	124, // 86: farm.v1.Reply.worker:type_name -> farm.v1.WorkerInfo
+	16,  // 87: farm.v1.Reply.refusals:type_name -> farm.v1.Refusals
+	177, // 88: farm.v1.Reply.security:type_name -> farm.v1.Security
+	181, // 89: farm.v1.Reply.tokens:type_name -> farm.v1.TokenList
+	186, // 90: farm.v1.Reply.audit:type_name -> farm.v1.AuditList
+	0,   // 91: farm.v1.Error.code:type_name -> farm.v1.Code
+	1,   // 92: farm.v1.Error.reason:type_name -> farm.v1.Reason
+	194, // 93: farm.v1.Work.args:type_name -> farm.v1.Work.ArgsEntry
+	42,  // 94: farm.v1.Work.set:type_name -> farm.v1.SetKey
+	195, // 95: farm.v1.Work.files:type_name -> farm.v1.Work.FilesEntry
+	79,  // 96: farm.v1.Work.fold_part:type_name -> farm.v1.InputRange
+	10,  // 97: farm.v1.Work.named:type_name -> farm.v1.NamedFile
+	3,   // 98: farm.v1.NamedFile.scope:type_name -> farm.v1.NamedFile.Scope
+	9,   // 99: farm.v1.Submit.work:type_name -> farm.v1.Work
+	30,  // 100: farm.v1.Submit.unique:type_name -> farm.v1.Unique
+	196, // 101: farm.v1.Submit.resources:type_name -> farm.v1.Submit.ResourcesEntry
+	146, // 102: farm.v1.Submit.attached:type_name -> farm.v1.Attachments
+	17,  // 103: farm.v1.Refusals.refusals:type_name -> farm.v1.Refusal
+	8,   // 104: farm.v1.Refusal.error:type_name -> farm.v1.Error
+	12,  // 105: farm.v1.Schedule.task:type_name -> farm.v1.Submit
+	18,  // 106: farm.v1.ScheduleList.schedules:type_name -> farm.v1.Schedule
+	18,  // 107: farm.v1.PutSchedule.schedule:type_name -> farm.v1.Schedule
+	12,  // 108: farm.v1.Deployment.program:type_name -> farm.v1.Submit
+	24,  // 109: farm.v1.Deployment.earlier:type_name -> farm.v1.Deployment
+	24,  // 110: farm.v1.DeploymentList.deployments:type_name -> farm.v1.Deployment
+	24,  // 111: farm.v1.Deploy.deployment:type_name -> farm.v1.Deployment
+	33,  // 112: farm.v1.SetQueue.rate:type_name -> farm.v1.Rate
+	33,  // 113: farm.v1.SetQueue.key_rate:type_name -> farm.v1.Rate
+	35,  // 114: farm.v1.QueueList.queues:type_name -> farm.v1.Queue
+	33,  // 115: farm.v1.Queue.rate:type_name -> farm.v1.Rate
+	33,  // 116: farm.v1.Queue.key_rate:type_name -> farm.v1.Rate
+	36,  // 117: farm.v1.Queue.busiest:type_name -> farm.v1.QueueKey
+	145, // 118: farm.v1.SetKey.parts:type_name -> farm.v1.Manifest
+	144, // 119: farm.v1.ImportNamespace.items:type_name -> farm.v1.Item
+	53,  // 120: farm.v1.Findings.findings:type_name -> farm.v1.Finding
+	55,  // 121: farm.v1.OpenJob.spec:type_name -> farm.v1.JobSpec
+	197, // 122: farm.v1.JobSpec.files:type_name -> farm.v1.JobSpec.FilesEntry
+	146, // 123: farm.v1.JobSpec.attached:type_name -> farm.v1.Attachments
+	198, // 124: farm.v1.JobSpec.fold_args:type_name -> farm.v1.JobSpec.FoldArgsEntry
+	56,  // 125: farm.v1.JobSpec.here:type_name -> farm.v1.Here
+	57,  // 126: farm.v1.Here.folder:type_name -> farm.v1.FileID
+	57,  // 127: farm.v1.Here.mark:type_name -> farm.v1.FileID
+	72,  // 128: farm.v1.Task.error:type_name -> farm.v1.TaskError
+	75,  // 129: farm.v1.Task.failed:type_name -> farm.v1.InputError
+	75,  // 130: farm.v1.Task.missing:type_name -> farm.v1.InputError
+	145, // 131: farm.v1.Task.whole:type_name -> farm.v1.Manifest
+	145, // 132: farm.v1.Task.large_result:type_name -> farm.v1.Manifest
+	129, // 133: farm.v1.Task.progress:type_name -> farm.v1.Progress
+	71,  // 134: farm.v1.Task.earlier:type_name -> farm.v1.AttemptLog
+	12,  // 135: farm.v1.Task.options:type_name -> farm.v1.Submit
+	145, // 136: farm.v1.Task.files:type_name -> farm.v1.Manifest
+	199, // 137: farm.v1.Task.duplicate_subtasks:type_name -> farm.v1.Task.DuplicateSubtasksEntry
+	10,  // 138: farm.v1.Task.named:type_name -> farm.v1.NamedFile
+	11,  // 139: farm.v1.Task.left:type_name -> farm.v1.LeftFiles
+	74,  // 140: farm.v1.Task.slow:type_name -> farm.v1.SlowStep
+	72,  // 141: farm.v1.AttemptLog.error:type_name -> farm.v1.TaskError
+	137, // 142: farm.v1.AttemptLog.usage:type_name -> farm.v1.Usage
+	72,  // 143: farm.v1.Outcome.error:type_name -> farm.v1.TaskError
+	75,  // 144: farm.v1.Outcome.failed:type_name -> farm.v1.InputError
+	75,  // 145: farm.v1.Outcome.missing:type_name -> farm.v1.InputError
+	145, // 146: farm.v1.Outcome.whole:type_name -> farm.v1.Manifest
+	11,  // 147: farm.v1.Outcome.left:type_name -> farm.v1.LeftFiles
+	74,  // 148: farm.v1.Outcome.slow:type_name -> farm.v1.SlowStep
+	72,  // 149: farm.v1.InputError.error:type_name -> farm.v1.TaskError
+	77,  // 150: farm.v1.FailureList.failures:type_name -> farm.v1.Failure
+	72,  // 151: farm.v1.Failure.error:type_name -> farm.v1.TaskError
+	70,  // 152: farm.v1.TaskList.tasks:type_name -> farm.v1.Task
+	79,  // 153: farm.v1.TaskList.received:type_name -> farm.v1.InputRange
+	40,  // 154: farm.v1.SearchTasks.list:type_name -> farm.v1.ListTasks
+	200, // 155: farm.v1.Overview.tasks:type_name -> farm.v1.Overview.TasksEntry
+	83,  // 156: farm.v1.Overview.queues:type_name -> farm.v1.QueueActivity
+	84,  // 157: farm.v1.Overview.failures:type_name -> farm.v1.FailureGroup
+	85,  // 158: farm.v1.Overview.waiting:type_name -> farm.v1.WaitingGroup
+	84,  // 159: farm.v1.Overview.retrying:type_name -> farm.v1.FailureGroup
+	105, // 160: farm.v1.Overview.stalling:type_name -> farm.v1.Straggler
+	88,  // 161: farm.v1.AttemptSpans.spans:type_name -> farm.v1.AttemptSpan
+	137, // 162: farm.v1.AttemptSpan.usage:type_name -> farm.v1.Usage
+	9,   // 163: farm.v1.TaskWork.work:type_name -> farm.v1.Work
+	201, // 164: farm.v1.TaskWork.files:type_name -> farm.v1.TaskWork.FilesEntry
+	146, // 165: farm.v1.TaskWork.attached:type_name -> farm.v1.Attachments
+	93,  // 166: farm.v1.ChangeList.versions:type_name -> farm.v1.VersionChanges
+	94,  // 167: farm.v1.VersionChanges.items:type_name -> farm.v1.ItemChange
+	145, // 168: farm.v1.Variable.parts:type_name -> farm.v1.Manifest
+	98,  // 169: farm.v1.NamespaceList.namespaces:type_name -> farm.v1.Namespace
+	101, // 170: farm.v1.Namespace.variables:type_name -> farm.v1.VariableInfo
+	102, // 171: farm.v1.Namespace.declarations:type_name -> farm.v1.Declaration
+	144, // 172: farm.v1.Namespace.stored:type_name -> farm.v1.Item
+	100, // 173: farm.v1.History.versions:type_name -> farm.v1.Version
+	55,  // 174: farm.v1.Job.spec:type_name -> farm.v1.JobSpec
+	64,  // 175: farm.v1.Job.changed:type_name -> farm.v1.JobLimits
+	106, // 176: farm.v1.Job.waiting:type_name -> farm.v1.JobWait
+	105, // 177: farm.v1.Job.stragglers:type_name -> farm.v1.Straggler
+	104, // 178: farm.v1.Job.workers:type_name -> farm.v1.JobWorker
+	103, // 179: farm.v1.JobList.jobs:type_name -> farm.v1.Job
+	115, // 180: farm.v1.Status.nodes:type_name -> farm.v1.NodeInfo
+	124, // 181: farm.v1.Status.workers:type_name -> farm.v1.WorkerInfo
+	35,  // 182: farm.v1.Status.queues:type_name -> farm.v1.Queue
+	177, // 183: farm.v1.Status.security:type_name -> farm.v1.Security
+	112, // 184: farm.v1.Status.problems:type_name -> farm.v1.Problem
+	110, // 185: farm.v1.Status.retention:type_name -> farm.v1.Retention
+	111, // 186: farm.v1.Retention.queues:type_name -> farm.v1.QueueRetention
+	123, // 187: farm.v1.NodeInfo.marks:type_name -> farm.v1.Mark
+	169, // 188: farm.v1.NodeInfo.newest:type_name -> farm.v1.NodeStart
+	113, // 189: farm.v1.NodeInfo.near_limits:type_name -> farm.v1.LimitUsage
+	116, // 190: farm.v1.NodeInfo.copies:type_name -> farm.v1.CopiesReport
+	136, // 191: farm.v1.WorkerInfo.offers:type_name -> farm.v1.Resources
+	136, // 192: farm.v1.WorkerInfo.booked:type_name -> farm.v1.Resources
+	125, // 193: farm.v1.WorkerInfo.set_aside:type_name -> farm.v1.SetAside
+	128, // 194: farm.v1.Event.output:type_name -> farm.v1.Output
+	129, // 195: farm.v1.Event.progress:type_name -> farm.v1.Progress
+	70,  // 196: farm.v1.Event.task:type_name -> farm.v1.Task
+	135, // 197: farm.v1.FromWorker.hello:type_name -> farm.v1.Hello
+	142, // 198: farm.v1.FromWorker.completes:type_name -> farm.v1.Complete
+	141, // 199: farm.v1.FromWorker.returns:type_name -> farm.v1.AttemptRef
+	141, // 200: farm.v1.FromWorker.began:type_name -> farm.v1.AttemptRef
+	128, // 201: farm.v1.FromWorker.outputs:type_name -> farm.v1.Output
+	129, // 202: farm.v1.FromWorker.progress:type_name -> farm.v1.Progress
+	134, // 203: farm.v1.FromWorker.resize:type_name -> farm.v1.Slots
+	131, // 204: farm.v1.FromWorker.checkpoints:type_name -> farm.v1.CheckpointRequest
+	133, // 205: farm.v1.FromWorker.use:type_name -> farm.v1.Use
+	145, // 206: farm.v1.CheckpointRequest.files:type_name -> farm.v1.Manifest
+	8,   // 207: farm.v1.CheckpointReply.error:type_name -> farm.v1.Error
+	145, // 208: farm.v1.CheckpointReply.files:type_name -> farm.v1.Manifest
+	141, // 209: farm.v1.Hello.holds:type_name -> farm.v1.AttemptRef
+	141, // 210: farm.v1.Hello.began:type_name -> farm.v1.AttemptRef
+	136, // 211: farm.v1.Hello.offers:type_name -> farm.v1.Resources
+	202, // 212: farm.v1.Resources.counted:type_name -> farm.v1.Resources.CountedEntry
+	2,   // 213: farm.v1.Complete.ending:type_name -> farm.v1.Ending
+	144, // 214: farm.v1.Complete.put:type_name -> farm.v1.Item
+	73,  // 215: farm.v1.Complete.outcome:type_name -> farm.v1.Outcome
+	12,  // 216: farm.v1.Complete.submits:type_name -> farm.v1.Submit
+	163, // 217: farm.v1.Complete.access:type_name -> farm.v1.Access
+	143, // 218: farm.v1.Complete.condition:type_name -> farm.v1.Condition
+	145, // 219: farm.v1.Complete.large_result:type_name -> farm.v1.Manifest
+	137, // 220: farm.v1.Complete.usage:type_name -> farm.v1.Usage
+	145, // 221: farm.v1.Complete.files:type_name -> farm.v1.Manifest
+	145, // 222: farm.v1.Item.parts:type_name -> farm.v1.Manifest
+	147, // 223: farm.v1.Attachments.program:type_name -> farm.v1.Executable
+	145, // 224: farm.v1.Attachments.shared:type_name -> farm.v1.Manifest
+	145, // 225: farm.v1.Attachments.input:type_name -> farm.v1.Manifest
+	145, // 226: farm.v1.Attachments.plain_shared:type_name -> farm.v1.Manifest
+	145, // 227: farm.v1.Attachments.plain_input:type_name -> farm.v1.Manifest
+	145, // 228: farm.v1.Executable.content:type_name -> farm.v1.Manifest
+	8,   // 229: farm.v1.PartsNeeded.error:type_name -> farm.v1.Error
+	8,   // 230: farm.v1.PartsKept.error:type_name -> farm.v1.Error
+	8,   // 231: farm.v1.PartsFound.error:type_name -> farm.v1.Error
+	155, // 232: farm.v1.ToWorker.instructions:type_name -> farm.v1.Instruction
+	156, // 233: farm.v1.Instruction.welcome:type_name -> farm.v1.Welcome
+	157, // 234: farm.v1.Instruction.assign:type_name -> farm.v1.Assign
+	141, // 235: farm.v1.Instruction.settled:type_name -> farm.v1.AttemptRef
+	141, // 236: farm.v1.Instruction.voided:type_name -> farm.v1.AttemptRef
+	141, // 237: farm.v1.Instruction.stop:type_name -> farm.v1.AttemptRef
+	141, // 238: farm.v1.Instruction.missing:type_name -> farm.v1.AttemptRef
+	132, // 239: farm.v1.Instruction.checkpoint:type_name -> farm.v1.CheckpointReply
+	156, // 240: farm.v1.Instruction.pace:type_name -> farm.v1.Welcome
+	55,  // 241: farm.v1.Assign.spec:type_name -> farm.v1.JobSpec
+	159, // 242: farm.v1.Assign.load:type_name -> farm.v1.Load
+	160, // 243: farm.v1.Assign.shared:type_name -> farm.v1.Shared
+	145, // 244: farm.v1.Assign.large_result:type_name -> farm.v1.Manifest
+	158, // 245: farm.v1.Assign.after:type_name -> farm.v1.Dependency
+	136, // 246: farm.v1.Assign.resources:type_name -> farm.v1.Resources
+	146, // 247: farm.v1.Assign.attached:type_name -> farm.v1.Attachments
+	145, // 248: farm.v1.Dependency.large_result:type_name -> farm.v1.Manifest
+	144, // 249: farm.v1.Load.items:type_name -> farm.v1.Item
+	161, // 250: farm.v1.Shared.namespaces:type_name -> farm.v1.SharedNamespace
+	141, // 251: farm.v1.Shared.follows:type_name -> farm.v1.AttemptRef
+	162, // 252: farm.v1.SharedNamespace.stamp:type_name -> farm.v1.Stamp
+	144, // 253: farm.v1.SharedNamespace.items:type_name -> farm.v1.Item
+	162, // 254: farm.v1.Access.reads:type_name -> farm.v1.Stamp
+	164, // 255: farm.v1.Access.writes:type_name -> farm.v1.NamespaceDelta
+	42,  // 256: farm.v1.Access.sets:type_name -> farm.v1.SetKey
+	144, // 257: farm.v1.NamespaceDelta.put:type_name -> farm.v1.Item
+	163, // 258: farm.v1.Commit.access:type_name -> farm.v1.Access
+	41,  // 259: farm.v1.ReadVariables.keys:type_name -> farm.v1.GetKey
+	162, // 260: farm.v1.ReadVariables.unchanged:type_name -> farm.v1.Stamp
+	162, // 261: farm.v1.VariableList.stamps:type_name -> farm.v1.Stamp
+	168, // 262: farm.v1.VariableList.values:type_name -> farm.v1.VariableOrError
+	96,  // 263: farm.v1.VariableOrError.variable:type_name -> farm.v1.Variable
+	8,   // 264: farm.v1.VariableOrError.error:type_name -> farm.v1.Error
+	169, // 265: farm.v1.JoinRequest.last:type_name -> farm.v1.NodeStart
+	169, // 266: farm.v1.JoinRequest.start:type_name -> farm.v1.NodeStart
+	8,   // 267: farm.v1.JoinReply.error:type_name -> farm.v1.Error
+	178, // 268: farm.v1.Security.token:type_name -> farm.v1.Token
+	178, // 269: farm.v1.CreateToken.token:type_name -> farm.v1.Token
+	178, // 270: farm.v1.TokenList.tokens:type_name -> farm.v1.Token
+	187, // 271: farm.v1.AuditList.events:type_name -> farm.v1.AuditEvent
+	4,   // 272: farm.v1.Farm.Do:input_type -> farm.v1.Calls
+	6,   // 273: farm.v1.Farm.One:input_type -> farm.v1.Call
+	126, // 274: farm.v1.Farm.Watch:input_type -> farm.v1.WatchRequest
+	192, // 275: farm.v1.Farm.Backup:input_type -> farm.v1.BackupRequest
+	130, // 276: farm.v1.Workers.Attach:input_type -> farm.v1.FromWorker
+	138, // 277: farm.v1.Locator.Locate:input_type -> farm.v1.LocateRequest
+	140, // 278: farm.v1.Relay.Carry:input_type -> farm.v1.Piece
+	148, // 279: farm.v1.Parts.Offer:input_type -> farm.v1.OfferParts
+	150, // 280: farm.v1.Parts.Put:input_type -> farm.v1.PutParts
+	152, // 281: farm.v1.Parts.Get:input_type -> farm.v1.GetParts
+	117, // 282: farm.v1.Copies.Store:input_type -> farm.v1.StoreCopies
+	152, // 283: farm.v1.Copies.Fetch:input_type -> farm.v1.GetParts
+	119, // 284: farm.v1.Copies.Fence:input_type -> farm.v1.FenceRequest
+	121, // 285: farm.v1.Copies.Tidy:input_type -> farm.v1.TidyRequest
+	170, // 286: farm.v1.Peers.Info:input_type -> farm.v1.InfoRequest
+	171, // 287: farm.v1.Peers.Join:input_type -> farm.v1.JoinRequest
+	173, // 288: farm.v1.Peers.Remove:input_type -> farm.v1.RemoveRequest
+	172, // 289: farm.v1.Peers.HandOver:input_type -> farm.v1.HandOverRequest
+	175, // 290: farm.v1.Peers.GetTrust:input_type -> farm.v1.TrustRequest
+	5,   // 291: farm.v1.Farm.Do:output_type -> farm.v1.Replies
+	7,   // 292: farm.v1.Farm.One:output_type -> farm.v1.Reply
+	127, // 293: farm.v1.Farm.Watch:output_type -> farm.v1.Event
+	193, // 294: farm.v1.Farm.Backup:output_type -> farm.v1.BackupData
+	154, // 295: farm.v1.Workers.Attach:output_type -> farm.v1.ToWorker
+	139, // 296: farm.v1.Locator.Locate:output_type -> farm.v1.Location
+	140, // 297: farm.v1.Relay.Carry:output_type -> farm.v1.Piece
+	149, // 298: farm.v1.Parts.Offer:output_type -> farm.v1.PartsNeeded
+	151, // 299: farm.v1.Parts.Put:output_type -> farm.v1.PartsKept
+	153, // 300: farm.v1.Parts.Get:output_type -> farm.v1.PartsFound
+	118, // 301: farm.v1.Copies.Store:output_type -> farm.v1.CopiesStored
+	153, // 302: farm.v1.Copies.Fetch:output_type -> farm.v1.PartsFound
+	120, // 303: farm.v1.Copies.Fence:output_type -> farm.v1.FenceReply
+	122, // 304: farm.v1.Copies.Tidy:output_type -> farm.v1.TidyReply
+	115, // 305: farm.v1.Peers.Info:output_type -> farm.v1.NodeInfo
+	174, // 306: farm.v1.Peers.Join:output_type -> farm.v1.JoinReply
+	174, // 307: farm.v1.Peers.Remove:output_type -> farm.v1.JoinReply
+	174, // 308: farm.v1.Peers.HandOver:output_type -> farm.v1.JoinReply
+	176, // 309: farm.v1.Peers.GetTrust:output_type -> farm.v1.TrustReply
+	291, // [291:310] is the sub-list for method output_type
+	272, // [272:291] is the sub-list for method input_type
+	272, // [272:272] is the sub-list for extension type_name
+	272, // [272:272] is the sub-list for extension extendee
+	0,   // [0:272] is the sub-list for field type_name
 }
 
 func init() { file_farm_proto_init() }
@@ -18687,6 +19255,10 @@ func file_farm_proto_init() {
 		(*Call_GetSchedule)(nil),
 		(*Call_ListSchedules)(nil),
 		(*Call_ChangeSchedule)(nil),
+		(*Call_Deploy)(nil),
+		(*Call_ListDeployments)(nil),
+		(*Call_GetDeployment)(nil),
+		(*Call_RemoveDeployment)(nil),
 		(*Call_DrainWorker)(nil),
 		(*Call_StopWorker)(nil),
 		(*Call_ChangeTasks)(nil),
@@ -18723,24 +19295,26 @@ func file_farm_proto_init() {
 		(*Reply_Queues)(nil),
 		(*Reply_Schedule)(nil),
 		(*Reply_Schedules)(nil),
+		(*Reply_Deployment)(nil),
+		(*Reply_Deployments)(nil),
 		(*Reply_Worker)(nil),
 		(*Reply_Refusals)(nil),
 		(*Reply_Security)(nil),
 		(*Reply_Tokens)(nil),
 		(*Reply_Audit)(nil),
 	}
-	file_farm_proto_msgTypes[22].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[25].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[46].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[50].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[93].OneofWrappers = []any{}
-	file_farm_proto_msgTypes[117].OneofWrappers = []any{
+	file_farm_proto_msgTypes[28].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[31].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[52].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[56].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[99].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[123].OneofWrappers = []any{
 		(*Event_State)(nil),
 		(*Event_Output)(nil),
 		(*Event_Progress)(nil),
 		(*Event_Task)(nil),
 	}
-	file_farm_proto_msgTypes[145].OneofWrappers = []any{
+	file_farm_proto_msgTypes[151].OneofWrappers = []any{
 		(*Instruction_Welcome)(nil),
 		(*Instruction_Assign)(nil),
 		(*Instruction_Settled)(nil),
@@ -18752,14 +19326,14 @@ func file_farm_proto_init() {
 		(*Instruction_Checkpoint)(nil),
 		(*Instruction_Pace)(nil),
 	}
-	file_farm_proto_msgTypes[160].OneofWrappers = []any{}
+	file_farm_proto_msgTypes[166].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_farm_proto_rawDesc), len(file_farm_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   193,
+			NumMessages:   199,
 			NumExtensions: 0,
 			NumServices:   7,
 		},

@@ -57,6 +57,7 @@ const (
 
 	RemovingCommits // a transaction can remove namespaces
 	OwnAllocations  // a job in Slurm can have a label of its own
+	Deployments     // a program can be deployed, and a method can remove its namespace
 
 	count
 )
@@ -116,6 +117,7 @@ var table = [count]struct {
 
 	RemovingCommits: {7, "the removal of a namespace in a transaction needs", "use Namespace.Drop of a client"},
 	OwnAllocations:  {level: 7},
+	Deployments:     {7, "deployments need", ""},
 }
 
 // Level returns the first feature level that has the feature.
