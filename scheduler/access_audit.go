@@ -130,6 +130,8 @@ func (a *accessControl) auditCommand(c Command, at moment) {
 			return
 		}
 		a.audit(at, userEvents, "schedule."+[...]string{Pause: "pause", Resume: "resume", Remove: "remove", RunNow: "run"}[c.Change], c.Name, "")
+	case *RemoveDeployment:
+		a.audit(at, userEvents, "deployment.remove", c.Pattern, "")
 	case *CancelJob:
 		a.audit(at, userEvents, "job.cancel", c.ID, "")
 	case *RemoveJob:

@@ -107,7 +107,7 @@ func (s *State) PermitsSubtask(t *TaskRecord, worker string, namespaces ...strin
 
 // confinementBelow returns the confinement of the subtasks in the report that the actor has sent.
 func (s *State) confinementBelow(parent *TaskRecord) *confinement {
-	if s.Level < confinedSubtasks {
+	if s.Level < confinedSubtasks || parent.Deployment() != nil { // no caller chooses what a deployed method submits
 		return nil
 	}
 	return parent.Options.confinement().with(s.Token(s.access.actor))

@@ -60,7 +60,7 @@ func (t *Token) mayStart(k *kinds.Kind) Result {
 // task is not enough, because others have written the report. A program can submit itself, with the grants
 // that it has. A handler can submit what the token of its worker allows.
 func (s *State) mayPassKind(t *TaskRecord, c *Submit) Result {
-	if c.Options == nil || c.Options.Work == "" {
+	if c.Options == nil || c.Options.Work == "" || s.startsNoOwnCode(c) {
 		return Result{Code: OK}
 	}
 	switch k, parent := c.Options.workKind(), t.Options.workKind(); {
@@ -79,21 +79,35 @@ func (s *State) mayPassKind(t *TaskRecord, c *Submit) Result {
 		!sameAttachments(&Attachments{Program: own.Program}, &Attachments{Program: asked.Program}) {
 		return refuse(Denied, "a program can submit only its own functions")
 	}
-	for _, need := range kinds.GrantsIn(c.Options.Needs) {
-		if !slices.ContainsFunc(t.Options.Needs, func(has string) bool {
-			g, ok := kinds.GrantOf(has)
-			return ok && slices.Contains(g.Offered(), need)
-		}) {
-			return refuse(Denied, "a program cannot pass on %q, which it does not have", need)
-		}
+	if need := lackedGrant(t.Needs(), c.Options.Needs); need != "" {
+		return refuse(Denied, "a program cannot pass on %q, which it does not have", need)
 	}
 	return Result{Code: OK}
 }
 
+// lackedGrant returns the first grant among the needs asked that the needs had do not include, or "".
+func lackedGrant(had, asked []string) string {
+	for _, need := range kinds.GrantsIn(asked) {
+		includes := func(has string) bool {
+			g, ok := kinds.GrantOf(has)
+			return ok && slices.Contains(g.Offered(), need)
+		}
+		if !slices.ContainsFunc(had, includes) {
+			return need
+		}
+	}
+	return ""
+}
+
 // optionsStarted returns the options of the task that a command makes run, now or later. It returns nil
-// if there is no such task, or if it has no options.
+// if there is no such task, if it has no options, or if a deployment supplies its code.
 func (s *State) optionsStarted(c Command) *TaskOptions {
+	if s.startsNoOwnCode(c) {
+		return nil
+	}
 	switch c := c.(type) {
+	case *Deploy, *RemoveDeployment:
+		return &TaskOptions{Work: string(kinds.Program)}
 	case *Submit:
 		return c.Options
 	case *OpenJob:

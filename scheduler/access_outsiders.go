@@ -28,8 +28,11 @@ func (o *TaskOptions) outsiderParts() outsiders {
 }
 
 // Requester returns the token by which a worker decides about the sandbox. If another token has had a part in the
-// task, the result is the ID of no token.
+// task, the result is the ID of no token. A deployment offers its methods to all callers, so they are no outsiders.
 func (t *TaskRecord) Requester() string {
+	if d := t.Deployment(); d != nil {
+		return d.By
+	}
 	if t.Options.outsiderParts() != 0 {
 		return t.By + kinds.WithOutsider
 	}

@@ -132,7 +132,7 @@ func rightFor(c Command) Right {
 	switch c.(type) {
 	case *Submit, *Cancel, *Retry, *RemoveTask, *PurgeTask, *OpenJob, *SealJob, *CancelJob, *RemoveJob, *LimitJob, *AttendJob, *LimitFailures, *RaiseRetries, *SpeculateJob, *Replace, *PutSchedule, *ChangeSchedule:
 		return MayRun
-	case *KeepReceipt:
+	case *KeepReceipt, *Deploy, *RemoveDeployment:
 		return MayRun
 	case *WorkerUp, *Complete, *SaveCheckpoint:
 		return MayWork | MayCompute
@@ -200,6 +200,10 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 		return Result{Code: OK}
 	case *SetQueue:
 		return t.CoversQueue(c.Name)
+	case *Deploy: // only a star in a pattern of the token matches a star of the deployment
+		return t.CoversNamespace(c.Deployment.Pattern)
+	case *RemoveDeployment:
+		return t.CoversNamespace(c.Pattern)
 	case *Complete, *SaveCheckpoint, *Enroll: // a worker can report only its own attempts, and a node has no patterns
 		return Result{Code: OK}
 	}

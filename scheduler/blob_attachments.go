@@ -13,7 +13,8 @@ import (
 // retry of its job replaces it, or it is removed; a job until it succeeds or expires. Their records keep
 // the manifests, so that a repeated request can be compared. A task holds its output files until it is removed.
 //
-// A task does not hold what it gets from its job, because it runs only while that job is open.
+// A task does not hold what it gets from its job, because it runs only while that job is open. Nor does it hold
+// the program of its deployment, which holds the attachments of all its kept versions.
 
 // Attachments are the stored values that a program or a command needs on its worker. They need the level
 // StatedKinds. Tasks share them, so they never change.
@@ -113,8 +114,14 @@ func (o *TaskOptions) attached() *Attachments {
 	return o.Attached
 }
 
-// AttachmentsOf returns the attachments of a task together with those that it gets from its job, or nil.
+// AttachmentsOf returns the attachments of a task together with those that it gets from its job or its deployment, or nil.
 func (s *State) AttachmentsOf(t *TaskRecord) *Attachments {
+	if d := t.Deployment(); d != nil {
+		if own := t.Options.Attached.onlyInput(); own != nil {
+			return own.inherit(d.Attached, t.Options.workKind())
+		}
+		return d.Attached
+	}
 	if t.Options == nil || t.Options.Work == "" || t.Job == "" {
 		return t.Options.attached()
 	}
@@ -135,8 +142,11 @@ func (c *Submit) attachmentsIn(j *Job) *Attachments {
 
 // withProgram returns a submission with all that follows from its program. A program that parent submits
 // inherits the attachments of parent that its job lacks too. A program for only one architecture needs that one.
-// parent can be nil.
+// A call of a deployed method has no program. parent can be nil.
 func (s *State) withProgram(c *Submit, parent *TaskRecord) *Submit {
+	if s.deploymentFor(c) != nil {
+		return s.withoutCode(c)
+	}
 	if c.Options == nil || c.Options.Work == "" || !c.Options.workKind().Has(kinds.Executables) {
 		return c
 	}
@@ -144,7 +154,7 @@ func (s *State) withProgram(c *Submit, parent *TaskRecord) *Submit {
 	x.Options = &o
 	if parent != nil && parent.Options.workKind() == o.workKind() {
 		from := parent.Options.Attached
-		if c.Job != parent.Job {
+		if c.Job != parent.Job || parent.Deployment() != nil {
 			from = s.AttachmentsOf(parent)
 		}
 		o.Attached = o.Attached.inherit(from, o.workKind())
@@ -158,22 +168,26 @@ func (s *State) withProgram(c *Submit, parent *TaskRecord) *Submit {
 	return &x
 }
 
-// attachmentsAllowed checks the attachments of a submission. j is its open job, and earlier has the
-// earlier submissions of the same report. Both can be nil.
-func (b *blobStore) attachmentsAllowed(c *Submit, j *Job, earlier *batch, level uint64) Result {
+// attachmentsAllowed checks the attachments of a submission. earlier has the earlier submissions of the same report,
+// and can be nil.
+func (b *blobStore) attachmentsAllowed(c *Submit, earlier *batch, level uint64) Result {
 	o := c.Options
-	if o == nil || o.Work == "" && o.Attached == nil {
+	if o.attached() == nil {
 		return Result{Code: OK}
 	}
 	added := &newFiles{}
 	if earlier != nil {
 		added = &earlier.files
 	}
-	k := o.workKind()
-	if r := b.admitAttachments(o.Attached, k, added, level); r.Code != OK {
-		return r
+	return b.admitAttachments(o.Attached, o.workKind(), added, level)
+}
+
+// programAllowed checks that a submission has a program if its kind needs one. j is its open job, or nil.
+func (c *Submit) programAllowed(j *Job) Result {
+	if c.Options == nil || c.Options.Work == "" {
+		return Result{Code: OK}
 	}
-	if k.Needs&kinds.Executables&^c.attachmentsIn(j).parts() != 0 {
+	if k := c.Options.workKind(); k.Needs&kinds.Executables&^c.attachmentsIn(j).parts() != 0 {
 		return refuse(Invalid, "a task of the kind %s needs a compiled program, or a job that has one", k.Name)
 	}
 	return Result{Code: OK}

@@ -13,8 +13,8 @@ const userRecordsPerCall = 256
 // userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
 var userPrefixes = []string{"h/", "i/", "j/", "q/", "t/", "u/"}
 
-// ChunkUsers names the jobs, tasks, namespaces and schedules that refer to one of the chunks, as in "job render". A name can
-// occur more than once. Each call reads only some records: from is empty for the first call, and next for a further one. next is
+// ChunkUsers names the jobs, tasks, namespaces, schedules and deployments that refer to one of the chunks, as in "job render".
+// A name can occur more than once. Each call reads only some records: from is empty for the first call, and next for a further one. next is
 // empty after the last call.
 func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []string, next string) {
 	add := func(user string, values []*chunk.Manifest) {
@@ -42,6 +42,9 @@ func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []str
 	}
 	for _, x := range s.Schedules() {
 		add("schedule "+x.Name, x.Task.Options.attached().Manifests())
+	}
+	for _, d := range s.deployments.versions("") {
+		add("deployment "+d.Pattern, d.Attached.Manifests())
 	}
 	return users, ""
 }

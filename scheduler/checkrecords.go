@@ -119,7 +119,7 @@ func (h holds) addJob(j *Job) {
 	}
 }
 
-// liveHolds returns the values of live tasks, checkpoints, open jobs and schedules.
+// liveHolds returns the values of live tasks, checkpoints, open jobs, schedules and deployments.
 func (s *State) liveHolds() holds {
 	h := holds{}
 	for _, t := range s.live.where((*TaskRecord).holds) {
@@ -138,6 +138,9 @@ func (s *State) liveHolds() holds {
 	}
 	for _, x := range s.Schedules() {
 		h.add(x.Task.Options.attached().Manifests()...)
+	}
+	for _, d := range s.deployments.versions("") {
+		h.add(d.Attached.Manifests()...)
 	}
 	return h
 }

@@ -96,7 +96,11 @@ const (
 	cmdOnHost          = 169 // host, then the WorkerUp to which it belongs
 	cmdDrops           = 170 // Write.Drop of each write, at the end of an Access
 	cmdSetMemory       = 171
-	cmdNewest          = cmdSetMemory
+
+	cmdDeploy           = 172
+	cmdRemoveDeployment = 173
+	cmdRemoving         = 174 // nothing, then a Complete of the type 3, 15, 30, 35, 78, 81, 88, 89, 130 or 167
+	cmdNewest           = cmdRemoving
 )
 
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
@@ -197,6 +201,8 @@ type Complete struct {
 	// Until is the calendar time at which a Blocked transaction runs again without a change. It needs the level
 	// WaitingHandlers, unless it is zero.
 	Until int64
+	// Removes lets a method that succeeds remove its namespace. It replaces Delta, and needs the level Deployments.
+	Removes bool
 }
 
 // AttemptRef identifies an attempt of a task.
@@ -361,6 +367,9 @@ func (c *Complete) AppendTo(b []byte) []byte {
 	if c.Access != nil {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
 	}
+	if c.Removes {
+		b = append(b, cmdRemoving)
+	}
 	if c.Until != 0 {
 		b = wire.AppendInt(append(b, cmdUntil), c.Until)
 	}
@@ -513,6 +522,10 @@ func (c *Tick) AppendTo(b []byte) []byte { return append(b, cmdTick) }
 
 // readComplete reads a Complete of any type after its type byte.
 func readComplete(t byte, r *wire.Reader) (*Complete, error) {
+	removes := t == cmdRemoving
+	if removes {
+		t = r.Byte()
+	}
 	var until int64
 	if t == cmdUntil {
 		until, t = r.Int(), r.Byte()
@@ -559,7 +572,7 @@ func readComplete(t byte, r *wire.Reader) (*Complete, error) {
 	}
 	x := &Complete{Task: r.String(), Attempt: uint32(r.Uint()), Worker: r.String(), Incarnation: r.Uint(), Epoch: r.Uint(), BaseVersion: r.Uint(),
 		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage, Files: files, FailedInputs: failed, Discarded: discarded,
-		Named: named, Until: until}
+		Named: named, Until: until, Removes: removes}
 	if t == cmdCompleteIn || t == cmdCompleteSubmits {
 		x.Delta.readParts(r)
 	}
@@ -596,7 +609,7 @@ func decodeCommand(r *wire.Reader, t byte) (Command, error) {
 			}
 		}
 		c = x
-	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles, cmdFailedInputs, cmdDiscarded, cmdNamedFiles, cmdUntil:
+	case cmdComplete, cmdCompleteIn, cmdCompleteTo, cmdCompleteSubmits, cmdUsed, cmdOutputFiles, cmdFailedInputs, cmdDiscarded, cmdNamedFiles, cmdUntil, cmdRemoving:
 		x, err := readComplete(t, r)
 		if err != nil {
 			return nil, err
@@ -741,5 +754,5 @@ func readJobCommand(t byte, r *wire.Reader) Command {
 	case cmdRemoveJob:
 		return &RemoveJob{ID: r.String()}
 	}
-	return readSecurity(t, r)
+	return readDeploymentCommand(t, r)
 }

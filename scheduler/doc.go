@@ -40,6 +40,8 @@
 //	workerHealth     the failures of each work on each worker
 //	queueList        the settings and limits of queues
 //	scheduleList     the schedules and their next times
+//	deploymentList   the programs that patterns of namespaces run
+//	messageList      the waiting messages and timers of methods, by namespace
 //	reusableTasks    the successful tasks of each fingerprint
 //	memoryAccount    the memory of the live tasks and open jobs, and its limit
 //
@@ -48,7 +50,7 @@
 //
 // step.go passes each command to its rule, and state.go loads and stores the state. The names of most
 // other files begin with their subject: task, transaction, job, worker, queue, retention, namespace,
-// blob, access or query.
+// deployment, blob, access or query.
 //
 // # Namespaces
 //
@@ -70,6 +72,9 @@
 // A transaction takes its places in task_line.go. Step checks its stamps and applies its writes
 // (transaction_access.go), or runs it again (transaction_rerun.go). It leaves its lines while no worker can run it
 // (transaction_stranded.go), and those that it has reserved while a limit holds it back (transaction_held.go).
+//
+// The methods in a namespace can belong to a deployment, whose present version supplies their code (deployment_calls.go). A method
+// can remove its namespace together with its timers (task_messages.go).
 //
 // # Jobs
 //

@@ -28,7 +28,7 @@ func (s *State) resized(c *Replace, t *TaskRecord) (*Requirements, Result) {
 		return nil, Result{Code: OK}
 	}
 	o := TaskOptions{Requires: &Requirements{}}
-	if old := t.requires(); old != nil {
+	if old := t.Requirements(); old != nil {
 		o.Requires.Amounts, o.Requires.Duration = old.Amounts, old.Duration
 	}
 	if t.Options != nil {

@@ -264,6 +264,9 @@ const (
 	thriftyAllocations = 7
 	// smallerStays is the level from which moving.StayingBytes applies. See namespace_holder.go.
 	smallerStays = 7
+	// Deployments is the level from which a program can be deployed, and from which a method can remove its namespace. See
+	// deployment.go and task_messages.go.
+	Deployments = 7
 )
 
 // RaiseLevel raises the feature level.

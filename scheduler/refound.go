@@ -163,8 +163,10 @@ func (a *accessControl) refound(c *Refounding, at moment) Result {
 func (s *State) keepRightsOfNodes() {
 	for _, m := range s.access.trust.Members {
 		id := NodePrefix + m.Node
-		if slices.ContainsFunc(s.Schedules(), func(x *Schedule) bool { return x.By == id }) ||
-			len(s.live.where(func(t *TaskRecord) bool { return t.By == id })) > 0 {
+		hasSchedule := slices.ContainsFunc(s.Schedules(), func(x *Schedule) bool { return x.By == id })
+		hasDeployment := slices.ContainsFunc(s.Deployments(), func(d *Deployment) bool { return d.By == id })
+		hasTask := len(s.live.where(func(t *TaskRecord) bool { return t.By == id })) > 0
+		if hasSchedule || hasDeployment || hasTask {
 			s.access.retire(Token{ID: id, Grant: adminGrant(m.Node, m.Key), Created: m.Enrolled})
 		}
 	}

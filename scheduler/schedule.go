@@ -299,7 +299,7 @@ func (s *State) scheduleAllowed(c *PutSchedule, old *Schedule) Result {
 	}
 	try := *t
 	try.ID = c.Name
-	return s.submitAllowed(s.withProgram(&try, nil), nil, nil)
+	return firstRefusal(s.ownCodeAllowed(t), s.submitAllowed(s.withProgram(&try, nil), nil, nil))
 }
 
 // same reports whether a command describes the existing schedule.
@@ -396,7 +396,7 @@ func (s *State) submitScheduled(x *Schedule, t *Submit) Result {
 	if s.reserveIsUsed() {
 		return s.lackOfMemory()
 	}
-	return s.submit(t, x.By)
+	return s.submit(s.withoutCode(t), x.By) // the schedule can be older than the deployment
 }
 
 func (s *State) fireSchedule(c *FireSchedule) Result {

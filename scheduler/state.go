@@ -90,6 +90,7 @@ type State struct {
 	delayed      delayedTasks
 	blocked      blockedTasks
 	deadlines    deadlineList
+	messages     messageList
 	placement    *placement.Placement
 
 	secondAttempts int // tasks with two attempts, see task_second.go
@@ -113,6 +114,7 @@ type State struct {
 	health      workerHealth
 	queues      queueList
 	schedules   scheduleList
+	deployments deploymentList
 	uniqueKeys  uniqueKeys
 	checkpoints checkpointList
 
@@ -200,6 +202,7 @@ func Load(rec Records) (*State, error) {
 	each(shelfPrefix, s.retention.shelves.load)
 	each(checkpointPrefix, s.checkpoints.load)
 	each("s/", s.schedules.load)
+	each(deploymentPrefix, s.deployments.load)
 	each("o/", s.loadFinishedSpan)
 	var live []*TaskRecord
 	each("q/", func(b []byte) error {
@@ -248,6 +251,8 @@ func emptyState(rec Records) *State {
 		access:       newAccessControl(rec),
 		checkpoints:  checkpointList{rec: rec, byTask: map[string][]*checkpoint{}},
 		schedules:    scheduleList{rec: rec, byName: map[string]*Schedule{}},
+		deployments:  deploymentList{rec: rec},
+		messages:     messageList{},
 		dependencies: newDependencies(),
 		blocked:      newBlockedTasks(),
 		unfinished:   unfinishedTasks{rec},
@@ -290,6 +295,7 @@ func (s *State) loadTask(t *TaskRecord) error {
 	s.tasks[t.ID] = t
 	s.live.add(t)
 	s.dependencies.add(t, 1)
+	s.beginCall(t)
 	s.joinPlacement(t)
 	n := s.namespaces.get(t.Home())
 	if t.State == Running {

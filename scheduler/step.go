@@ -222,6 +222,10 @@ func (s *State) Step(c Command) Result {
 		r = s.changeSchedule(c)
 	case *FireSchedule:
 		r = s.fireSchedule(c)
+	case *Deploy:
+		r = s.deploy(c)
+	case *RemoveDeployment:
+		r = s.removeDeployment(c)
 	case *RaiseLevel:
 		r = s.raiseLevel(c)
 	case *SetShift:

@@ -182,5 +182,5 @@ func (s *State) canFollow(t, before *TaskRecord) bool {
 		return true
 	}
 	woken := t.Options != nil && t.Options.Sharing != nil
-	return !t.IsTransaction() && t.Order > before.Order && before.requires() == nil && !t.inBackoff(s.Clock) && (t.Attempt < maxInAdvance || woken)
+	return !t.IsTransaction() && t.Order > before.Order && before.Requirements() == nil && !t.inBackoff(s.Clock) && (t.Attempt < maxInAdvance || woken)
 }

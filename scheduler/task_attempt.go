@@ -130,7 +130,7 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		s.noteDuplicates(t, c.Submits, children)
 		s.noteEndedSubtasks(t, c.Submits, children)
 		for _, child := range s.hurrySubtasks(t, children) { // before the task, and perhaps its job, becomes final
-			s.createTask(child, t, t.By)
+			s.createTask(child, t, t.subtaskToken())
 		}
 		if len(c.Submits) > 0 && t.Options != nil { // a task that reuses the result would not submit them
 			t.Options.Fingerprint = nil
@@ -140,6 +140,9 @@ func (s *State) endAttempt(t *TaskRecord, c *Complete, children []*Submit) {
 		s.blobs.keepOutputFiles(t, c.Files, s.Clock)
 		s.countDiscarded(t, c.Discarded)
 		s.finish(t, Succeeded, c.Outcome)
+		if c.Removes {
+			s.removeOwnNamespace(t)
+		}
 	case Stopped:
 		s.finish(t, Cancelled, c.Outcome)
 	case Snoozed:
@@ -192,6 +195,8 @@ func (s *State) completeAllowed(c *Complete, n *NamespaceRecord) Result {
 	switch {
 	case c.Status != Success:
 		return Result{Code: OK}
+	case c.Removes:
+		return s.ownRemovalAllowed(c, n)
 	case n == nil && !c.Delta.Empty():
 		return refuse(Invalid, "a private task reported a change of a namespace")
 	case n == nil:

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"farm/internal/wire"
+	"farm/internal/work/kinds"
 )
 
 // Tasks can submit tasks. The submissions are part of the report of an attempt, and Step
@@ -87,10 +88,16 @@ func (s *State) submitsAllowed(t *TaskRecord, submits []*Submit) (take []*Submit
 		if size > MaxSubmitBytes {
 			return nil, refuse(Limit, "the tasks that the task submits have %d bytes, the limit is %d", size, MaxSubmitBytes)
 		}
+		r := Result{Code: OK}
+		if t.Options.workKind().Name != kinds.Program { // a program brings its code without being asked
+			r = s.ownCodeAllowed(c)
+		}
 		c = s.withProgram(b.resolveAfter(c), t)
 		c = s.withAllocationLabel(c, t)
 		c = s.withoutOldTrace(c, t).withConfinement(confined)
-		r := s.childAllowed(t, c, b)
+		if r.Code == OK {
+			r = s.childAllowed(t, c, b)
+		}
 		if r.Code == OK {
 			r = b.add(c)
 		}
@@ -124,7 +131,7 @@ func nameSubmission(i int, c *Submit) string {
 // task exists, the code is Duplicate. If another task holds the unique key, Detail is the ID of
 // that task.
 func (s *State) childAllowed(t *TaskRecord, c *Submit, b *batch) Result {
-	if r := firstRefusal(s.permitsWork(t.By, c), s.mayPassKind(t, c)); r.Code != OK {
+	if r := firstRefusal(s.permitsSubtask(t, c), s.mayPassKind(t, c)); r.Code != OK {
 		return r
 	}
 	if r := s.staysConfined(t, c); r.Code != OK {
@@ -170,10 +177,10 @@ func (s *State) sameWork(c *Submit, b *batch) Result {
 	}
 	var same bool
 	if t := s.Task(c.ID); t != nil {
-		same = t.hasWorkOf(c)
+		same = t.hasWorkOf(c) && s.sameKindAndFiles(c, t.Options)
 	} else {
 		x := b.taken[c.ID]
-		same = x.Namespace == c.Namespace && bytes.Equal(x.Body, c.Body) && sameKindAndFiles(x.Options, c.Options)
+		same = x.Namespace == c.Namespace && bytes.Equal(x.Body, c.Body) && s.sameKindAndFiles(c, x.Options)
 	}
 	if !same {
 		return refuse(Conflict, "task %s exists with other code or input: use another ID", c.ID)
@@ -181,13 +188,19 @@ func (s *State) sameWork(c *Submit, b *batch) Result {
 	return Result{Code: Duplicate}
 }
 
-// hasWorkOf reports whether the task has the same code and input as a submission.
+// hasWorkOf reports whether the task has the same namespace and body as a submission.
 func (t *TaskRecord) hasWorkOf(c *Submit) bool {
-	return t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.ReadBody(), c.Body) && sameKindAndFiles(t.Options, c.Options)
+	return t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.ReadBody(), c.Body)
 }
 
-func sameKindAndFiles(a, b *TaskOptions) bool {
-	return a.workKind().Stated() == b.workKind().Stated() && sameAttachments(a.attached(), b.attached())
+// sameKindAndFiles compares a submission with the options of another task in its namespace. The deployment chooses the
+// code of its calls, so only their arguments count.
+func (s *State) sameKindAndFiles(c *Submit, other *TaskOptions) bool {
+	asked, had := c.Options.attached(), other.attached()
+	if s.deploymentFor(c) != nil {
+		asked, had = asked.onlyInput(), had.onlyInput()
+	}
+	return c.Options.workKind().Stated() == other.workKind().Stated() && sameAttachments(asked, had)
 }
 
 // batch contains the submissions of one report that were accepted so far, and counts them for

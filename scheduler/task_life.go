@@ -125,6 +125,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 	if parent != nil {
 		t.Parent, t.Depth = parent.ID, s.depthOf(c, parent)
 		s.inheritOutsiders(t, parent)
+		s.noteSender(t, parent)
 	}
 	s.setTimes(t)
 	if c.Kind == PatchChunks {
@@ -166,6 +167,7 @@ func (s *State) makeLive(t *TaskRecord) {
 	s.tasks[t.ID] = t
 	s.live.add(t)
 	s.dependencies.add(t, 1)
+	s.beginCall(t)
 	s.joinPlacement(t)
 	s.touch(t)
 	if t.Home() != "" {
@@ -294,6 +296,7 @@ func (s *State) finish(t *TaskRecord, st TaskState, outcome []byte) {
 	s.dequeue(t)
 	s.deadlines.remove(t)
 	s.placement.Leave(&t.placing)
+	s.endCall(t)
 	t.dropSetbacks()
 	s.uniqueKeys.release(t, false)
 	if t.Kind == PatchChunks {

@@ -52,7 +52,7 @@ func (t *TaskRecord) neededUntil(now int64) int64 {
 
 // request returns what the task asks of its worker.
 func (t *TaskRecord) request() placement.Request {
-	r := t.requires().request()
+	r := t.Requirements().request()
 	if o := t.timing(); o.cutShort.insists {
 		r.Duration = max(r.Duration, int64(o.needed)*second)
 	}

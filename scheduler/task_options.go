@@ -45,16 +45,19 @@ type TaskOptions struct {
 	// MaxLosses + 1, and -1 that no number does.
 	FailAfterLosses int32
 
-	singledOut bool            // the task runs alone until it loses a worker again, see settleLoss
-	released   bool            // the task no longer holds Attached
-	outsiders  outsiders       // see access_outsiders.go
-	standing   standing        // see transaction_held.go
-	files      *chunk.Manifest // see OutputFiles
-	setbacks   *setbacks       // nil unless attempts of the live task have failed
-	resumable  *resumable      // see worker_return.go
-	race       *race           // see task_second.go
-	duplicates *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
-	confined   *confinement    // see access_confinement.go
+	singledOut   bool            // the task runs alone until it loses a worker again, see settleLoss
+	released     bool            // the task no longer holds Attached
+	outsiders    outsiders       // see access_outsiders.go
+	standing     standing        // see transaction_held.go
+	ownMessage   bool            // a method has sent the task to its own namespace, see task_messages.go
+	messageIndex int32           // index in State.messages; not stored
+	files        *chunk.Manifest // see OutputFiles
+	setbacks     *setbacks       // nil unless attempts of the live task have failed
+	resumable    *resumable      // see worker_return.go
+	race         *race           // see task_second.go
+	duplicates   *[]string       // pairs of IDs, see DuplicateSubtasks; a pointer takes less memory
+	confined     *confinement    // see access_confinement.go
+	deployment   *Deployment     // of a live call; not stored, see deployment_calls.go
 }
 
 // Tags of options. A tag is never used again for another option.
@@ -78,6 +81,7 @@ const (
 	optSingledOut  = 131
 	optFingerprint = 180
 	optConfined    = 195
+	optOwnMessage  = 200
 	optDuplicates  = 210
 	optReuseTerms  = 225
 	optRace        = 240
@@ -172,6 +176,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.confined != nil {
 		w.put(optConfined, o.confined.append(w.room[:0]))
 	}
+	if o.ownMessage {
+		w.put(optOwnMessage, nil)
+	}
 	if o.duplicates != nil {
 		w.put(optDuplicates, appendStrings(nil, *o.duplicates))
 	}
@@ -227,6 +234,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.race = readRace(r)
 	case optSingledOut:
 		o.singledOut = true
+	case optOwnMessage:
+		o.ownMessage = true
 	case optReleased:
 		o.released = true
 	case optFiles:
@@ -252,7 +261,7 @@ func (o *TaskOptions) None() bool {
 		return false
 	case o.FailAfterLosses != 0: // only such a task can be singled out
 		return false
-	case o.duplicates != nil || o.race != nil || o.confined != nil:
+	case o.duplicates != nil, o.race != nil, o.confined != nil, o.ownMessage:
 		return false
 	}
 	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none() &&

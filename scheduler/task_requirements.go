@@ -50,17 +50,24 @@ func (r *Requirements) request() placement.Request {
 	return placement.Request{Amounts: r.Amounts, Duration: r.TotalDuration()}
 }
 
-// requires returns the requirements of a task, or nil.
-func (t *TaskRecord) requires() *Requirements {
+// Requirements returns the requirements of a live task together with those of its deployment, or nil.
+func (t *TaskRecord) Requirements() *Requirements {
 	if t.Options == nil {
 		return nil
 	}
-	return t.Options.Requires
+	own, d := t.Options.Requires, t.Options.deployment
+	switch {
+	case d == nil || d.Requires == nil:
+		return own
+	case own == nil:
+		return d.Requires
+	}
+	return &Requirements{Amounts: own.Max(d.Requires.Amounts), Duration: max(own.TotalDuration(), d.Requires.Duration)}
 }
 
 // setInputs adapts the requirements of a task that is not running to a new number of inputs.
 func (s *State) setInputs(t *TaskRecord, n uint64) {
-	if r := t.requires().ForInputs(n); r != t.requires() {
+	if r := t.Requirements().ForInputs(n); r != t.Requirements() {
 		t.Options.Requires = r
 		s.updateRequest(t)
 	}
@@ -116,7 +123,7 @@ const usualTimeout = 600 * second
 
 // expectedEnd returns the log time by which a running task will probably have ended.
 func (t *TaskRecord) expectedEnd() int64 {
-	return t.Began() + cmp.Or(t.requires().request().Duration, min(t.Timeout, MaxAhead), usualTimeout)
+	return t.Began() + cmp.Or(t.Requirements().request().Duration, min(t.Timeout, MaxAhead), usualTimeout)
 }
 
 func (r *Requirements) append(b []byte) []byte {

@@ -31,7 +31,7 @@ func (f fields) requirements() *Requirements {
 }
 
 func largeEnough(s *State, w *Worker, t *TaskRecord) bool {
-	r := t.requires()
+	r := t.Requirements()
 	return r == nil || w.Offer.Covers(r.Amounts) && (r.Duration == 0 || w.Offer.Ends == 0 || w.Offer.Ends-s.Clock-second >= r.TotalDuration())
 }
 
@@ -207,7 +207,7 @@ func TestDurationFollowsInputs(t *testing.T) {
 	f.step(&Submit{ID: "j.0", Job: "j", Kind: Run, Inputs: 5, Options: &TaskOptions{Requires: r}})
 	want := func(id string, seconds int64) {
 		t.Helper()
-		if got := f.Task(id).requires().request().Duration; got != seconds*second {
+		if got := f.Task(id).Requirements().request().Duration; got != seconds*second {
 			t.Errorf("task %s needs %d ns, want %d s", id, got, seconds)
 		}
 	}
@@ -222,8 +222,8 @@ func TestDurationFollowsInputs(t *testing.T) {
 		t.Fatalf("the first part does not run: %+v", r)
 	}
 	f.step(&Complete{Task: "j.2", Attempt: 1, Worker: "w", Incarnation: 1, Status: Success, InputsDone: 3})
-	if fold := f.Task("j.2/fold"); fold.requires() != nil {
-		t.Errorf("the fold requires %+v", fold.requires())
+	if fold := f.Task("j.2/fold"); fold.Requirements() != nil {
+		t.Errorf("the fold requires %+v", fold.Requirements())
 	}
 	f.step(&Complete{Task: "j.2/fold", Attempt: 1, Worker: "w", Incarnation: 1, Epoch: 1, Status: Success})
 	f.step(&SealJob{ID: "j", Inputs: 5})

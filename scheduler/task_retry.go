@@ -144,6 +144,11 @@ func (s *State) retryAllowed(t *TaskRecord) Result {
 			}
 		}
 	}
+	if t.callsMethod() {
+		if r := s.callAllowed(t.Namespace, t.Options, t.ReadBody()); r.Code != OK {
+			return r
+		}
+	}
 	if t.lacksAttachments() {
 		return refuse(Conflict, "the files of task %s are no longer kept", t.ID)
 	}

@@ -16,6 +16,9 @@ func (s *State) submit(c *Submit, by string) Result {
 			return r
 		}
 	}
+	if r := s.ownCodeAllowed(c); r.Code != OK {
+		return r
+	}
 	c = s.withProgram(c, nil)
 	if c.Options.fingerprint() != nil && c.fingerprintAllowed(s.Level).Code == OK {
 		c = c.withWholeFingerprint(s.jobs[c.Job], by, s.Level)
@@ -76,9 +79,23 @@ func (s *State) submitAllowed(c *Submit, parent *TaskRecord, b *batch) Result {
 		return r
 	}
 	if c.Kind == PatchChunks {
-		return firstRefusal(s.blobs.attachmentsAllowed(c, j, b, s.Level), s.blobs.patchAllowed(c, s.Level))
+		return firstRefusal(s.codeAllowed(c, j, b), s.blobs.patchAllowed(c, s.Level))
 	}
-	return s.blobs.attachmentsAllowed(c, j, b, s.Level)
+	return s.codeAllowed(c, j, b)
+}
+
+// codeAllowed checks the attachments of a submission, and that it has code to run. j is its open job, and b is as for
+// submitAllowed.
+func (s *State) codeAllowed(c *Submit, j *Job, b *batch) Result {
+	if c.callsMethod() {
+		if r := s.callAllowed(c.Namespace, c.Options, c.Body); r.Code != OK {
+			return r
+		}
+	}
+	if r := s.blobs.attachmentsAllowed(c, b, s.Level); r.Code != OK || s.deploymentFor(c) != nil {
+		return r
+	}
+	return c.programAllowed(j)
 }
 
 // uniqueAllowed checks that no task holds a unique key. Otherwise the result has the code

@@ -85,7 +85,7 @@ func (t *TaskRecord) suitsSeries() bool {
 	if t.Namespace != "" {
 		used++
 	}
-	return t.IsTransaction() && len(t.places) == used && t.Kind == Run && t.Options.Work == "" && t.requires() == nil
+	return t.IsTransaction() && len(t.places) == used && t.Kind == Run && t.Options.Work == "" && t.Requirements() == nil
 }
 
 // runsSeries reports whether a worker understands series. A node supports the level of the farm, and a worker

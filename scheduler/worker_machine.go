@@ -87,9 +87,7 @@ func (l *tokenList) equip(workers []*Worker) {
 
 // needsOf returns the needs of a task with its bars.
 func (l *tokenList) needsOf(t *TaskRecord) (needs []string) {
-	if t.Options != nil {
-		needs = t.Options.Needs
-	}
+	needs = t.Needs()
 	if slices.Contains(t.barred(), earlyWorkers) {
 		needs = kinds.WithLevel(needs, LargeVariables)
 	}

@@ -88,7 +88,7 @@ func (s *State) correctEnd(c *Return) {
 	}
 	for _, a := range c.Attempts {
 		if t := s.attemptOn(w, a); t != nil {
-			d := t.requires().request().Duration
+			d := t.Requirements().request().Duration
 			if spare := w.Offer.Ends - s.Clock - d; d > 0 && spare > 0 && spare < maxEndError {
 				s.workers.setOffer(w, Offer{w.Offer.Amounts, s.Clock + d})
 			}
@@ -107,7 +107,7 @@ func (w *Worker) addBusy(t *TaskRecord) {
 	}
 }
 
-func (t *TaskRecord) hasCounted() bool { return t.requires() != nil && len(t.requires().Counted) > 0 }
+func (t *TaskRecord) hasCounted() bool { return t.Requirements() != nil && len(t.Requirements().Counted) > 0 }
 
 // removeBusy follows the removal of a task. That is rarely the one which was expected to end last.
 func (w *Worker) removeBusy(t *TaskRecord) {

@@ -144,7 +144,7 @@ var mutations = []mutation{
 		`w.requests > 0 || w.reserved != nil`,
 		`w.reserved != nil`}}, []string{"book"}, "1"},
 	{"a task follows one with a request in its slot", false, []edit{{"scheduler/task_assign.go",
-		`before.requires() == nil && `,
+		`before.Requirements() == nil && `,
 		``}}, []string{"book"}, "1"},
 	{"a task gets a worker that ends too soon", false, []edit{{"scheduler/worker_offer.go",
 		`placement.Offer(o))`,

@@ -57,6 +57,18 @@ func (a Amounts) Equal(b Amounts) bool {
 	return a.CPUs == b.CPUs && a.Memory == b.Memory && maps.Equal(a.Counted, b.Counted)
 }
 
+// Max returns the greater one of each amount.
+func (a Amounts) Max(b Amounts) Amounts {
+	most := Amounts{CPUs: max(a.CPUs, b.CPUs), Memory: max(a.Memory, b.Memory), Counted: maps.Clone(a.Counted)}
+	for name, units := range b.Counted {
+		if most.Counted == nil {
+			most.Counted = map[string]uint32{}
+		}
+		most.Counted[name] = max(most.Counted[name], units)
+	}
+	return most
+}
+
 // Clone returns a copy with a map of its own.
 func (a Amounts) Clone() Amounts { return Amounts{a.CPUs, a.Memory, maps.Clone(a.Counted)} }
 

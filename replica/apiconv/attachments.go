@@ -97,6 +97,16 @@ func attachedTo(o *scheduler.TaskOptions) *scheduler.Attachments {
 	return o.Attached
 }
 
+func hasProgram(a *scheduler.Attachments) bool { return a != nil && len(a.Program) > 0 }
+
+// onlyInput returns attachments without their program and shared files. a can be nil.
+func onlyInput(a *scheduler.Attachments) *scheduler.Attachments {
+	if a == nil {
+		return nil
+	}
+	return &scheduler.Attachments{Input: a.Input}
+}
+
 // otherAttachments returns the names of the attachments that differ. a and b can be nil.
 func otherAttachments(a, b *scheduler.Attachments) []string {
 	if a == b {

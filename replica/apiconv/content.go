@@ -36,7 +36,11 @@ func OtherTask(t *scheduler.TaskRecord, c *scheduler.Submit) string {
 	case t.Kind != scheduler.Run:
 		return ""
 	}
-	return contentError("task", t.ID, append(otherWork(t.ReadBody(), c.Body), otherAttachments(attachedTo(t.Options), attachedTo(c.Options))...))
+	had, asked := attachedTo(t.Options), attachedTo(c.Options)
+	if t.Namespace != "" && hasProgram(had) != hasProgram(asked) { // one of the calls is for a deployment, which chooses the code
+		had, asked = onlyInput(had), onlyInput(asked)
+	}
+	return contentError("task", t.ID, append(otherWork(t.ReadBody(), c.Body), otherAttachments(had, asked)...))
 }
 
 // OtherKeyHolder returns an error message if a submission cannot take the result of the task that holds its unique key,

@@ -39,6 +39,7 @@ func TestClientsKnowTheLevelsOfTheScheduler(t *testing.T) {
 		feature.TokenHandOver:   scheduler.InheritedWork,
 		feature.RemovingCommits: scheduler.RemovingCommits,
 		feature.OwnAllocations:  scheduler.OwnAllocations,
+		feature.Deployments:     scheduler.Deployments,
 	} {
 		if f.Level() != level {
 			t.Errorf("feature %d has level %d in the scheduler, but clients say: %v", f, level, f.Refusal())

@@ -110,7 +110,7 @@ func OperationOf(c *api.Call) *Operation {
 			return &api.Reply{Result: &api.Reply_Schedules{Schedules: &api.ScheduleList{Schedules: schedules(s, c.By)}}}
 		}}
 	}
-	return securityOperation(c)
+	return deploymentOperation(c)
 }
 
 // Failure returns an answer with an error.

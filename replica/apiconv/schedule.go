@@ -135,10 +135,14 @@ func putScheduleOperation(q *api.PutSchedule) *Operation {
 	o.Command = func(s *scheduler.State, now int64) (scheduler.Command, error) {
 		old := s.Schedule(name)
 		c, err := putSchedule(q, old, now)
-		if err == nil && old != nil && !c.Replace {
-			o.conflict = otherSchedule(old, c)
+		if err != nil {
+			return nil, err
 		}
-		return c, err
+		if old != nil && !c.Replace {
+			o.conflict = otherSchedule(old, c)
+			return c, nil
+		}
+		return c, CheckArguments(s, c.Task, q.Schedule.Task.Work.Args)
 	}
 	return o
 }

@@ -23,6 +23,7 @@ func Submit(s *api.Submit) (*scheduler.Submit, error) {
 	if s.GetWork() == nil {
 		return nil, errNoWork
 	}
+	s = asDeployedCall(s)
 	if err := checkKind(s); err != nil {
 		return nil, err
 	}

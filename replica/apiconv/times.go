@@ -75,6 +75,15 @@ func ShiftTimes(r *api.Reply, shift int64) {
 		for _, s := range x.Schedules.Schedules {
 			move(&s.Created)
 		}
+	case *api.Reply_Deployment:
+		move(&x.Deployment.Created)
+		for _, d := range x.Deployment.Earlier {
+			move(&d.Created)
+		}
+	case *api.Reply_Deployments:
+		for _, d := range x.Deployments.Deployments {
+			move(&d.Created)
+		}
 	case *api.Reply_Namespace:
 		move(&x.Namespace.Created, &x.Namespace.Changed)
 	case *api.Reply_Namespaces:

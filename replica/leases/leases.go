@@ -393,7 +393,7 @@ func (x *Session) completeCommand(c *api.Complete) (*scheduler.Complete, error) 
 	}
 	cmd := &scheduler.Complete{Task: c.Task, Attempt: c.Attempt, Worker: x.worker, Incarnation: x.incarnation, Epoch: c.Epoch, BaseVersion: c.Base,
 		Status: scheduler.Status(c.Ending), Cause: c.Cause, Outcome: outcome, Duration: c.Took, Wait: c.Wait, Until: c.Until, InputsDone: c.Done,
-		Usage: apiconv.ReportedUsage(c.Usage), Discarded: apiconv.Discarded(c), Named: apiconv.NamedFilesLeft(c)}
+		Usage: apiconv.ReportedUsage(c.Usage), Discarded: apiconv.Discarded(c), Named: apiconv.NamedFilesLeft(c), Removes: c.Removes}
 	if cmd.LargeResult, err = transfer.DecodeManifest(c.LargeResult); err != nil {
 		return nil, err
 	}
@@ -534,11 +534,14 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		a.Kind, a.Folder = t.Options.Work, kinds.FolderIn(t.Options.Needs)
 		a.Attached = apiconv.AttachmentsFor(s.Worker(t.Worker), t.Options.Attached)
 		if a.Kind != "" {
-			a.By, a.Grants = t.Requester(), kinds.GrantsIn(t.Options.Needs)
+			a.By, a.Grants = t.Requester(), kinds.GrantsIn(t.Needs())
 			a.Cluster = s.Cluster()
 			a.MayKeepLargeFiles = s.Level >= scheduler.LargeFiles
 		}
-		a.Resources, a.Duration = apiconv.Required(t.Options.Requires)
+		a.Resources, a.Duration = apiconv.Required(t.Requirements())
+	}
+	if isProgram(t) && t.Namespace != "" {
+		addMethod(s, t, a)
 	}
 	x.noteUnconverted(s, a)
 	if d := t.Deadline(); d > 0 {

@@ -43,6 +43,9 @@ func Command(c scheduler.Command, farm Farm) *Refusal {
 		return queue(c)
 	case *scheduler.PutSchedule:
 		return schedule(c, farm)
+	case *scheduler.Deploy:
+		d := &c.Deployment
+		return cmp.Or(attachments(d.Attached, farm), requirements(d.Requires, 0, farm), capabilities("the deployment requires", d.Needs, scheduler.MaxNeeds))
 	case *scheduler.CreateToken:
 		return token(c, farm)
 	case *scheduler.WorkerUp:

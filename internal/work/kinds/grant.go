@@ -83,11 +83,14 @@ func GrantOf(capability string) (g Grant, ok bool) {
 	return g, err == nil
 }
 
-// GrantsIn returns the capabilities of a list that begin like those of grants.
+// IsGrant reports whether a capability begins like that of a grant.
+func IsGrant(capability string) bool { return strings.HasPrefix(capability, grantPrefix) }
+
+// GrantsIn returns the capabilities of a list for which IsGrant holds.
 func GrantsIn(capabilities []string) []string {
 	var list []string
 	for _, c := range capabilities {
-		if strings.HasPrefix(c, grantPrefix) {
+		if IsGrant(c) {
 			list = append(list, c)
 		}
 	}

@@ -1,6 +1,7 @@
 package kinds
 
 import (
+	"encoding/binary"
 	"errors"
 	"strings"
 )
@@ -24,4 +25,18 @@ func CheckMethod(call, job string, calls int) error {
 		return errors.New("a task calls its method once: give one input, which is an array for several parameters")
 	}
 	return nil
+}
+
+// CallIn returns the field call of an encoded api.Work, or "". The scheduler cannot use the API, and reads nothing else of a task's
+// work. The leader encodes fields in the order of their numbers, and the work of a method has no source, so call is the first one.
+func CallIn(work []byte) string {
+	const tag = 2<<3 | 2 // field 2, with a length
+	if len(work) == 0 || work[0] != tag {
+		return ""
+	}
+	size, n := binary.Uvarint(work[1:])
+	if n <= 0 || size > uint64(len(work)-1-n) {
+		return ""
+	}
+	return string(work[1+n:][:size])
 }

@@ -8,6 +8,7 @@ import (
 	"farm/api"
 	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
+	"farm/internal/work/feature"
 	"farm/replica/apiconv"
 	"farm/replica/internal/values"
 	"farm/replica/leases"
@@ -31,6 +32,9 @@ func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
 	}
 	if c.Files != nil && x.d.store.Level() < scheduler.StatedKinds { // older nodes could not read the command
 		c = leases.FailedReport(c, "invalid", errors.New("a task of this kind cannot have output files"))
+	}
+	if c.Removes && x.d.store.Level() < scheduler.Deployments { // older nodes could not read the command
+		c = leases.FailedReport(c, "invalid", feature.Deployments.Refusal())
 	}
 	x.d.warnIfSlow(c)
 	if !apiconv.ReportCommunicates(c) {

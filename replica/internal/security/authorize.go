@@ -90,6 +90,8 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: read, job: op.ListMapTasks.GetJob()}
 	case *api.Call_ListChanges:
 		return rule{right: read, namespace: op.ListChanges.GetNamespace()}
+	case *api.Call_ListDeployments, *api.Call_GetDeployment: // their views apply the patterns of the token
+		return rule{right: read}
 	case *api.Call_GetSchedule:
 		return rule{right: read, schedule: op.GetSchedule.GetName()}
 
@@ -101,7 +103,7 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: run, job: cmp.Or(c.GetCancelJob().GetId(), c.GetRetryJob().GetId())}
 	case *api.Call_PutSchedule, *api.Call_ChangeSchedule:
 		return rule{right: run, schedule: cmp.Or(c.GetPutSchedule().GetSchedule().GetName(), c.GetChangeSchedule().GetName())}
-	case *api.Call_KeepReceipt:
+	case *api.Call_KeepReceipt, *api.Call_Deploy, *api.Call_RemoveDeployment:
 		return rule{right: run}
 	case *api.Call_Submit, *api.Call_Cancel, *api.Call_RetryTask, *api.Call_DropTask, *api.Call_ChangeTasks,
 		*api.Call_Drop, *api.Call_Restore, *api.Call_Fork, *api.Call_OpenJob, *api.Call_SealJob, *api.Call_LimitJob, *api.Call_RemoveJob, *api.Call_Commit:

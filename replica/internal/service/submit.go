@@ -27,6 +27,9 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 			err = apiconv.AddFingerprint(state, cmd, s)
 		})
 	}
+	if err == nil && s.Namespace != "" && len(s.Work.Args) > 0 {
+		n.store.FSM.View(func(state *scheduler.State) { err = apiconv.CheckArguments(state, cmd, s.Work.Args) })
+	}
 	if err != nil {
 		c.Fail(api.Code_INVALID, "%v", err)
 		return

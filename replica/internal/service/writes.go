@@ -64,7 +64,8 @@ func (n *Service) Write(c *route.Call) {
 
 // attachedTo returns the attachments of a call, or nil.
 func attachedTo(c *api.Call) *api.Attachments {
-	return cmp.Or(c.GetSubmit().GetAttached(), c.GetOpenJob().GetSpec().GetAttached(), c.GetPutSchedule().GetSchedule().GetTask().GetAttached())
+	return cmp.Or(c.GetSubmit().GetAttached(), c.GetOpenJob().GetSpec().GetAttached(), c.GetPutSchedule().GetSchedule().GetTask().GetAttached(),
+		c.GetDeploy().GetDeployment().GetProgram().GetAttached())
 }
 
 // operate applies the command of an operation, and answers the call with the result.

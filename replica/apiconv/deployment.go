@@ -1,0 +1,173 @@
+package apiconv
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"farm/api"
+	"farm/internal/work/feature"
+	"farm/internal/work/kinds"
+	"farm/scheduler"
+)
+
+// deploymentOperation continues OperationOf with the calls that concern deployments.
+func deploymentOperation(c *api.Call) *Operation {
+	switch op := c.Op.(type) {
+	case *api.Call_Deploy:
+		shown := &api.GetDeployment{Pattern: op.Deploy.GetDeployment().GetPattern()}
+		return &Operation{Reply: getDeployment(shown, c.By), Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
+			return deploy(op.Deploy, s.Level)
+		}}
+	case *api.Call_RemoveDeployment:
+		return removeDeployment(op.RemoveDeployment)
+	case *api.Call_GetDeployment:
+		return &Operation{Reply: getDeployment(op.GetDeployment, c.By)}
+	case *api.Call_ListDeployments:
+		return &Operation{Reply: listDeployments(c.By)}
+	}
+	return securityOperation(c)
+}
+
+// deploy returns the command for a request. An error describes a mistake in the request.
+func deploy(q *api.Deploy, level uint64) (scheduler.Command, error) {
+	if !feature.Deployments.In(level) { // the command would stop the nodes of earlier releases
+		return nil, feature.Deployments.Refusal()
+	}
+	v, p := q.GetDeployment(), q.GetDeployment().GetProgram()
+	if p == nil {
+		return nil, errors.New("the deployment has no program")
+	}
+	work := &api.Work{Args: p.Work.GetArgs(), FileAttributes: p.Work.GetFileAttributes()}
+	task, err := Submit(&api.Submit{Kind: string(kinds.Program), Work: work, Needs: p.Needs, Attached: p.Attached,
+		Cpus: p.Cpus, Memory: p.Memory, Resources: p.Resources, Duration: p.Duration})
+	if err != nil {
+		return nil, err
+	}
+	o := task.Options
+	// An earlier worker would start a process for each namespace. It is also the only reader of plain twins.
+	needs := kinds.WithLevel(kinds.WithLevel(o.Needs, feature.Methods.Level()), feature.Deployments.Level())
+	if a := o.Attached; a != nil {
+		a.PlainShared = nil
+		if len(a.Program) == 1 {
+			needs = append(needs, kinds.ArchCapability(a.Program[0].Arch))
+		}
+	}
+	d := scheduler.Deployment{Pattern: v.Pattern, Source: v.Source, Restores: v.Restores, Needs: slices.Compact(slices.Sorted(slices.Values(needs))),
+		Requires: o.Requires, Attached: o.Attached, Body: task.Body, Methods: v.Methods, Description: v.Description}
+	return &scheduler.Deploy{Deployment: d, Base: q.Base, Changed: q.Changed, Force: q.Force}, nil
+}
+
+func removeDeployment(q *api.RemoveDeployment) *Operation {
+	reply := func(*scheduler.State) *api.Reply { return deploymentReply(&api.Deployment{Pattern: q.GetPattern()}) }
+	return &Operation{Reply: reply, Removes: true, Command: func(s *scheduler.State, _ int64) (scheduler.Command, error) {
+		if !feature.Deployments.In(s.Level) {
+			return nil, feature.Deployments.Refusal()
+		}
+		return &scheduler.RemoveDeployment{Pattern: q.GetPattern(), Force: q.GetForce()}, nil
+	}}
+}
+
+func deploymentReply(v *api.Deployment) *api.Reply {
+	return &api.Reply{Result: &api.Reply_Deployment{Deployment: v}}
+}
+
+// seesDeployment reports whether the token by applies to a whole pattern. The right for one namespace is not enough, because
+// the arguments and files of a deployment can be secrets.
+func seesDeployment(s *scheduler.State, by, pattern string) bool {
+	reader := viewer(s, by)
+	return reader == nil || reader.CoversNamespace(pattern).Code == scheduler.OK
+}
+
+func getDeployment(q *api.GetDeployment, by string) View {
+	return func(s *scheduler.State) *api.Reply {
+		if !seesDeployment(s, by, q.GetPattern()) {
+			return Failure(api.Code_DENIED, "token %s does not apply to all namespaces of %.200s", by, q.GetPattern())
+		}
+		versions := s.Versions(q.GetPattern())
+		if len(versions) == 0 {
+			return Failure(api.Code_NOT_FOUND, "there is no deployment %.200s", q.GetPattern())
+		}
+		slices.Reverse(versions)
+		at := slices.IndexFunc(versions, func(d *scheduler.Deployment) bool { return q.Version == 0 || d.Version == q.Version })
+		if at < 0 {
+			oldest := versions[len(versions)-1].Version
+			return Failure(api.Code_NOT_FOUND, "deployment %s has no version %d: the farm keeps %d to %d", q.Pattern, q.Version, oldest, versions[0].Version)
+		}
+		v := deployment(versions[at], Attachments)
+		v.Description = versions[at].Description
+		for _, d := range versions[at+1:] {
+			v.Earlier = append(v.Earlier, deployment(d, attachedSizes))
+		}
+		return deploymentReply(v)
+	}
+}
+
+func listDeployments(by string) View {
+	return func(s *scheduler.State) *api.Reply {
+		list := &api.DeploymentList{}
+		for _, d := range s.Deployments() {
+			if seesDeployment(s, by, d.Pattern) {
+				list.Deployments = append(list.Deployments, deployment(d, attachedSizes))
+			}
+		}
+		return &api.Reply{Result: &api.Reply_Deployments{Deployments: list}}
+	}
+}
+
+// deployment describes a version for clients, without its description. show converts its attachments.
+func deployment(d *scheduler.Deployment, show func(*scheduler.Attachments) *api.Attachments) *api.Deployment {
+	p := &api.Submit{Kind: string(kinds.Program), Needs: d.Needs, Attached: show(d.Attached), Work: workOf(d)}
+	showRequirements(p, d.Requires)
+	return &api.Deployment{Pattern: d.Pattern, Version: d.Version, Created: d.Created, By: d.By, Source: d.Source, Restores: d.Restores,
+		Program: p, Methods: d.Methods}
+}
+
+// workOf returns the settings that a deployment adds to each call, or nil if this build cannot read them.
+func workOf(d *scheduler.Deployment) *api.Work {
+	w := &api.Work{}
+	if proto.Unmarshal(d.Body, w) != nil {
+		return nil
+	}
+	return w
+}
+
+// asDeployedCall returns the submission of a program if s has only the names of a namespace and of a method. So cells,
+// handlers and the clients of all releases can call a deployed method. No function of a cell has a dot in its name.
+func asDeployedCall(s *api.Submit) *api.Submit {
+	w := s.Work
+	namesMethod := s.Namespace != "" && kinds.ReceiverOf(w.Call) != ""
+	hasOtherCode := w.Source != "" || w.Handler != "" || len(s.Attached.GetProgram()) > 0
+	if !namesMethod || hasOtherCode || s.Job != "" {
+		return s
+	}
+	if s.Kind != "" && s.Kind != string(kinds.Program) {
+		return s
+	}
+	needs := kinds.WithLevel(s.Needs, feature.Methods.Level())
+	if s.Kind != "" && len(needs) == len(s.Needs) { // the usual call needs no copy
+		return s
+	}
+	call := proto.CloneOf(s)
+	call.Kind, call.Needs = string(kinds.Program), needs
+	return call
+}
+
+// CheckArguments returns an error if a new call has another value for an argument than the deployment of its namespace,
+// whose value it would get.
+func CheckArguments(s *scheduler.State, c *scheduler.Submit, asked map[string]string) error {
+	d := s.DeploymentOf(c.Namespace)
+	if d == nil || kindOf(c.Options).Name != kinds.Program || s.Task(c.ID) != nil {
+		return nil
+	}
+	fixed := workOf(d).GetArgs()
+	for _, name := range slices.Sorted(maps.Keys(asked)) {
+		if value, isFixed := fixed[name]; isFixed && value != asked[name] {
+			return fmt.Errorf(`the deployment %s sets the argument %.100q, so a call cannot: leave it out, or change it with "farm deploy"`, d.Pattern, name)
+		}
+	}
+	return nil
+}

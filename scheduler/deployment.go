@@ -1,0 +1,345 @@
+package scheduler
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/internal/wire"
+	"farm/internal/work/kinds"
+)
+
+// A deployment gives the namespaces of a pattern one program. This file has its versions and the commands that change them.
+// deployment_calls.go has the rules for the calls.
+//
+// No name matches two patterns. So a namespace never passes from one deployment to another, and the version with which a
+// client compares a new one is the only code that has run there.
+
+// Limits of deployments.
+const (
+	maxDeployments       = 256
+	keptVersions         = 10 // of one deployment, with the present one
+	maxDeployedMethods   = 1000
+	maxDescriptionBytes  = 512 << 10
+	maxDeployedBodyBytes = 64 << 10
+	maxSourceBytes       = 512
+)
+
+// Deployment is one version of a deployment. Callers must not change it.
+type Deployment struct {
+	Pattern  string
+	Version  uint64 // from 1
+	Created  int64  // unix nanoseconds of log time
+	By       string // token that has deployed it, or empty
+	Source   string // for people
+	Restores uint64 // version that a rollback repeats, or 0
+
+	Needs    []string // as in TaskOptions
+	Requires *Requirements
+	Attached *Attachments // the program and its shared files
+	Body     []byte       // the leader appends it to the Body of each call
+	Methods  []string     // sorted
+	// Description is for clients, which compare the fields of two versions. Only State.Versions returns it.
+	Description []byte
+}
+
+// Deploy makes a new version the present one. Step sets its Version, Created and By. It needs the level Deployments.
+type Deploy struct {
+	Deployment Deployment
+	Base       uint64   // present version according to the client, or 0
+	Changed    []string // methods that cannot take all arguments of that version
+	Force      bool     // accept waiting calls and schedules that the new version cannot run
+}
+
+// RemoveDeployment removes all versions of a deployment, and keeps its namespaces. It needs the level Deployments.
+type RemoveDeployment struct {
+	Pattern string
+	Force   bool // cancel the waiting calls, and ignore the schedules
+}
+
+// AppendTo implements Command.
+func (c *Deploy) AppendTo(b []byte) []byte {
+	b = c.Deployment.append(append(b, cmdDeploy))
+	b = wire.AppendUint(b, c.Base)
+	return wire.AppendBool(appendStrings(b, c.Changed), c.Force)
+}
+
+// AppendTo implements Command.
+func (c *RemoveDeployment) AppendTo(b []byte) []byte {
+	return wire.AppendBool(wire.AppendString(append(b, cmdRemoveDeployment), c.Pattern), c.Force)
+}
+
+// readDeploymentCommand continues readJobCommand with the commands that concern a deployment.
+func readDeploymentCommand(t byte, r *wire.Reader) Command {
+	switch t {
+	case cmdDeploy:
+		return &Deploy{Deployment: readDeployment(r), Base: r.Uint(), Changed: readStrings(r), Force: r.Bool()}
+	case cmdRemoveDeployment:
+		return &RemoveDeployment{Pattern: r.String(), Force: r.Bool()}
+	}
+	return readSecurity(t, r)
+}
+
+func (d *Deployment) append(b []byte) []byte {
+	b = wire.AppendString(b, d.Pattern)
+	b = wire.AppendUint(b, d.Version)
+	b = wire.AppendInt(b, d.Created)
+	b = wire.AppendUint(b, d.Restores)
+	return d.appendContent(b)
+}
+
+// appendContent encodes the parts in which a new version must differ from the present one.
+func (d *Deployment) appendContent(b []byte) []byte {
+	b = wire.AppendString(b, d.By)
+	b = wire.AppendString(b, d.Source)
+	b = appendStrings(b, d.Needs)
+	b = wire.AppendBool(b, d.Requires != nil)
+	if d.Requires != nil {
+		b = d.Requires.append(b)
+	}
+	b = d.Attached.append(b)
+	b = wire.AppendBytes(b, d.Body)
+	b = appendStrings(b, d.Methods)
+	return wire.AppendBytes(b, d.Description)
+}
+
+func readDeployment(r *wire.Reader) Deployment {
+	d := Deployment{Pattern: r.String(), Version: r.Uint(), Created: r.Int(), Restores: r.Uint(),
+		By: r.String(), Source: r.String(), Needs: readStrings(r)}
+	if r.Bool() {
+		d.Requires = readRequirements(r)
+	}
+	d.Attached = readAttachments(r)
+	d.Body = r.Bytes()
+	d.Methods = readStrings(r)
+	d.Description = r.Bytes()
+	return d
+}
+
+// deploymentList has the present versions, sorted by pattern. Each kept version has the record dp/<pattern>/<version>.
+type deploymentList struct {
+	rec     Records
+	present []*Deployment
+}
+
+const deploymentPrefix = "dp/"
+
+func (d *Deployment) key() string {
+	return string(binary.BigEndian.AppendUint64([]byte(deploymentPrefix+d.Pattern+"/"), d.Version))
+}
+
+func decodeDeployment(b []byte) (*Deployment, error) {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != recordVersion {
+		return nil, &VersionError{"deployment record", v, recordVersion}
+	}
+	d := readDeployment(r)
+	return &d, r.Done()
+}
+
+// load gets the versions of each deployment in ascending order.
+func (l *deploymentList) load(b []byte) error {
+	d, err := decodeDeployment(b)
+	if err == nil {
+		l.makePresent(*d)
+	}
+	return err
+}
+
+func (l *deploymentList) position(pattern string) (int, bool) {
+	return slices.BinarySearchFunc(l.present, pattern, func(d *Deployment, p string) int { return strings.Compare(d.Pattern, p) })
+}
+
+// makePresent keeps a version in memory, without the record or log entry from which it comes.
+func (l *deploymentList) makePresent(d Deployment) *Deployment {
+	d.Body, d.Description = bytes.Clone(d.Body), nil
+	i, found := l.position(d.Pattern)
+	if !found {
+		l.present = slices.Insert(l.present, i, nil)
+	}
+	l.present[i] = &d
+	return &d
+}
+
+// versions returns the kept versions of the deployments whose keys begin with a prefix, the oldest first. It panics if a
+// record is damaged, which Load would have noticed.
+func (l *deploymentList) versions(prefix string) (list []*Deployment) {
+	l.rec.Scan(deploymentPrefix+prefix, "", func(_ string, b []byte) bool {
+		d, err := decodeDeployment(b)
+		if err != nil {
+			panic("scheduler: deployment: " + err.Error())
+		}
+		list = append(list, d)
+		return true
+	})
+	return list
+}
+
+// Deployments returns the present versions of all deployments, sorted by pattern. The caller must not change the list.
+func (s *State) Deployments() []*Deployment { return s.deployments.present }
+
+// Versions returns the kept versions of a deployment, the oldest first.
+func (s *State) Versions(pattern string) []*Deployment {
+	if _, found := s.deployments.position(pattern); !found {
+		return nil
+	}
+	return s.deployments.versions(pattern + "/")
+}
+
+// DeploymentOf returns the present version for a namespace, or nil.
+func (s *State) DeploymentOf(namespace string) *Deployment {
+	for _, d := range s.deployments.present {
+		if matches(d.Pattern, namespace) {
+			return d
+		}
+	}
+	return nil
+}
+
+func (s *State) deploy(c *Deploy) Result {
+	next := c.Deployment
+	next.By, next.Created, next.Version = s.access.actor, s.Clock, 1
+	if r := s.deploymentAllowed(&next); r.Code != OK {
+		return r
+	}
+	kept := s.Versions(next.Pattern)
+	if len(kept) > 0 {
+		present := kept[len(kept)-1]
+		if bytes.Equal(present.appendContent(nil), next.appendContent(nil)) {
+			return Result{Code: Duplicate}
+		}
+		next.Version = present.Version + 1
+	}
+	if c.Base != next.Version-1 {
+		return refuse(Conflict, "deployment %s was changed meanwhile: deploy again", next.Pattern)
+	}
+	calls := s.callsIn(next.Pattern)
+	cannotRun := func(method string) bool { return !next.hasMethod(method) || slices.Contains(c.Changed, method) }
+	if waiting, method := s.findCaller(next.Pattern, calls, cannotRun); waiting != "" && !c.Force {
+		return refuse(Conflict, "%s calls %.200s, which the new version lacks or has changed: keep that method and add the new one "+
+			"under another name, or end its calls first; --force lets them fail", waiting, method)
+	}
+	s.blobs.hold(next.Attached)
+	s.rec.Put(next.key(), next.append([]byte{recordVersion}))
+	s.removeVersions(kept[:max(len(kept)+1-keptVersions, 0)])
+	s.switchCalls(calls, s.deployments.makePresent(next))
+	s.access.auditDeployment(&next, s.moment())
+	return Result{Code: OK}
+}
+
+// deploymentAllowed checks a new version by itself, and against the other deployments.
+func (s *State) deploymentAllowed(d *Deployment) Result {
+	if s.Level < Deployments {
+		return refuse(Invalid, "programs can be deployed only from feature level %d on", Deployments)
+	}
+	if r := firstRefusal(d.partsAllowed(), d.sizesAllowed()); r.Code != OK {
+		return r
+	}
+	if _, found := s.deployments.position(d.Pattern); !found && len(s.deployments.present) >= maxDeployments {
+		return refuse(Limit, "there are %d deployments, which is the limit", maxDeployments)
+	}
+	for _, other := range s.deployments.present {
+		if other.Pattern != d.Pattern && overlap(other.Pattern, d.Pattern) {
+			return refuse(Conflict, "a namespace can match both %s and the deployment %s, but it runs only one program: "+
+				"deploy to %[2]s, choose another pattern, or remove that deployment", d.Pattern, other.Pattern)
+		}
+	}
+	options := &TaskOptions{Work: string(kinds.Program), Needs: d.Needs, Requires: d.Requires}
+	if r := firstRefusal(options.allowed(), s.access.kindAllowed(options, s.Level)); r.Code != OK {
+		return r
+	}
+	if r := s.queues.requirementsAllowed(options, s.Level); r.Code != OK {
+		return r
+	}
+	return s.blobs.admitAttachments(d.Attached, options.workKind(), &newFiles{}, s.Level)
+}
+
+func (d *Deployment) partsAllowed() Result {
+	switch {
+	case !ValidName(strings.ReplaceAll(d.Pattern, "*", "x")):
+		return refuse(Invalid, "%.200q is no pattern of namespaces: use a name, in which '*' stands for any text", d.Pattern)
+	case d.Attached.parts()&kinds.Executables == 0:
+		return refuse(Invalid, "a deployment needs a compiled program")
+	case d.Attached.Input != nil, d.Attached.HasPlain(), kinds.FolderIn(d.Needs) != "":
+		return refuse(Invalid, "a deployment has shared files and grants, but no other files")
+	case len(d.Methods) == 0:
+		return refuse(Invalid, "the program has no method that a task can call")
+	case !slices.IsSorted(d.Methods):
+		return refuse(Invalid, "the methods of the deployment are not sorted")
+	}
+	return Result{Code: OK}
+}
+
+func (d *Deployment) sizesAllowed() Result {
+	switch {
+	case len(d.Methods) > maxDeployedMethods:
+		return refuse(Limit, "the program has %d methods, the limit is %d", len(d.Methods), maxDeployedMethods)
+	case slices.ContainsFunc(d.Methods, func(m string) bool { return len(m) > MaxNeedsBytes }):
+		return refuse(Limit, "the name of a method has more than %d bytes, which is the limit", MaxNeedsBytes)
+	case len(d.Description) > maxDescriptionBytes:
+		return refuse(Limit, "the description of the program's types has %d bytes, the limit is %d", len(d.Description), maxDescriptionBytes)
+	case len(d.Body) > maxDeployedBodyBytes:
+		return refuse(Limit, "the arguments of the deployment have %d bytes, the limit is %d", len(d.Body), maxDeployedBodyBytes)
+	case len(d.Source) > maxSourceBytes:
+		return refuse(Limit, "the name of the package has %d bytes, the limit is %d", len(d.Source), maxSourceBytes)
+	}
+	return Result{Code: OK}
+}
+
+// overlap reports whether some text matches both patterns. If both have a star, these stars can take all that the other
+// pattern has in its middle, so only the two ends count.
+func overlap(a, b string) bool {
+	headA, _, openA := strings.Cut(a, "*")
+	headB, _, openB := strings.Cut(b, "*")
+	if !openA {
+		return matches(b, a)
+	}
+	if !openB {
+		return matches(a, b)
+	}
+	tailA, tailB := a[strings.LastIndex(a, "*")+1:], b[strings.LastIndex(b, "*")+1:]
+	headsAgree := strings.HasPrefix(headA, headB) || strings.HasPrefix(headB, headA)
+	tailsAgree := strings.HasSuffix(tailA, tailB) || strings.HasSuffix(tailB, tailA)
+	return headsAgree && tailsAgree
+}
+
+func (d *Deployment) hasMethod(name string) bool {
+	_, found := slices.BinarySearch(d.Methods, name)
+	return found
+}
+
+func (s *State) removeVersions(versions []*Deployment) {
+	for _, d := range versions {
+		s.rec.Delete(d.key())
+		s.blobs.release(d.Attached, s.Clock)
+	}
+}
+
+func (s *State) removeDeployment(c *RemoveDeployment) Result {
+	i, found := s.deployments.position(c.Pattern)
+	if !found {
+		return refuse(NotFound, "there is no deployment %.200s", c.Pattern)
+	}
+	calls := s.callsIn(c.Pattern)
+	if waiting, method := s.findCaller(c.Pattern, calls, func(string) bool { return true }); waiting != "" && !c.Force {
+		return refuse(Conflict, "%s calls %.200s, and needs the deployment: end its calls first, or let --force cancel them", waiting, method)
+	}
+	s.cancelAll(calls, "its deployment was removed")
+	s.removeVersions(s.Versions(c.Pattern))
+	s.deployments.present = slices.Delete(s.deployments.present, i, i+1)
+	return Result{Code: OK}
+}
+
+// auditDeployment adds the event for a new version.
+func (a *accessControl) auditDeployment(d *Deployment, at moment) {
+	if a.trust.Stage == StageOpen {
+		return
+	}
+	action, detail := "deployment.deploy", fmt.Sprintf("version %d of %s", d.Version, d.Source)
+	if d.Restores != 0 {
+		action, detail = "deployment.rollback", fmt.Sprintf("%s, like version %d", detail, d.Restores)
+	}
+	a.audit(at, userEvents, action, d.Pattern, strings.Join(append([]string{detail}, kinds.GrantsIn(d.Needs)...), ", "))
+}

@@ -1,0 +1,259 @@
+package scheduler
+
+import (
+	"slices"
+
+	"farm/internal/work/kinds"
+)
+
+// A live call of a method in a deployed namespace points to the present version. That version supplies the program, the
+// shared files, the grants and the least resources, whatever the task's record has. The pointer follows from the records,
+// so a new version rewrites no waiting task.
+//
+// A new version revokes the running calls in the command that makes it the present one. So each report that Step accepts
+// afterwards comes from the new code.
+//
+// The caller chooses only a method and its arguments, and the token that has deployed the program has chosen all the rest.
+// So the caller needs no allowance for programs, and the subtasks have the rights of that other token.
+
+// callsMethod reports whether a task or submission with these fields runs a program in its namespace. o can be nil.
+func callsMethod(namespace, job string, o *TaskOptions) bool {
+	isProgram := o != nil && o.Work == string(kinds.Program)
+	return isProgram && namespace != "" && job == ""
+}
+
+func (c *Submit) callsMethod() bool     { return callsMethod(c.Namespace, c.Job, c.Options) }
+func (t *TaskRecord) callsMethod() bool { return callsMethod(t.Namespace, t.Job, t.Options) }
+
+// hasProgram reports whether options bring their own program. o can be nil.
+func (o *TaskOptions) hasProgram() bool { return o.attached().parts()&kinds.Executables != 0 }
+
+// deploymentFor returns the version that runs a submission, or nil.
+func (s *State) deploymentFor(c *Submit) *Deployment {
+	if !c.callsMethod() {
+		return nil
+	}
+	return s.DeploymentOf(c.Namespace)
+}
+
+// Deployment returns the version that runs a live task, or nil.
+func (t *TaskRecord) Deployment() *Deployment {
+	if t.Options == nil {
+		return nil
+	}
+	return t.Options.deployment
+}
+
+// beginCall prepares a task that becomes live, before it joins the placement.
+func (s *State) beginCall(t *TaskRecord) {
+	if t.callsMethod() {
+		t.Options.deployment = s.DeploymentOf(t.Namespace)
+		s.messages.add(t)
+	}
+}
+
+// endCall is the opposite of beginCall.
+func (s *State) endCall(t *TaskRecord) {
+	if t.callsMethod() {
+		t.Options.deployment = nil
+		s.messages.remove(t)
+	}
+}
+
+// belongsToCode reports whether a need comes with a program, so that the deployment decides it.
+func belongsToCode(need string) bool {
+	_, isArch := kinds.ArchOf(need)
+	return isArch || kinds.IsGrant(need)
+}
+
+// Needs returns the labels, handlers and grants that the worker of a live task must have. The caller must not change them.
+func (t *TaskRecord) Needs() []string {
+	d := t.Deployment()
+	switch {
+	case t.Options == nil:
+		return nil
+	case d == nil:
+		return t.Options.Needs
+	}
+	needs := d.Needs
+	for _, need := range t.Options.Needs {
+		if i, found := slices.BinarySearch(needs, need); !found && !belongsToCode(need) {
+			needs = slices.Insert(slices.Clone(needs), i, need)
+		}
+	}
+	return needs
+}
+
+// ownCodeAllowed checks that a submission brings no other code, files or grants than the deployment of its namespace.
+func (s *State) ownCodeAllowed(c *Submit) Result {
+	d := s.deploymentFor(c)
+	if d == nil {
+		return Result{Code: OK}
+	}
+	own, other := c.Options.Attached, ""
+	switch {
+	case c.Options.hasProgram() && !isSameProgram(own.Program, d.Attached.Program):
+		other = "other code"
+	case own != nil && own.Shared != nil && !sameAttachments(&Attachments{Shared: own.Shared}, &Attachments{Shared: d.Attached.Shared}):
+		other = "other files"
+	case lackedGrant(d.Needs, c.Options.Needs) != "":
+		other = "further grants"
+	default:
+		return Result{Code: OK}
+	}
+	return refuse(Conflict, `namespace %s runs version %d of the deployment %s, but the call brings %s: `+
+		`name only the namespace and the method, or change the deployment with "farm deploy"`, c.Namespace, d.Version, d.Pattern, other)
+}
+
+// isSameProgram reports whether two programs have a common architecture, and are equal for all common ones.
+func isSameProgram(a, b []Executable) (common bool) {
+	for i := range a {
+		j := slices.IndexFunc(b, func(x Executable) bool { return x.Arch == a[i].Arch })
+		if j < 0 {
+			continue
+		}
+		if !slices.Equal(a[i].Content.Chunks, b[j].Content.Chunks) {
+			return false
+		}
+		common = true
+	}
+	return common
+}
+
+// withoutCode returns a submission without the program, the files and the grants that a deployment replaces.
+func (s *State) withoutCode(c *Submit) *Submit {
+	if s.deploymentFor(c) == nil {
+		return c
+	}
+	x, o := *c, *c.Options
+	x.Options = &o
+	o.Attached = o.Attached.onlyInput()
+	o.Needs = slices.DeleteFunc(slices.Clone(o.Needs), belongsToCode)
+	return &x
+}
+
+// onlyInput returns the attached arguments of a call, or nil. a can be nil.
+func (a *Attachments) onlyInput() *Attachments {
+	if a == nil || a.Input == nil {
+		return nil
+	}
+	return &Attachments{Input: a.Input}
+}
+
+// callAllowed checks that the call of a method has code to run. A message is refused here, while its sender can still fail.
+func (s *State) callAllowed(namespace string, o *TaskOptions, body []byte) Result {
+	d := s.DeploymentOf(namespace)
+	if d == nil && (o.hasProgram() || s.Level < Deployments) {
+		return Result{Code: OK}
+	}
+	switch method := kinds.CallIn(body); {
+	case d == nil:
+		return refuse(NotFound, `namespace %s has no deployment that could run %.200s: use "farm deploy", or give the program with the call`, namespace, method)
+	case !d.hasMethod(method):
+		return refuse(NotFound, `version %d of the deployment %s has no method %.200s: "farm deployment show" lists the methods`, d.Version, d.Pattern, method)
+	}
+	return Result{Code: OK}
+}
+
+// runsNoOwnCode reports whether a task or submission is a call that only a deployment can run.
+func (s *State) runsNoOwnCode(namespace, job string, o *TaskOptions) bool {
+	if s.Level < Deployments || !callsMethod(namespace, job, o) {
+		return false
+	}
+	return !o.hasProgram() || s.DeploymentOf(namespace) != nil
+}
+
+// startsNoOwnCode is runsNoOwnCode for the task that a command makes run.
+func (s *State) startsNoOwnCode(c Command) bool {
+	var x *Submit
+	switch c := c.(type) {
+	case *Submit:
+		x = c
+	case *PutSchedule:
+		x = c.Task
+	case *ChangeSchedule:
+		if schedule := s.Schedule(c.Name); schedule != nil {
+			x = schedule.Task
+		}
+	case *Retry:
+		t := s.Task(c.ID)
+		return t != nil && s.runsNoOwnCode(t.Namespace, t.Job, t.Options)
+	}
+	return x != nil && s.runsNoOwnCode(x.Namespace, x.Job, x.Options)
+}
+
+// subtaskToken returns the token whose rights the subtasks of a live task have.
+func (t *TaskRecord) subtaskToken() string {
+	if d := t.Deployment(); d != nil {
+		return d.By
+	}
+	return t.By
+}
+
+// permitsSubtask checks the token of a subtask. The calls within a deployment need none, so its messages and timers
+// outlive the token that has deployed it.
+func (s *State) permitsSubtask(parent *TaskRecord, c *Submit) Result {
+	d := parent.Deployment()
+	if d != nil && d == s.deploymentFor(c) {
+		return Result{Code: OK}
+	}
+	r := s.permitsWork(parent.subtaskToken(), c)
+	if d != nil && r.Code != OK {
+		r.Detail += "; a deployed method has the rights of the token that has deployed it"
+	}
+	return r
+}
+
+// callsIn returns the live calls in the namespaces of a pattern, by their Order.
+func (s *State) callsIn(pattern string) []*TaskRecord {
+	return s.live.where(func(t *TaskRecord) bool { return t.callsMethod() && matches(pattern, t.Namespace) })
+}
+
+// findCaller names one of the calls, or a schedule in the namespaces of the pattern, whose method is wanted. It returns ""
+// if there is none.
+func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(method string) bool) (caller, method string) {
+	for _, t := range calls {
+		if method = kinds.CallIn(t.ReadBody()); wanted(method) {
+			return "the waiting task " + t.ID, method
+		}
+	}
+	for _, x := range s.Schedules() {
+		if !x.Task.callsMethod() || !matches(pattern, x.Task.Namespace) {
+			continue
+		}
+		if method = kinds.CallIn(x.Task.Body); wanted(method) {
+			return "schedule " + x.Name, method
+		}
+	}
+	return "", ""
+}
+
+// switchCalls gives live calls a new version. No attempt of an earlier one can succeed afterwards.
+func (s *State) switchCalls(calls []*TaskRecord, d *Deployment) {
+	for _, t := range calls { // first, because the booking of an attempt depends on its version
+		if t.State == Running {
+			s.revokeWithSuccessors(t)
+		}
+	}
+	for _, t := range calls {
+		if t.Options.resumable != nil {
+			t.dropResumable()
+			s.touch(t)
+		}
+		t.Options.deployment = d
+		s.placement.SetAvoided(&t.placing, nil) // see placement.SetRequest
+		s.updateRequest(t)
+		s.updateBars(t)
+	}
+}
+
+// cancelAll cancels live tasks at once, also if they run.
+func (s *State) cancelAll(tasks []*TaskRecord, cause string) {
+	for _, t := range tasks {
+		if t.State == Running {
+			s.revokeWithSuccessors(t)
+		}
+		t.addCause(cause)
+		s.finish(t, Cancelled, nil)
+	}
+}

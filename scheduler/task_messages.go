@@ -1,0 +1,86 @@
+package scheduler
+
+import "slices"
+
+// messageList has the live calls of methods that other tasks have submitted, by their namespaces. Unlike a line, it includes
+// the timers. The order within a namespace differs between replicas, so a rule must sort them.
+type messageList map[string][]*TaskRecord
+
+func (l messageList) add(t *TaskRecord) {
+	if t.Parent == "" {
+		return
+	}
+	t.Options.messageIndex = int32(len(l[t.Namespace]))
+	l[t.Namespace] = append(l[t.Namespace], t)
+}
+
+func (l messageList) remove(t *TaskRecord) {
+	if t.Parent == "" {
+		return
+	}
+	list := l[t.Namespace]
+	last := len(list) - 1
+	if last == 0 {
+		delete(l, t.Namespace)
+		return
+	}
+	list[t.Options.messageIndex] = list[last]
+	list[last].Options.messageIndex = t.Options.messageIndex
+	list[last] = nil
+	l[t.Namespace] = list[:last]
+}
+
+// noteSender marks a new subtask if a method sends it to its own namespace. The record of the parent expires long before
+// a yearly timer, so it cannot tell that later.
+func (s *State) noteSender(t, parent *TaskRecord) {
+	betweenMethods := t.callsMethod() && parent.callsMethod()
+	if s.Level >= Deployments && betweenMethods && t.Namespace == parent.Namespace {
+		t.Options.ownMessage = true
+	}
+}
+
+// ownRemovalAllowed checks a report that removes the namespace n of its task. n can be nil.
+func (s *State) ownRemovalAllowed(c *Complete, n *NamespaceRecord) Result {
+	byMethod := n != nil && s.tasks[c.Task].callsMethod()
+	if s.Level < Deployments || !byMethod || !c.Delta.Empty() {
+		return refuse(Invalid, "only a method can remove its namespace, instead of changing it")
+	}
+	return Result{Code: OK}
+}
+
+// removeOwnNamespace removes the namespace of a method that has just succeeded, with the messages that the namespace has sent to
+// itself. The other tasks continue in an empty namespace, as after a task of the kind Drop.
+func (s *State) removeOwnNamespace(t *TaskRecord) {
+	n := s.namespaces.get(t.Namespace)
+	if n == nil { // it has never had an item, and no task waits there
+		return
+	}
+	for n.running > 0 { // they build on the holder's copy
+		s.revoke(n.tasks[n.running-1])
+	}
+	s.clearNamespace(n)
+	n.Created = s.Clock // of the next namespace with this name, if the record stays
+	own := slices.DeleteFunc(slices.Clone(s.messages[n.Name]), func(x *TaskRecord) bool { return !x.Options.ownMessage })
+	slices.SortFunc(own, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
+	s.cancelAll(own, "task "+t.ID+" has removed the namespace")
+	s.enqueueNamespace(n)
+	s.removeIfUnused(n)
+	s.access.auditDrop(t, n.Name, s.moment())
+}
+
+// comparedMessages is the number of messages that OtherCode examines.
+const comparedMessages = 16
+
+// OtherCode returns the ID of a message with another program that waits in the namespace of a client's call, or "".
+func (s *State) OtherCode(t *TaskRecord) string {
+	if !t.callsMethod() || t.Parent != "" || t.Deployment() != nil {
+		return ""
+	}
+	messages := s.messages[t.Namespace]
+	for _, x := range messages[:min(len(messages), comparedMessages)] {
+		if !isSameProgram(x.Options.Attached.Program, t.Options.Attached.Program) {
+			return x.ID
+		}
+	}
+	return ""
+}
