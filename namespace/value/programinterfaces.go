@@ -12,7 +12,7 @@ import (
 
 // This file lets the interfaces of a program hold the types of all linked packages.
 
-// Unbox implements Engine. It accepts each storable type that a new process would find.
+// Unbox implements Engine. It accepts each storable type that a new process would find, and declares it.
 func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Value, error) {
 	p, known := t.held[v.Type()]
 	if !known {
@@ -24,6 +24,10 @@ func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect
 	}
 	if p == nil {
 		return nil, v, nil
+	}
+	if !t.used[p] {
+		t.used, t.decls = maps.Clone(t.used), slices.Clip(t.decls) // other receivers share them
+		t.use(p)
 	}
 	return compiledType{p}, v, nil
 }
@@ -40,7 +44,7 @@ func (t *programTypes) declareHeld(held []*plan) bool {
 	return true
 }
 
-// planOfHeld returns the plan for a type in an interface, and declares that type. It returns nil if the codec needs no engine.
+// planOfHeld returns the plan for a type in an interface. It returns nil if the codec needs no engine.
 func (t *programTypes) planOfHeld(rt reflect.Type) (*plan, error) {
 	base := rt
 	for base.Name() == "" && (base.Kind() == reflect.Pointer || base.Kind() == reflect.Slice) {
@@ -57,7 +61,6 @@ func (t *programTypes) planOfHeld(rt reflect.Type) (*plan, error) {
 	if !isOwn && !t.restores(p) {
 		return nil, errors.New("an interface with a value of type " + rt.String() + ", which farm cannot restore, because the type has no unique name")
 	}
-	t.use(p)
 	return p, nil
 }
 

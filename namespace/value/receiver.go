@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"unsafe"
 
 	"farm/internal/program/schema"
 )
@@ -47,6 +48,19 @@ func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, li
 	}
 	r.Roots, _ = sortRoots(r.Roots) // the names of fields differ
 	return r, nil
+}
+
+// Another returns a zero struct of the same type, without planning the types again. It starts with the schema of r, and
+// types in interfaces extend only the schema of the struct that holds them. The two must not be used concurrently.
+func (r *Receiver) Another() *Receiver {
+	types := *r.types
+	other := &Receiver{Pointer: reflect.New(r.plan.rt), Roots: slices.Clone(r.Roots), Codec: r.Codec, plan: r.plan, types: &types}
+	other.Codec.Engine = other.types
+	for i, root := range r.Roots {
+		offset := root.Value.UnsafeAddr() - r.Pointer.Pointer()
+		other.Roots[i].Value = reflect.NewAt(root.Value.Type(), unsafe.Add(other.Pointer.UnsafePointer(), offset)).Elem()
+	}
+	return other
 }
 
 // Schema returns the declarations of the fields. Its types grow when the codec finds a further type in an interface.

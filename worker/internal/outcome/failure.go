@@ -27,6 +27,7 @@ const (
 	Limit          = "limit"
 	Goroutine      = "goroutine"
 	Call           = "call"
+	Error          = "error" // the answer of a deployed method
 	Conflict       = "conflict"
 	Invalid        = "invalid"
 	Internal       = "internal"

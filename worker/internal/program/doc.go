@@ -11,11 +11,11 @@
 //
 // # Methods
 //
-// A task with a namespace calls a method, and each field of its receiver is a variable (method.go). A process serves one
-// receiver in one namespace, and keeps the decoded fields. The agent caches the namespace, exactly as for cells. A call has these steps:
+// A task with a namespace calls a method, and each field of its receiver is a variable (method.go). A process keeps the
+// decoded fields. Without a deployment it serves one receiver in one namespace. The agent caches the namespace, exactly as for cells. A call has these steps:
 //
 //  1. The process describes its receiver (package schema). A process for cells compiles the missing declarations with
-//     namespace.Bind. They wait for the report.
+//     namespace.Bind. They wait for the report. The executor remembers the answer for similar namespaces (bindings.go).
 //  2. The process loads each field whose item differs from the item that it has (fields.go).
 //  3. It calls the method, finds the changes with a value.Tracker, and sends them as units or patches.
 //  4. The worker reports the changes and the declarations like those of a cell.
@@ -23,6 +23,17 @@
 // A warm call skips steps 1 and 2. The invariant is that receiver.held has the items whose units the process has. The worker
 // compares items and not versions, so it does not matter who has changed the namespace, or whether the farm has refused a report.
 // After a method has returned an error, the process decodes its units again. Any other failure ends the process.
+//
+// # Deployments
+//
+// The small namespaces of a deployment share processes (objects.go). The worker has a receiver for each object in each process,
+// so the invariant holds for each of them. A call takes the process with its object if that process waits, and else another one,
+// where it starts with an empty receiver. The worker drops an object when it moves, when the agent drops its namespace, and when
+// it is the least recently used one of too many. The process learns that with its next request.
+//
+// A process becomes the own one of a namespace that grows large in it, and so does the process of an earlier runtime. Package host
+// keeps one object from changing another. If a process that has served other namespaces crashes or lacks memory, the attempt
+// begins again in a new one.
 //
 // # Trust
 //

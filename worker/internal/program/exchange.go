@@ -182,7 +182,9 @@ func (c *exchange) awaitReady() error {
 		return &refusal{err: runner.Unfit(&outcome.Failure{Kind: outcome.Invalid,
 			Message: fmt.Sprintf("a later release of farm has built the program (protocol %d; this worker has %d): upgrade the workers", version, protocol.Version)})}
 	}
-	if renewsTemp := len(r.Rest()) > 0 && r.Bool(); !renewsTemp && c.request.Call != "" {
+	renewsTemp := len(r.Rest()) > 0 && r.Bool()
+	c.knowsObjects = len(r.Rest()) > 0 && r.Bool()
+	if !renewsTemp && c.request.Call != "" {
 		emptied, err := expectsEmptiedTemp(c.process.executable.Path)
 		if err != nil {
 			return &refusal{err: err}
@@ -247,7 +249,7 @@ func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
 	case err != nil:
 		return true, err
 	case resp.Refusal != "" && (c.request.Call == "" || resp.Number == c.requests):
-		return true, &refusal{failure: &outcome.Failure{Kind: outcome.Compile, Message: resp.Refusal, Permanent: true}}
+		return true, &refusal{failure: &outcome.Failure{Kind: outcome.Compile, Message: resp.Refusal, Advice: c.oldCodeAdvice(), Permanent: true}}
 	case c.request.Call == "", resp.Number != c.requests, len(resp.Results) < waiting && (!resp.Spent || len(resp.Results) == 0), len(resp.Type) > maxTypeBytes, !utf8.ValidString(resp.Type):
 		return true, frame.ErrInvalid
 	}

@@ -56,8 +56,9 @@ func (x *execution) Start(a *attempts.Attempt) {
 	if len(x.attached.Program) == 0 {
 		x.attached.Program = job.GetProgram()
 	}
-	x.identity = identity{token: in.By, executable: string(x.executable().GetHashes()), shared: string(x.attached.Shared.GetHashes()),
-		grants: strings.Join(in.Grants, "\n"), cpus: int(grant.CPUs), memory: grant.Memory}
+	x.identity = identity{cpus: int(grant.CPUs), memory: grant.Memory}
+	x.identity.code = code{token: in.By, executable: string(x.executable().GetHashes()), shared: string(x.attached.Shared.GetHashes()),
+		grants: strings.Join(in.Grants, "\n")}
 	x.timeout, x.memory = x.attempt.Timeout(x.cfg.Limits.Timeout), cmp.Or(grant.Memory, x.cfg.Limits.MemoryBytes)
 	x.request = protocol.Request{Task: a.Task, Job: in.Job, Args: work.Args, CPUs: int(grant.CPUs), Memory: grant.Memory, Units: grant.Units,
 		Attempt: x.attempt.NumberForCode(),
@@ -69,7 +70,10 @@ func (x *execution) Start(a *attempts.Attempt) {
 	if a.Namespace != nil {
 		x.beginMethod(a.Namespace)
 	}
-	if x.request.Call != "" {
+	switch {
+	case x.identity.deployment != "":
+		x.attach(x.takeDeployed())
+	case x.request.Call != "":
 		x.attach(x.takeIdle(x.identity))
 	}
 	x.freeBookedMemory()
@@ -138,13 +142,23 @@ func (x *execution) run() {
 	p, applied := x.detach(), x.attempt.State == attempts.Running
 	x.attempt.End(report)
 	if p != nil {
-		if p.receiver != nil {
-			p.receiver.settle(x.method, x.attempt.Namespace, applied)
-		}
-		p.link.Reset()
-		x.putIdle(p)
+		x.keepProcess(p, applied)
 	}
 	x.Agent.Dispatch()
+}
+
+// keepProcess puts the process of an ended attempt into the pool. applied reports whether the namespace has taken the
+// report. The caller must hold the lock.
+func (x *execution) keepProcess(p *process, applied bool) {
+	if x.method != nil {
+		p.receiver.settle(x.method, x.attempt.Namespace, applied)
+		x.share(p)
+	}
+	p.link.Reset()
+	x.putIdle(p)
+	if p.receiver != nil && x.method.removes {
+		x.dropIdle(func(idle *process) bool { return idle == p })
+	}
 }
 
 // failureOf returns the failure for an error of the worker's own steps, or nil if the task is not to blame.
@@ -254,7 +268,7 @@ func (x *execution) prepare() (err error) {
 	}
 	switch p := x.process; {
 	case p == nil:
-	case !p.usable(), !p.child.HasGrants(), !x.fitsNamespace(p.receiver):
+	case !p.usable(), !p.child.HasGrants(), !x.fitsNamespace(p):
 		x.dropProcess()
 	case p.tidy && !forOneCall:
 		x.request.Folder = protocol.FolderUnchanged
@@ -267,8 +281,7 @@ func (x *execution) prepare() (err error) {
 	p := &process{identity: x.identity}
 	if x.method != nil {
 		x.attempt.Unload(slow.NewProcess)
-		p.widestRoom = x.leastRoom()
-		p.receiver = &receiver{room: p.widestRoom, held: heldItems{}, heldLarge: largeItems{}}
+		p.room, p.widestRoom, p.receiver = x.leastRoom(), x.leastRoom(), x.newReceiver()
 	}
 	defer func() {
 		if err != nil {
@@ -304,6 +317,7 @@ func (x *execution) dropProcess() {
 	}
 	x.Agent.Lock()
 	x.detach()
+	x.objects.evict(p, 0)
 	x.Agent.Unlock()
 	p.close()
 }
@@ -321,6 +335,7 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	}
 	used := p.meter.Measure(p.death, p.cpu, 0, x.sizeLimit(p.widestRoom))
 	p.cpu += time.Duration(used.Cpu)
+	x.noteCost(time.Duration(used.Cpu))
 	a.Usage.Cpu, a.Usage.PeakMemory = a.Usage.Cpu+used.Cpu, max(a.Usage.PeakMemory, used.PeakMemory)
 	// The sandbox misses a short peak. A peak that the heap cannot explain consists of mapped files.
 	if f == nil && err == nil && p.meter.Exceeded() && p.meter.AllocatedBytes() > x.memory {
@@ -334,7 +349,7 @@ func (x *execution) useProcess() (*outcome.Failure, error) {
 	if before.goroutines {
 		p.output.Annotate(foreignOutput)
 	}
-	if notice := x.goneNotice(); notice != "" {
+	for _, notice := range x.methodNotices() {
 		p.output.Append(notice)
 	}
 	a.Stdout, a.Stderr = p.output.End(false)

@@ -35,6 +35,7 @@ type Limits struct {
 	StackBytes   int           // of one goroutine, unless the memory of the task permits more
 	RecycleBytes int64         // a process that has grown by more is not used again
 	RoomBytes    int64         // greatest memory for the namespace of a process, and for the namespaces of all waiting processes
+	CacheBytes   int64         // of the agent's namespaces; the objects in shared processes get a part of it once more
 	ValueBytes   int           // of one variable
 	DeltaBytes   int64         // that one call can change in its namespace
 	Timeout      time.Duration // for a task without its own
@@ -47,6 +48,8 @@ type Executor struct {
 	cfg       Config
 	receivers int        // further places in idle, for processes with a namespace
 	idle      []*process // the one that has waited longest comes first; the agent's lock guards it
+	objects   objects    // the agent's lock guards them
+	bindings  bindings
 }
 
 // New returns an executor. The caller must add it to the agent.
@@ -61,6 +64,9 @@ func (e *Executor) closeIdle() {
 	e.Agent.Lock()
 	idle := e.idle
 	e.idle = nil
+	for _, p := range idle {
+		e.objects.evict(p, 0)
+	}
 	e.Agent.Unlock()
 	for _, p := range idle {
 		p.close()

@@ -18,6 +18,7 @@ import (
 	"farm/internal/work/slow"
 	"farm/namespace"
 	"farm/worker/internal/outcome"
+	"farm/worker/internal/subprocess"
 )
 
 // This file moves the variables of a receiver between the items of its namespace and its process. It reads only their heads.
@@ -60,7 +61,7 @@ func (f *fields) findLacking(r *receiver) {
 	f.lacking = nil
 	for name := range r.binding.Types {
 		if key := keyOf(name); bytes.Equal(r.held[key], f.items[key]) && r.heldLarge[key].Equal(f.large[key]) {
-			r.held[key], r.heldLarge[key] = f.items[key], f.large[key]
+			r.hold(key, f.items[key], f.large[key])
 		} else {
 			f.lacking = append(f.lacking, name)
 		}
@@ -111,11 +112,50 @@ func (f *fields) isConsistent(r *receiver) bool {
 	return len(f.lacking) == 0
 }
 
-// sendField answers protocol.FrameLoad.
-func (c *exchange) sendField() error {
+// sendFields answers protocol.FrameLoad, after the bytes in unsent. With all, it goes on until the process has all fields.
+// Small fields share one write.
+func (c *exchange) sendFields(unsent []byte, all bool) error {
+	for more := true; more; {
+		announcement, parts, err := c.nextField()
+		if err != nil {
+			return err
+		}
+		if unsent, err = subprocess.AppendReply(unsent, protocol.FrameReply, announcement, nil); err != nil {
+			return err
+		}
+		for _, part := range parts {
+			if len(unsent)+len(part) <= frame.MaxKeptBuffer {
+				unsent = append(unsent, part...)
+				continue
+			}
+			if err := c.write(unsent, part); err != nil {
+				return err
+			}
+			unsent = unsent[:0]
+		}
+		more = all && announcement != nil
+	}
+	return c.write(unsent)
+}
+
+func (c *exchange) write(parts ...[]byte) error {
+	for _, part := range parts {
+		if len(part) == 0 {
+			continue
+		}
+		if _, err := c.link.Write(part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// nextField returns the encoded protocol.Field and the unit of a field that the process lacks, and assumes that it gets them.
+// It returns nothing if the process has all fields.
+func (c *exchange) nextField() (announcement []byte, unit [][]byte, err error) {
 	m := c.method
 	if len(m.lacking) == 0 {
-		return c.link.Reply(protocol.FrameReply, nil, nil)
+		return nil, nil, nil
 	}
 	name := m.lacking[0]
 	key := keyOf(name)
@@ -123,30 +163,34 @@ func (c *exchange) sendField() error {
 	parts, size := []chunk.Chunk{{Bytes: item}}, len(item)
 	if large != nil {
 		if err := c.fetchLacking(); err != nil {
-			return err
+			return nil, nil, err
 		}
 		c.attempt.Unload(slow.Changed, key)
 		parts, size = large.Chunks(), large.Size()
-		if c.receiver.measures { // the process cannot ask while it receives, and announces the end of its loading
+		if c.measures { // the process cannot ask while it receives, and announces the end of its loading
 			if err := c.setRoom(c.maxRoom()); err != nil {
-				return err
+				return nil, nil, err
 			}
 		}
 	}
 	m.lacking = m.lacking[1:]
-	c.receiver.held[key], c.receiver.heldLarge[key] = item, large
-	skip := len(namespace.VariableHead(item))
-	field := protocol.Field{Name: name, Unit: namespace.UnitNames(name, item), Size: size - skip}
-	if err := c.link.Reply(protocol.FrameReply, field.Append(nil), nil); err != nil {
-		return err
-	}
+	c.receiver.hold(key, item, large)
 	for _, part := range parts {
-		if _, err := c.link.Write(part.Bytes[skip:]); err != nil {
-			return err
-		}
-		skip = 0
+		unit = append(unit, part.Bytes)
 	}
-	return nil
+	head := len(namespace.VariableHead(item))
+	unit[0] = unit[0][head:]
+	return protocol.Field{Name: name, Unit: namespace.UnitNames(name, item), Size: size - head}.Append(nil), unit, nil
+}
+
+// hold records the item of a field that the process has. large is nil for a small one.
+func (r *receiver) hold(key string, item []byte, large *attempts.LargeItem) {
+	r.held[key] = item
+	if large == nil {
+		delete(r.heldLarge, key)
+		return
+	}
+	r.heldLarge[key] = large
 }
 
 // fetchLacking fetches all large variables that the process lacks.
@@ -271,6 +315,6 @@ func (f *fields) addChanges(report *attempts.Report, r *receiver) {
 	}
 	report.SetChanges(d, f.smallBytes)
 	for key := range f.changed {
-		r.held[key], r.heldLarge[key] = report.Changes.Put[key], report.Changes.Large[key]
+		r.hold(key, report.Changes.Put[key], report.Changes.Large[key])
 	}
 }

@@ -1,8 +1,8 @@
 package program
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/base/text"
 	"farm/internal/chunk"
 	"farm/internal/program/schema"
 	"farm/internal/run/agent/attempts"
@@ -21,6 +22,7 @@ import (
 	"farm/internal/work/kinds"
 	"farm/worker/internal/outcome"
 	"farm/worker/internal/runner"
+	"farm/worker/internal/subprocess"
 )
 
 // Namespaces has the steps that methods share with cells.
@@ -47,19 +49,26 @@ type methodCall struct {
 	arguments    *api.Manifest // nil unless they are attached
 	binds        int           // of the present exchange
 	succeeded    bool          // the process assumes that its changes count
+	removes      bool          // the method has succeeded, and removes its namespace
+	answer       string        // the error for the caller of a deployed method, see protocol.Response.Answer
+	object       uint64        // the number for a new receiver
+	costly       bool          // as in the receiver that a new one replaces
 }
 
-// receiver is what the worker knows about the namespace in a process.
+// receiver is what the worker knows about one namespace in one process.
 type receiver struct {
 	namespace *attempts.CachedNamespace // of its last attempt; the agent's lock guards the content
-	room      int64                     // see room.go
-	measures  bool                      // the process has announced a phase
 	binding   schema.Binding
 	held      heldItems
 	heldLarge largeItems
 	// bound reports whether the namespace with this hash of declarations has all that the binding declares.
 	bound        bool
 	declarations uint64
+	object
+}
+
+func (x *execution) newReceiver() *receiver {
+	return &receiver{held: heldItems{}, heldLarge: largeItems{}, object: object{number: x.method.object, name: x.identity.receiver, costly: x.method.costly}}
 }
 
 // beginMethod makes the execution a call of a method. The caller must hold the lock.
@@ -68,7 +77,8 @@ func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
 	x.method.items, x.method.smallBytes = maps.Clone(ns.Items), ns.SmallBytes
 	x.method.large = maps.Clone(ns.Large)
 	x.identity.namespace, x.identity.receiver = ns.Name, kinds.ReceiverOf(x.request.Call)
-	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes}
+	x.identity.deployment = x.attempt.Assign.Deployment
+	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes, MayRemove: x.attempt.Assign.MayRemove}
 	if work := x.attempt.Work; work.IsMessage {
 		x.request.Method.Exact, x.request.Method.Arguments, x.request.Inputs = true, work.Encoded, nil
 		x.method.arguments, x.attached.Input = x.attached.Input, nil
@@ -99,7 +109,10 @@ func (x *execution) fetchArguments() error {
 func (c *exchange) beginCall() {
 	m, r := c.method, c.receiver
 	m.binds, m.succeeded, m.changed, m.changedBytes = 0, false, nil, 0
-	m.patched = nil
+	m.patched, m.removes, m.answer = nil, false, ""
+	if c.knowsObjects {
+		c.request.Method.Object = r.number
+	}
 	m.findLacking(r)
 	c.request.Method.Current = r.bound && r.declarations == m.declarations && len(m.lacking) == 0
 }
@@ -111,7 +124,10 @@ func (c *exchange) handleMethod(t byte, body []byte) error {
 	case t == protocol.FrameBind:
 		return c.bind(body)
 	case t == protocol.FrameLoad:
-		return c.sendField()
+		return c.sendFields(nil, false)
+	case t == protocol.FrameRemove && c.request.Method.MayRemove:
+		c.method.removes = true
+		return nil
 	case t == protocol.FramePhase:
 		return c.enterPhase(body)
 	case t == protocol.FrameStore:
@@ -141,15 +157,11 @@ func (c *exchange) bind(description []byte) error {
 	}
 	before := r.binding.Types
 	r.binding, r.bound = schema.Binding{}, false
-	err := c.check(func(ctx context.Context) error {
-		answer, err := c.cfg.Namespaces.Bind(ctx, m.beginnings(), description)
-		if err != nil {
-			return err
-		}
-		return json.Unmarshal(answer, &r.binding)
-	})
+	var err error
+	r.binding, err = c.findBinding(description)
 	if f := runner.Blame(err); f != nil {
-		f.Message = "the namespace cannot have the fields of " + c.process.identity.receiver + ": " + f.Message
+		f.Message = "the namespace cannot have the fields of " + r.name + ": " + f.Message
+		f.Advice = cmp.Or(f.Advice, c.oldCodeAdvice())
 		return &refusal{failure: f}
 	}
 	if err != nil {
@@ -162,7 +174,15 @@ func (c *exchange) bind(description []byte) error {
 		return &refusal{failure: f}
 	}
 	m.findLacking(r)
-	return c.link.Reply(protocol.FrameReply, frame.AppendStrings(nil, r.binding.New), nil)
+	adopted := frame.AppendStrings(nil, r.binding.New)
+	if request := c.request.Method; request.Object == 0 || request.Current || m.binds > 1 {
+		return c.link.Reply(protocol.FrameReply, adopted, nil)
+	}
+	reply, err := subprocess.AppendReply(nil, protocol.FrameReply, adopted, nil)
+	if err != nil {
+		return err
+	}
+	return c.sendFields(reply, true)
 }
 
 // endCall checks the changes of a method against its response.
@@ -172,26 +192,50 @@ func (c *exchange) endCall(resp *protocol.Response) error {
 	}
 	m := c.method
 	m.succeeded = resp.Results[0].Error == ""
-	hasBound := c.request.Method.Current || m.binds > 0
-	if !hasBound || (m.succeeded && !m.isConsistent(c.receiver)) {
+	m.removes = m.removes && m.succeeded
+	if resp.Answer && c.request.Method.Object != 0 {
+		m.answer = text.Valid(resp.Results[0].Error)
+	}
+	hasBound, stores := c.request.Method.Current || m.binds > 0, m.succeeded && !m.removes
+	if !hasBound || (stores && !m.isConsistent(c.receiver)) {
 		return frame.ErrInvalid
 	}
 	return nil
 }
 
-// goneNotice names the fields that the receiver has lost since the last successful call, or returns "".
-func (x *execution) goneNotice() string {
-	if x.method == nil || !x.method.succeeded || len(x.process.receiver.binding.Gone) == 0 {
+// methodNotices returns lines for the output of a call. They name the fields that the receiver has lost since the last
+// successful call, and a waiting message with other code.
+func (x *execution) methodNotices() (lines []string) {
+	if x.method == nil || !x.method.succeeded || x.method.removes {
+		return nil
+	}
+	if gone := x.process.receiver.binding.Gone; len(gone) > 0 {
+		const text = `farm: %s no longer has the field %s, but the namespace keeps the variable; "farm remove" removes it`
+		lines = append(lines, fmt.Sprintf(text, x.identity.receiver, strings.Join(gone, ", ")))
+	}
+	if message := x.attempt.Assign.OtherCode; message != "" {
+		const text = `farm: the message %s waits in this namespace, and still has other code; "farm deploy" gives all calls and messages the same code`
+		lines = append(lines, fmt.Sprintf(text, message))
+	}
+	return lines
+}
+
+// oldCodeAdvice returns the remedy for a call that was refused after it had described its receiver, so that its code does
+// not fit the namespace. It returns "" for other refusals, and in a deployment.
+func (x *execution) oldCodeAdvice() string {
+	if x.method == nil || x.method.binds == 0 || x.identity.deployment != "" {
 		return ""
 	}
-	const text = `farm: %s no longer has the field %s, but the namespace keeps the variable; "farm remove" removes it`
-	return fmt.Sprintf(text, x.identity.receiver, strings.Join(x.process.receiver.binding.Gone, ", "))
+	const text = `if this is a message or subtask, it still has the code of its sender, which may be old: run "farm deploy" with the new code, and then "farm task retry %s"`
+	return fmt.Sprintf(text, x.attempt.Task)
 }
 
 // fillValue is fillResults for a method, whose only result is the value of the task.
 func (x *execution) fillValue(o *api.Outcome) *outcome.Failure {
 	results := &x.results
 	switch {
+	case x.method.answer != "":
+		return &outcome.Failure{Kind: outcome.Error, Message: x.method.answer}
 	case len(results.Failed) > 0:
 		return results.Failure(results.Failed[0].Message)
 	case len(results.Missing) > 0:
@@ -212,7 +256,10 @@ func (x *execution) sealMethod(c *api.Complete) attempts.Report {
 	report := x.attempt.Seal(c, nil)
 	if c.Ending == api.Ending_SUCCESS {
 		report.Chunks = append(report.Chunks, arguments...)
-		x.method.addChanges(&report, x.process.receiver)
+		c.Removes = x.method.removes
+		if !c.Removes {
+			x.method.addChanges(&report, x.process.receiver)
+		}
 	}
 	return report
 }

@@ -31,15 +31,21 @@ const (
 // identity has the settings that all tasks of one process share. A process can keep anything that it has seen, and its
 // sandbox and limits never change.
 type identity struct {
-	token               string
-	executable, shared  string // hashes of their chunks
-	grants              string
-	namespace, receiver string // of its methods; empty for functions
+	code
+	deployment          string // pattern; empty for functions, and for methods without a deployment
+	namespace, receiver string // of its methods; empty for functions, and for a shared process
 	cpus                int
 	memory              int64 // for which the tasks ask, or 0
 	facts               facts
 	// spec tells apart the jobs that have had one ID, because the leader sends it again after a job has ended.
 	spec *api.JobSpec
+}
+
+// code has the part of an identity that all calls of one version of a deployment share.
+type code struct {
+	token              string
+	executable, shared string // hashes of their chunks
+	grants             string
 }
 
 // facts has what package farm tells a program about more than one task. The program may keep it in a cache.
@@ -90,7 +96,8 @@ func (e *Executor) surplus(newest *process) *process {
 		left = perReceiver
 	}
 	for _, p := range slices.Backward(e.idle) {
-		if p.identity.namespace != newest.identity.namespace || p.identity.receiver != newest.identity.receiver {
+		isAlike := p.identity.namespace == newest.identity.namespace && p.identity.receiver == newest.identity.receiver
+		if !isAlike || p.identity.isShared() {
 			continue
 		}
 		if left == 0 {
@@ -107,11 +114,14 @@ func (e *Executor) surplus(newest *process) *process {
 // hasExpired reports whether a process has waited too long, does not rest, or has a namespace that is gone or has shrunk.
 func (e *Executor) hasExpired(p *process, now time.Time) bool {
 	waited, used := now.Sub(p.idleSince), p.meter.CPU()-p.cpu
-	if p.receiver == nil {
+	switch {
+	case p.identity.isShared(): // it ends soon after a deployment, even if this worker gets no call of the new version
+		return waited > IdleTime || used > receiverPatience*idleCPU
+	case p.receiver == nil:
 		return waited > IdleTime || used > idleCPU
 	}
 	ns := p.receiver.namespace
-	vacated := ns.Items == nil || p.receiver.isOversized(subprocess.MaxRoom(ns.ItemBytes, e.cfg.Limits.RoomBytes))
+	vacated := ns.Items == nil || p.isOversized(subprocess.MaxRoom(ns.ItemBytes, e.cfg.Limits.RoomBytes))
 	return waited > receiverPatience*IdleTime || used > receiverPatience*idleCPU || vacated
 }
 
@@ -137,6 +147,7 @@ func (e *Executor) dropIdle(unwanted func(*process) bool) {
 		if !unwanted(p) {
 			return false
 		}
+		e.objects.evict(p, 0)
 		p.child.Kill()
 		e.Go(p.close)
 		return true

@@ -29,8 +29,11 @@ type process struct {
 	identity   identity
 	executable *workdir.Cached
 	folder     *workdir.Folder
-	receiver   *receiver // nil unless it calls methods
-	widestRoom int64     // the most room that it could have used so far, see room.go
+	receiver   *receiver // nil unless it calls methods, and while a shared process waits
+	room       int64     // see room.go
+	widestRoom int64     // the most room that it could have used so far
+	measures   bool      // it has announced a phase
+	sharing
 
 	witness *sandbox.Witness // older than child
 	child   *sandbox.Process

@@ -11,11 +11,11 @@ import (
 // foreignOutput follows output that may not belong to its task.
 const foreignOutput = "farm: goroutines of earlier calls were still running in this process, so some of this output may be theirs"
 
-// remains lists what the earlier tasks of a job may have left in a process.
-type remains struct{ files, memory, goroutines, hiddenTemp bool }
+// remains lists what the earlier tasks of a job, or the calls in other namespaces, may have left in a process.
+type remains struct{ files, memory, goroutines, hiddenTemp, otherObjects bool }
 
 func (p *process) remains() remains {
-	return remains{files: p.requests > 0, memory: p.grown, goroutines: p.lingering, hiddenTemp: p.hidesTemp}
+	return remains{files: p.requests > 0, memory: p.grown, goroutines: p.lingering, hiddenTemp: p.hidesTemp, otherObjects: p.servedOthers}
 }
 
 // mayLast reports whether a process can serve another task with its remains. A goroutine could still change the files
@@ -41,9 +41,9 @@ func (x *execution) mayBlame(r remains, f *outcome.Failure, err error) bool {
 	}
 	switch f.Kind {
 	case outcome.Memory:
-		return r.memory || r.goroutines
-	case outcome.Crash, outcome.Exit:
-		return r.goroutines || r.hiddenTemp
+		return r.memory || r.goroutines || r.otherObjects
+	case outcome.Crash, outcome.Exit: // a timer of another object can end the process
+		return r.goroutines || r.hiddenTemp || r.otherObjects
 	case outcome.Timeout: // the farm divides a trial anyway
 		return r.goroutines && !batches.IsTrial(x.attempt.Work, x.attempt.Number)
 	}

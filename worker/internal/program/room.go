@@ -18,9 +18,9 @@ import (
 // runtimeBytes is about the memory that the Go runtime maps before a program allocates anything.
 const runtimeBytes = 64 << 20
 
-// maxRoom returns the greatest room for the namespace of a method.
+// maxRoom returns the greatest room for the namespace of a method, together with the other objects in its process.
 func (x *execution) maxRoom() int64 {
-	return subprocess.MaxRoom(x.method.storedBytes+x.method.changedBytes, x.cfg.Limits.RoomBytes)
+	return subprocess.MaxRoom(x.method.storedBytes+x.method.changedBytes+x.process.besideBytes, x.cfg.Limits.RoomBytes)
 }
 
 // leastRoom returns the room that a method gets whatever its process measures. Methods that were written for a release rely on it.
@@ -50,7 +50,7 @@ func (x *execution) processors() int {
 
 // setRoom changes the limits of the process.
 func (c *exchange) setRoom(room int64) error {
-	c.receiver.room = room
+	c.room = room
 	c.widestRoom = max(c.widestRoom, c.maxRoom(), c.leastRoom())
 	return c.child.SetLimits(c.sandboxLimits(c.process, max(room, c.leastRoom())))
 }
@@ -64,27 +64,28 @@ func (c *exchange) enterPhase(body []byte) error {
 	room := c.maxRoom()
 	if phase == gcpace.Running {
 		room = subprocess.Room(held, room)
+		c.noteHeld(held)
 	}
-	c.receiver.measures = true
+	c.measures = true
 	if err := c.setRoom(room); err != nil {
 		return err
 	}
 	return c.link.Reply(protocol.FrameReply, wire.AppendInt(nil, gcpace.HeapGoal(c.memory+max(room, c.leastRoom()))), nil)
 }
 
-func (r *receiver) isOversized(maxRoom int64) bool {
-	return r.measures && subprocess.Oversized(r.room, maxRoom)
+func (p *process) isOversized(maxRoom int64) bool {
+	return p.measures && subprocess.Oversized(p.room, maxRoom)
 }
 
 // fitsNamespace reports whether the room of a process suits the namespace of the attempt.
-func (x *execution) fitsNamespace(r *receiver) bool {
+func (x *execution) fitsNamespace(p *process) bool {
 	switch {
-	case r == nil:
+	case x.method == nil:
 		return true
-	case r.measures:
-		return !r.isOversized(x.maxRoom())
+	case p.measures:
+		return !p.isOversized(x.maxRoom())
 	}
-	return r.room == x.leastRoom()
+	return p.room == x.leastRoom()
 }
 
 // limitRooms ends the processes that have waited longest, until the measured rooms of the others fit into Limits.RoomBytes.
@@ -100,14 +101,16 @@ func (e *Executor) limitRooms() {
 			return false
 		}
 		sum -= room
-		p.receiver.namespace.Unload(slow.Memory)
+		if p.receiver != nil {
+			p.receiver.namespace.Unload(slow.Memory)
+		}
 		return true
 	})
 }
 
 func (p *process) measuredRoom() int64 {
-	if p.receiver == nil || !p.receiver.measures {
+	if !p.measures {
 		return 0
 	}
-	return p.receiver.room
+	return p.room
 }

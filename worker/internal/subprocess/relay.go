@@ -71,15 +71,22 @@ func (r *Relay) run(ctx context.Context, l *Link, reply byte) error {
 
 // Reply answers a call of the child with data or an error, in a frame of type t.
 func (l *Link) Reply(t byte, data []byte, refusal error) error {
-	message := ""
-	if refusal != nil {
-		message = refusal.Error()
-	}
-	b, err := frame.End(wire.AppendBytes(wire.AppendString(frame.Start(nil, t), message), data))
+	b, err := AppendReply(nil, t, data, refusal)
 	if err == nil {
 		_, err = l.Write(b)
 	}
 	return err
+}
+
+// AppendReply appends the frame that Link.Reply would send.
+func AppendReply(b []byte, t byte, data []byte, refusal error) ([]byte, error) {
+	message := ""
+	if refusal != nil {
+		message = refusal.Error()
+	}
+	whole := wire.AppendBytes(wire.AppendString(frame.Start(b, t), message), data)
+	_, err := frame.End(whole[len(b):])
+	return whole, err
 }
 
 func (r *Relay) call(ctx context.Context, body []byte) ([]byte, error) {

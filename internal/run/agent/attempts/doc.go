@@ -12,6 +12,7 @@
 // next attempt runs on the newest items without waiting for the leader. If the leader voids
 // an attempt, the tracker undoes that attempt and all later ones. After a failed attempt,
 // the namespace waits for the leader's answer, because the leader can order a retry first.
+// It also waits after an attempt that removes it, and leaves the memory with the answer.
 //
 // The tracker keeps no namespaces for transactions. A transaction that follows another one
 // gets them from the report of that one (series.go).

@@ -26,6 +26,8 @@ type CachedNamespace struct {
 	DeclarationsHash uint64  // the same for namespaces whose declarations are probably equal
 	Content          uint64  // identifies the current content among all contents of all namespaces
 	LastUpdate       *Update // leads from the previous content to this one; nil if unknown
+	// OnRemove is for an executor that keeps something for the namespace. The tracker calls it after the removal. It can be nil.
+	OnRemove func(*CachedNamespace)
 
 	missing      map[string]*chunk.Manifest // values in chunks that are still being fetched, or their beginnings; attempts wait for them
 	loads        map[string]variableLoad    // by the keys of large variables
@@ -36,7 +38,7 @@ type CachedNamespace struct {
 	queue       []*Attempt // waiting attempts, in the leader's order
 	running     *Attempt
 	unsettled   []*Attempt // reported attempts without an answer, in the order in which they ran
-	blockedBy   *Attempt   // failed attempt that blocks the namespace until the leader answers
+	blockedBy   *Attempt   // attempt that has failed or removes the namespace; the others wait for the leader's answer
 	inSlotQueue bool
 	queuedAt    time.Time // time when it entered the slot queue
 }
@@ -288,6 +290,9 @@ func (t *Tracker) removeNamespace(ns *CachedNamespace) {
 	t.recent.Remove(ns.recent)
 	t.MemoryBytes -= ns.countedBytes
 	ns.Items, ns.Large, ns.LastUpdate, ns.countedBytes = nil, nil, nil, 0
+	if ns.OnRemove != nil {
+		ns.OnRemove(ns)
+	}
 }
 
 // NamespaceBytes is the estimated memory of a namespace without its items, in bytes.

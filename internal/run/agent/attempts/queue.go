@@ -95,6 +95,7 @@ func (t *Tracker) Requeue(a *Attempt) {
 func (t *Tracker) Start(a *Attempt, e Execution, now time.Time) {
 	a.State, a.execution, a.Started = Running, e, now
 	if ns := a.Namespace; ns != nil {
+		ns.queue[0] = nil // an idle namespace would keep its last attempt in memory
 		ns.queue = ns.queue[1:]
 		ns.running = a
 		a.Base = ns.Version

@@ -22,7 +22,7 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	if wanted {
 		a.State, a.report, a.position = Reported, r, t.nextPosition()
 		// If a handler ends the process, the leader blames the first attempts without a report.
-		a.urgent = r.Ending != api.Ending_SUCCESS || a.Work.GetHandler() != ""
+		a.urgent = r.Ending != api.Ending_SUCCESS || r.Removes || a.Work.GetHandler() != ""
 		a.Assign, a.Work, a.JobSpec = nil, nil, nil
 		t.endCalls(a)
 	}
@@ -48,6 +48,8 @@ func (t *Tracker) applyReport(a *Attempt) {
 	ns.unsettled = append(ns.unsettled, a)
 	switch {
 	case r.Ending == api.Ending_FAILURE, r.Ending == api.Ending_INCOMPLETE, r.Ending == api.Ending_UNFIT, r.Ending == api.Ending_DISTURBED:
+		ns.blockedBy = a
+	case r.Removes:
 		ns.blockedBy = a
 	case r.Ending == api.Ending_SUCCESS && len(r.Put)+len(r.Delete) > 0:
 		undo := ns.apply(r.Changes)

@@ -195,6 +195,10 @@ func (t *Tracker) settle(a *Attempt, version uint64) {
 	if ns == nil {
 		return
 	}
+	if a.report.Removes && ns.blockedBy == a {
+		t.forgetRemoved(ns)
+		return
+	}
 	if i := slices.Index(ns.unsettled, a); i >= 0 {
 		if a.undo != nil && version == a.Base+1 && ns.running == nil && i == len(ns.unsettled)-1 {
 			t.undoFrom(ns, i)
@@ -206,6 +210,15 @@ func (t *Tracker) settle(a *Attempt, version uint64) {
 		ns.blockedBy = nil
 	}
 	t.enqueue(ns)
+}
+
+// forgetRemoved drops a namespace after the leader has answered a report that removes it. The waiting attempts build on its
+// old content, so they go back. That is also right if the leader has treated the report as a failure.
+func (t *Tracker) forgetRemoved(ns *CachedNamespace) {
+	t.returnQueue(ns)
+	t.discardAttempts(ns)
+	t.removeNamespace(ns)
+	t.out.Forgot(ns.Name)
 }
 
 // void removes an attempt that is no longer wanted or whose report the leader has refused.

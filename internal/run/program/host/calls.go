@@ -49,7 +49,7 @@ func OnlyComputes() { onlyComputes = true }
 // server answers the requests for calls.
 type server struct {
 	first       *protocol.Request // nil before it has arrived
-	state       *state            // nil unless the process calls methods
+	objects     *objects          // nil unless the process calls methods
 	goroutines  goroutines
 	files       files
 	temp        tempFolders

@@ -88,7 +88,10 @@ func lost(err error) {
 }
 
 func (c *connection) ready() {
-	c.send(protocol.FrameReady, func(b []byte) []byte { return wire.AppendBool(wire.AppendUint(b, protocol.Version), true) })
+	const renewsTemp, knowsObjects = true, true
+	c.send(protocol.FrameReady, func(b []byte) []byte {
+		return wire.AppendBool(wire.AppendBool(wire.AppendUint(b, protocol.Version), renewsTemp), knowsObjects)
+	})
 }
 
 func (c *connection) read(want byte) []byte {
@@ -133,6 +136,11 @@ func (c *connection) sendLocked(t byte, body func([]byte) []byte) {
 // call sends a frame, and returns the reply. The caller must hold callMu.
 func (c *connection) call(t byte, body func([]byte) []byte) ([]byte, error) {
 	c.send(t, body)
+	return c.reply()
+}
+
+// reply reads a reply. The caller must hold callMu.
+func (c *connection) reply() ([]byte, error) {
 	r := wire.NewReader(c.read(protocol.FrameReply))
 	if message := r.String(); message != "" {
 		return nil, errors.New(message)

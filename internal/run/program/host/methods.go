@@ -61,27 +61,32 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 	if c.values == 0 {
 		resp.Type = protocol.NoValue
 	}
-	s.state.gauge.BeforeRunning()
+	object := s.objects.last
+	object.gauge.BeforeRunning()
 	task := &Task{Request: req}
 	current.Store(task)
 	var r protocol.Result
-	if err := c.setMethodArgs(req); err != nil {
-		r.Error = clip(fmt.Sprintf("the arguments do not fit %s: %v", req.Call, err))
+	misfit := c.setMethodArgs(req)
+	if misfit != nil {
+		r.Error = clip(fmt.Sprintf("the arguments do not fit %s: %v", req.Call, misfit))
 	} else {
 		r = c.invoke()
 	}
+	resp.Answer = req.Method.Object != 0 && (misfit != nil || c.returnedError)
 	quiet := s.goroutines.awaitEnd()
 	switch {
 	case r.Error != "":
 	case !quiet:
 		r = protocol.Result{Error: "a goroutine still runs after the method has returned, and could change its fields: wait for it in the method"}
+	case task.removesNamespace():
+		worker.send(protocol.FrameRemove, emptyBody)
 	default:
-		if err := s.state.store(); err != nil {
+		if err := object.store(); err != nil {
 			r = protocol.Result{Error: clip(err.Error())}
 		}
 	}
-	s.state.failed = r.Error != ""
-	s.state.measure()
+	object.failed = r.Error != "" || task.removesNamespace()
+	object.measure()
 	dirty := s.checkFolder(task, true)
 	resp.Results, resp.Tidy = []protocol.Result{r}, !dirty
 	resp.Spent = !quiet || s.leftBehind(dirty, true)
@@ -93,13 +98,14 @@ func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
 	if !method.IsValid() {
 		return nil, fmt.Errorf("%.100s is not a method of the program: call an exported method of a struct without type parameters", req.Call)
 	}
-	if s.state == nil {
-		if s.state, err = newState(method.Type().In(0).Elem(), req.Method.ValueBytes); err != nil {
-			return nil, err
-		}
-		s.state.noteGlobals(isQuiet())
+	if s.objects == nil {
+		s.objects = newObjects()
 	}
-	if c, err = callerOf(method, []reflect.Value{s.state.Pointer}, req); err != nil {
+	object, err := s.objects.enter(method.Type().In(0).Elem(), req.Method)
+	if err != nil {
+		return nil, err
+	}
+	if c, err = callerOf(method, []reflect.Value{object.Pointer}, req); err != nil {
 		return nil, err
 	}
 	if c.values > 1 {
@@ -109,7 +115,7 @@ func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
 	if req.Method.Exact {
 		c.encodeResult = encodeExactly
 	}
-	return c, s.state.load(req.Method.Current)
+	return c, object.load(req.Method)
 }
 
 // isQuiet reports whether all other goroutines belong to Go or to this package.

@@ -97,7 +97,7 @@ func (s *server) leftBehind(dirty, last bool) bool {
 		return true
 	case !setting.Lasting:
 		return s.goroutines.remain() || (last || s.calls%filesInterval == 0) && s.files.remain()
-	case last && s.first.Job == "" && s.state == nil: // the next task may have nothing to do with this one
+	case last && s.first.Job == "" && s.objects == nil: // the next task may have nothing to do with this one
 		return s.goroutines.remain() || s.files.remain()
 	}
 	s.goroutines.update(dirty || last && s.forOneCall)

@@ -34,6 +34,13 @@ func (s *state) measure() {
 	}
 	s.gauge.End()
 	s.gauge.BeforeRunning()
+}
+
+// beginMeasuring tells the gauge whose call begins.
+func (s *state) beginMeasuring() {
+	if s.gauge == nil {
+		return
+	}
 	var stored int64
 	for _, u := range s.units {
 		stored += int64(len(u.Data))

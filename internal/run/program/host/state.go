@@ -22,23 +22,25 @@ import (
 	"farm/namespace/value"
 )
 
-// state is the receiver of the methods, with the stored form of its fields. The worker knows which units it has.
+// state is the receiver of the methods in one namespace, with the stored form of its fields. The worker knows which units it has.
 type state struct {
 	*value.Receiver
-	gauge   *gcpace.Gauge         // can be nil
+	gauge   *gcpace.Gauge         // of the process; can be nil
 	units   map[string]value.Unit // by their first names
 	adopted []string              // schema.Binding.New
 	bound   int                   // number of types in the last schema
-	failed  bool                  // the last call has failed, so the fields can differ from the units
+	failed  bool                  // the last call has stored nothing, so the fields can differ from the units
+	exposed bool                  // methods of other namespaces have run since then, and could have changed the fields
 }
 
-func newState(receiver reflect.Type, valueBytes int) (*state, error) {
+// newReceiver plans the type of a receiver.
+func newReceiver(receiver reflect.Type, valueBytes int) (*value.Receiver, error) {
 	r, err := value.NewReceiver(receiver, ownTypes, slices.Concat(packages.Allowed, packages.Gonum), value.CodecLimits{MaxBytes: valueBytes})
 	if err != nil {
 		return nil, explainField(receiver, err)
 	}
-	r.Tracker.Notes = noteWhole
-	return &state{Receiver: r, gauge: newGauge(), units: map[string]value.Unit{}}, nil
+	noteGlobals(r, isQuiet())
+	return r, nil
 }
 
 // noteWhole tells the worker about a slow step.
@@ -50,20 +52,20 @@ func noteWhole(w changes.Whole) {
 
 // noteGlobals tells the codec about the package-level variables. Unless the process is quiet, a goroutine could change
 // them, so only their first pointers count.
-func (s *state) noteGlobals(quiet bool) {
+func noteGlobals(r *value.Receiver, quiet bool) {
 	for name, pointer := range globals {
 		if !strings.Contains(name, ".") {
-			s.RefuseGlobal(name, pointer)
+			r.RefuseGlobal(name, pointer)
 		}
 	}
 	if !quiet {
 		for _, name := range slices.Sorted(maps.Keys(globals)) {
-			s.WatchGlobal(name, globals[name], false)
+			r.WatchGlobal(name, globals[name], false)
 		}
 		return
 	}
 	for _, name := range slices.Sorted(maps.Keys(watched)) {
-		s.WatchGlobal(name, watched[name], true)
+		r.WatchGlobal(name, watched[name], true)
 	}
 }
 
@@ -78,26 +80,55 @@ func explainField(receiver reflect.Type, err error) error {
 }
 
 // load gives the fields the values of the namespace. After an error the process must end.
-func (s *state) load(isCurrent bool) error {
-	if isCurrent && !s.failed {
-		return nil
-	}
+func (s *state) load(m *protocol.Method) error {
+	s.beginMeasuring()
 	stale := map[string]bool{}
-	if s.failed {
-		unchanged := s.Tracker.Unchanged(s.Codec, s.Roots)
-		for _, root := range s.Roots {
-			stale[root.Name] = !slices.Contains(unchanged, root.Name)
+	switch {
+	case s.failed:
+		for _, root := range s.doubtfulRoots() {
+			stale[root.Name] = true
+		}
+	case s.exposed:
+		for _, name := range s.alteredFields() {
+			stale[name] = true
+			warnOfAlteration(s.Pointer.Type().Elem().Name() + "." + name)
 		}
 	}
-	if !isCurrent {
+	if !m.Current {
 		s.bind()
-		for s.receive(stale) {
+		for s.receive(stale, m.Object == 0) {
 		}
 	}
 	if len(stale) == 0 && !s.failed {
 		return nil
 	}
 	return s.decode(stale)
+}
+
+// doubtfulRoots returns the fields of which the tracker cannot tell that they equal their units. It follows only large fields.
+func (s *state) doubtfulRoots() []value.Root {
+	unchanged := s.Tracker.Unchanged(s.Codec, s.Roots)
+	return slices.DeleteFunc(slices.Clone(s.Roots), func(root value.Root) bool { return slices.Contains(unchanged, root.Name) })
+}
+
+// alteredFields returns the fields that differ from their units. The last call must have stored them.
+func (s *state) alteredFields() (names []string) {
+	s.gauge.BeforeStoring()
+	roots := s.doubtfulRoots()
+	units, _ := s.Codec.Encode(roots) // after an error, no field has a unit that vouches for it
+	for _, root := range roots {
+		i := slices.IndexFunc(units, func(u value.Unit) bool { return slices.Contains(u.Names, root.Name) })
+		if i < 0 || !s.hasUnit(units[i]) {
+			names = append(names, root.Name)
+		}
+	}
+	return names
+}
+
+// hasUnit reports whether a unit is the stored one.
+func (s *state) hasUnit(u value.Unit) bool {
+	stored := s.units[u.Names[0]]
+	return slices.Equal(stored.Names, u.Names) && bytes.Equal(stored.Data, u.Data)
 }
 
 // bind lets the worker declare the fields in the namespace. The worker ends the process if that fails.
@@ -114,11 +145,14 @@ func (s *state) bind() {
 }
 
 // receive takes the next changed field from the worker, and reports whether there was one. It marks the fields of the
-// old and of the new unit as stale.
-func (s *state) receive(stale map[string]bool) bool {
+// old and of the new unit as stale. mustAsk is false if the worker sends the fields by itself.
+func (s *state) receive(stale map[string]bool, mustAsk bool) bool {
 	worker.callMu.Lock()
 	defer worker.callMu.Unlock()
-	reply, err := worker.call(protocol.FrameLoad, emptyBody)
+	if mustAsk {
+		worker.send(protocol.FrameLoad, emptyBody)
+	}
+	reply, err := worker.reply()
 	if err == nil && len(reply) == 0 {
 		return false
 	}
@@ -185,11 +219,11 @@ func (s *state) store() error {
 // storeUnit sends a unit if it has changed. See value.Tracker.Encode.
 func (s *state) storeUnit(u value.Unit, patch changes.Patch) []byte {
 	change := protocol.Change{Unit: u.Names, Patch: patch}
-	switch old := s.units[u.Names[0]]; {
+	switch {
 	case len(patch) > 0:
 		u.Data = patch.Overwrite(slices.Grow(u.Data, max(patch.Growth(), 0)))
-	case slices.Equal(old.Names, u.Names) && bytes.Equal(old.Data, u.Data):
-		return old.Data
+	case s.hasUnit(u):
+		return s.units[u.Names[0]].Data
 	default:
 		change.Data = u.Data
 	}

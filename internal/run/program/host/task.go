@@ -24,6 +24,7 @@ type Task struct {
 	// The connection's callMu guards these fields.
 	input     int  // index of the present input in the task
 	submitted bool // the call for this input has submitted a task
+	removes   bool // the method has asked to remove its namespace
 	// abandon is set if the present call runs beside goroutines of earlier ones. It does not return.
 	abandon func()
 }

@@ -37,7 +37,8 @@ type caller struct {
 	options  value.ReadOptions
 	forFold  bool
 
-	checksKeys bool // see warnOfMissedKey
+	checksKeys    bool // see warnOfMissedKey
+	returnedError bool // the last call has returned an error
 
 	encodeResult  func(reflect.Value) protocol.Result // can be nil
 	directArgs    *directjson.Arguments               // can be nil
@@ -162,7 +163,8 @@ func (c *caller) invoke() protocol.Result {
 	} else {
 		out = c.function.Call(c.all)
 	}
-	if len(out) > c.values && !out[c.values].IsNil() {
+	c.returnedError = len(out) > c.values && !out[c.values].IsNil()
+	if c.returnedError {
 		// fmt survives a nil pointer in the interface.
 		return protocol.Result{Error: clip(cmp.Or(fmt.Sprintf("%s", out[c.values].Interface()), "the function returned an error without a text"))}
 	}

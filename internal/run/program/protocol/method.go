@@ -22,6 +22,12 @@ type Method struct {
 	// Exact reports whether Arguments take the place of Request.Inputs. The result is then encoded too.
 	Exact     bool
 	Arguments [][]byte
+
+	// Object tells apart the receivers in a process that serves many namespaces. An unknown number stands for a new receiver.
+	// Unless it is 0, the worker sends the replies to FrameLoad unasked, after that to the first FrameBind.
+	Object    uint64
+	Forget    []uint64 // objects that the worker will not name again
+	MayRemove bool     // the worker and the farm know FrameRemove
 }
 
 // methodMark begins the method of a request. A request without a method has no bytes for it.
@@ -43,6 +49,31 @@ func readMethod(in *wire.Reader) *Method {
 		return nil
 	}
 	return &Method{Namespace: in.String(), Current: in.Bool(), ValueBytes: int(in.Uint()), Exact: in.Bool(), Arguments: frame.ReadBlobs(in)}
+}
+
+// objectMark begins the further fields of a method. They come last, so that an earlier program ignores them.
+const objectMark = 3
+
+func (m *Method) appendObject(b []byte) []byte {
+	if m == nil || m.Object == 0 && !m.MayRemove {
+		return b
+	}
+	b = wire.AppendBool(wire.AppendUint(append(b, objectMark), m.Object), m.MayRemove)
+	b = wire.AppendUint(b, uint64(len(m.Forget)))
+	for _, object := range m.Forget {
+		b = wire.AppendUint(b, object)
+	}
+	return b
+}
+
+func (m *Method) readObject(in *wire.Reader) {
+	if m == nil || !skipMark(in, objectMark) {
+		return
+	}
+	m.Object, m.MayRemove = in.Uint(), in.Bool()
+	for range in.Count() {
+		m.Forget = append(m.Forget, in.Uint())
+	}
 }
 
 // Field announces the stored value of a field. Size bytes of its unit follow the reply, outside any frame.

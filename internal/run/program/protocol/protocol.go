@@ -16,7 +16,8 @@ import (
 	"farm/internal/wire/frame"
 )
 
-// Version is the version of the protocol. It begins the body of Ready. True follows it if the process renews TMPDIR itself.
+// Version is the version of the protocol. It begins the body of Ready. True follows it if the process renews TMPDIR itself,
+// and then another true if it knows Method.Object.
 const Version = 1
 
 // Descriptors of the pipes in the process.
@@ -47,7 +48,7 @@ const (
 
 	// The following frames need Request.Method.
 	FrameBind  = 10 // the JSON of a schema.Receiver; the reply has the strings of schema.Binding.New
-	FrameLoad  = 11 // the reply has the next Field that the process lacks, or nothing
+	FrameLoad  = 11 // the reply has the next Field that the process lacks, or nothing; see also Method.Object
 	FrameStore = 12 // a Change; there is no reply
 	// FrameSend is like FrameSubmit, with a namespace, a function and the encoded arguments in place of the JSON. With
 	// Setting.ExactReplies, that JSON can follow them, for the options.
@@ -55,6 +56,8 @@ const (
 	FrameWhole = 14 // a changes.Whole; there is no reply. It needs Setting.ReadsWhole
 	// FramePhase has a gcpace.Phase and the bytes that the process holds; the reply has its limit for the Go runtime. It needs Setting.Memory.
 	FramePhase = 15
+	// FrameRemove takes the place of all FrameStore if the method removes its namespace. There is no reply. It needs Method.MayRemove.
+	FrameRemove = 16
 )
 
 // Events in FrameTemp.
@@ -167,7 +170,7 @@ func (r *Request) Append(b []byte) []byte {
 	b = frame.AppendMap(b, r.Units, frame.AppendStrings)
 	b = frame.AppendBlobs(wire.AppendString(b, r.Call), r.Inputs)
 	b = append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
-	return r.appendEncoded(r.Method.append(b))
+	return r.Method.appendObject(r.appendEncoded(r.Method.append(b)))
 }
 
 // encodedMark begins the encoded results of the dependencies. An earlier program takes it for the lack of a method.
@@ -217,6 +220,7 @@ func ReadRequest(body []byte) (*Request, error) {
 	r.Skipped, r.ForFold, r.Strict, r.Folder = int(in.Uint()), in.Bool(), in.Bool(), FolderState(in.Byte())
 	r.Method = readMethod(in)
 	r.readEncoded(in)
+	r.Method.readObject(in)
 	return r, in.Err()
 }
 
@@ -240,6 +244,9 @@ type Response struct {
 	Allocated int64  // bytes that it has allocated for the request
 	// Lingering reports whether goroutines that calls have started still run the user's code. It needs Setting.Lasting.
 	Lingering bool
+	// Answer reports whether the error of a method is for its caller: the method has returned it, or the arguments do not
+	// fit. It needs Method.Object.
+	Answer bool
 }
 
 // Append appends the body of the frame.
@@ -250,7 +257,10 @@ func (r *Response) Append(b []byte) []byte {
 		x := &r.Results[i]
 		b = wire.AppendString(wire.AppendString(wire.AppendBytes(wire.AppendBytes(b, x.JSON), x.Encoded), x.Missing), x.Error)
 	}
-	if r.Lingering { // an earlier worker refuses further fields
+	if r.Lingering || r.Answer { // an earlier worker refuses further fields
+		b = wire.AppendBool(b, r.Lingering)
+	}
+	if r.Answer {
 		b = wire.AppendBool(b, true)
 	}
 	return b
@@ -269,5 +279,6 @@ func ReadResponse(body []byte, most int) (*Response, error) {
 		r.Results[i] = Result{in.Bytes(), in.Bytes(), in.String(), in.String()}
 	}
 	r.Lingering = len(in.Rest()) > 0 && in.Bool()
+	r.Answer = len(in.Rest()) > 0 && in.Bool()
 	return r, in.Done()
 }

@@ -68,3 +68,21 @@ func TestLimitsOfCells(t *testing.T) {
 		t.Error("the limits of programs differ from those of cells")
 	}
 }
+
+// An earlier program reads the beginning of such a request.
+func TestObjectFollowsTheRequest(t *testing.T) {
+	r := &Request{After: map[string]Dependency{"d": {JSON: []byte("1"), Encoded: []byte("e")}}, Method: &Method{Namespace: "a"}}
+	plain := r.Append(nil)
+	r.Method.Object, r.Method.Forget, r.Method.MayRemove = 300, []uint64{7, 1 << 40}, true
+	body := r.Append(nil)
+	if !bytes.HasPrefix(body, plain) {
+		t.Errorf("%x does not begin with %x", body, plain)
+	}
+	got, err := ReadRequest(body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if again := got.Append(nil); !bytes.Equal(again, body) {
+		t.Errorf("%x after decoding, want %x", again, body)
+	}
+}
