@@ -100,12 +100,12 @@ var permitted = map[string]string{
 	"read run work worker admin node": "Farm/Do Farm/One Health/Check Health/List Health/Watch",
 	"read run work admin": `Farm/Watch ServerReflection/ServerReflectionInfo wait get_task list_tasks get list_namespaces
 		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules
-		read_variables search_tasks get_overview list_attempts get_work list_changes list_map_tasks`,
+		read_variables search_tasks get_overview list_attempts get_work list_changes list_map_tasks list_deployments get_deployment`,
 	// The leader refuses the role worker unless it has a task, see TestMachineGetsOnlyWhatItsTasksNeed.
 	"read run work worker admin": "Parts/Get",
 	"run work worker admin":      "Parts/Offer Parts/Put",
 	"run admin": `submit cancel set delete drop restore fork import open_job seal_job cancel_job limit_job remove_job keep_receipt retry_job retry_task drop_task
-		put_schedule change_schedule change_tasks commit check_code`,
+		put_schedule change_schedule change_tasks commit check_code deploy remove_deployment`,
 	"work worker admin": "Workers/Attach Locator/Locate Relay/Carry",
 	"admin node":        "enroll",
 	"admin": `Farm/Backup Peers/Info Peers/Remove Peers/HandOver Copies/Tidy set_queue drain_worker stop_worker create_token list_tokens remove_token renew_token read_audit secure

@@ -341,10 +341,19 @@ func checkParts(s *State) error {
 			eachManifest(t.Body, add)
 		}
 	}
+	files := s.liveHolds()
 	s.rec.Scan("t/", "", func(_ string, rec []byte) bool {
-		add(mustTask(rec).LargeResult)
+		t := mustTask(rec)
+		add(t.LargeResult)
+		files.addTask(t)
 		return true
 	})
+	for _, h := range files {
+		add(h.manifest)
+	}
+	for _, x := range s.blobs.files.spares {
+		add(&x.manifest)
+	}
 	there, stored, size := 0, 0, uint64(0)
 	owners := map[string]uint64{}
 	for _, p := range partPool {

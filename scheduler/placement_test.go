@@ -30,6 +30,9 @@ func checkWorkers(s *State) error {
 			return fmt.Errorf("worker %s has load %d, %d is counted", w.ID, load, w.place.Load())
 		}
 		hasRoom := !w.Drain && !w.Silent() && !w.place.Exclusive && load < int(w.Slots)*(1+w.ahead())
+		if slices.ContainsFunc(candidates(s), func(c *TaskRecord) bool { return c.Requirements() != nil }) {
+			hasRoom = hasRoom && load < int(w.Slots) // such a task waits for a free slot, and can reserve the next one
+		}
 		for _, c := range candidates(s) {
 			if s.full == "" && hasRoom && fitting(w, c) && !avoids(s, w, c) && s.canStart(c) {
 				return fmt.Errorf("worker %s has room and what %s needs, which waits", w.ID, c.ID)
@@ -74,9 +77,9 @@ func checkNeeds(s *State) error {
 			return fmt.Errorf("task %s counts as served: %v", t.ID, t.placing.Served())
 		}
 		if t.Kind == Run && t.Options != nil && len(s.health.avoided(t)) == 0 {
-			sets[fmt.Sprint(t.Options.Needs)] = true
-			if !s.placement.HasNeeds(t.Options.Needs) {
-				return fmt.Errorf("the needs %q are not known", t.Options.Needs)
+			sets[fmt.Sprint(t.Needs())] = true
+			if !s.placement.HasNeeds(t.Needs()) {
+				return fmt.Errorf("the needs %q are not known", t.Needs())
 			}
 		}
 	}
@@ -102,7 +105,7 @@ func (s *State) fillPlacement(queue string, n int, keys bool) {
 func fitting(w *Worker, t *TaskRecord) bool {
 	handler := false
 	if t.Options != nil {
-		for _, n := range t.Options.Needs {
+		for _, n := range t.Needs() {
 			if !slices.Contains(w.Has, n) {
 				return false
 			}

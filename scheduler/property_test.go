@@ -141,6 +141,9 @@ func (h *history) follow(t *TaskRecord, c Command) error {
 		}
 	default:
 		sp.change(&c.(*Complete).Delta)
+		if c.(*Complete).Removes {
+			delete(h.namespaces, t.Namespace)
+		}
 	}
 	return nil
 }

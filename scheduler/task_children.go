@@ -177,7 +177,7 @@ func (s *State) sameWork(c *Submit, b *batch) Result {
 	}
 	var same bool
 	if t := s.Task(c.ID); t != nil {
-		same = t.hasWorkOf(c) && s.sameKindAndFiles(c, t.Options)
+		same = s.hasWorkOf(t, c)
 	} else {
 		x := b.taken[c.ID]
 		same = x.Namespace == c.Namespace && bytes.Equal(x.Body, c.Body) && s.sameKindAndFiles(c, x.Options)
@@ -188,9 +188,9 @@ func (s *State) sameWork(c *Submit, b *batch) Result {
 	return Result{Code: Duplicate}
 }
 
-// hasWorkOf reports whether the task has the same namespace and body as a submission.
-func (t *TaskRecord) hasWorkOf(c *Submit) bool {
-	return t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.ReadBody(), c.Body)
+// hasWorkOf reports whether a task has the same code and input as a submission.
+func (s *State) hasWorkOf(t *TaskRecord, c *Submit) bool {
+	return t.Kind == c.Kind && t.Namespace == c.Namespace && bytes.Equal(t.ReadBody(), c.Body) && s.sameKindAndFiles(c, t.Options)
 }
 
 // sameKindAndFiles compares a submission with the options of another task in its namespace. The deployment chooses the

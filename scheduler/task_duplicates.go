@@ -18,7 +18,7 @@ func (s *State) passesKey(t *TaskRecord, c *Submit) bool {
 	if c.Options.At > 0 {
 		start = max(start, s.logTime(c.Options.At))
 	}
-	repeats := own.While == WhilePeriod && start < t.Submitted+own.Period && t.hasWorkOf(c)
+	repeats := own.While == WhilePeriod && start < t.Submitted+own.Period && s.hasWorkOf(t, c)
 	return !repeats
 }
 

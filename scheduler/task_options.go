@@ -81,7 +81,7 @@ const (
 	optSingledOut  = 131
 	optFingerprint = 180
 	optConfined    = 195
-	optOwnMessage  = 200
+	optOwnMessage  = 196
 	optDuplicates  = 210
 	optReuseTerms  = 225
 	optRace        = 240

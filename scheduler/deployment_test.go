@@ -1,0 +1,273 @@
+package scheduler
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"farm/internal/resources"
+	"farm/internal/wire"
+	"farm/internal/work/kinds"
+)
+
+// callBody returns the encoded api.Work that calls a method.
+func callBody(method string) []byte { return wire.AppendString([]byte{2<<3 | 2}, method) }
+
+// methodCall returns the call of a method. It brings a program unless that is empty.
+func methodCall(id, namespace, method, program string) *Submit {
+	c := &Submit{ID: id, Namespace: namespace, Kind: Run, Body: callBody(method), Options: workOptions(kinds.Program, nil)}
+	if program != "" {
+		c.Options.Attached = programOf(program)
+	}
+	return c
+}
+
+func deployCommand(pattern, program string, base uint64, methods ...string) *Deploy {
+	d := Deployment{Pattern: pattern, Needs: []string{"kind:program"}, Attached: programOf(program), Methods: methods}
+	return &Deploy{Deployment: d, Base: base}
+}
+
+// bank is a secured farm with one worker. The token ci has deployed the program "v1" to acct-*, and web can only use acct-1.
+type bank struct {
+	*securedState
+	ci, web string
+}
+
+func newBank(t *testing.T) *bank {
+	s := &bank{securedState: newSecuredState(t)}
+	s.want(OK, "", &RaiseLevel{Deployments})
+	s.want(OK, "", &WorkerUp{Worker: "n1", Node: "n1", Incarnation: 1, Slots: 9, Has: runsEverything})
+	s.ci = s.create(Grant{Name: "ci", Role: RoleRun, Namespaces: []string{"acct-*", "log"}, Queues: allNames, Allow: []string{"program"}}, 0)
+	s.web = s.create(Grant{Name: "web", Role: RoleRun, Namespaces: []string{"acct-1"}, Queues: allNames}, 0)
+	for _, program := range []string{"v0", "v1", "v2"} {
+		s.want(OK, "", uploadOf(program))
+	}
+	s.want(OK, s.ci, deployCommand("acct-*", "v1", 0, "A.Pay", "A.Tick"))
+	return s
+}
+
+// report ends the running attempt of a task, in a state that has just been loaded. It returns the code with which the task
+// has failed, or OK.
+func (s *bank) report(id string, c Complete) Code {
+	s.t.Helper()
+	s.State = mustLoad(s.settled())
+	x := s.Task(id)
+	c.Task, c.Attempt, c.Worker, c.Incarnation, c.Epoch = id, x.Attempt, "n1", 1, x.Epoch
+	c.BaseVersion = s.namespaces.get(x.Namespace).Version
+	s.want(OK, "", &c)
+	if err := s.CheckRecords(func() error { return nil }); err != nil {
+		s.t.Error(err)
+	}
+	if code, _ := s.Task(id).Refusal(); code != 0 {
+		return code
+	}
+	return OK
+}
+
+func (s *bank) send(parent string, messages ...*Submit) Code {
+	s.t.Helper()
+	return s.report(parent, Complete{Status: Success, Submits: messages, Delta: Delta{Put: []Item{{Key: "sent", Value: []byte(parent)}}}})
+}
+
+func (s *bank) wantProgram(id, program string) {
+	s.t.Helper()
+	if got := s.AttachmentsOf(s.Task(id)); got == nil || !isSameProgram(got.Program, programOf(program).Program) {
+		s.t.Errorf("task %s does not run %s", id, program)
+	}
+}
+
+func (s *bank) wantState(id string, state TaskState) {
+	s.t.Helper()
+	if got := s.Task(id).State; got != state {
+		s.t.Errorf("task %s is %v, want %v", id, got, state)
+	}
+}
+
+func timer(id, namespace string) *Submit {
+	c := methodCall(id, namespace, "A.Tick", "")
+	c.Delay = 3600 * second
+	return c
+}
+
+func TestDeployingNeedsTheLevel(t *testing.T) {
+	s := newSecuredState(t)
+	s.want(OK, "", &RaiseLevel{Deployments - 1})
+	s.want(OK, "", uploadOf("v1"))
+	s.want(Invalid, s.admin, deployCommand("a*", "v1", 0, "A.Pay"))
+	s.want(Invalid, s.admin, methodCall("t", "a", "A.Pay", ""))
+}
+
+func TestRightsToDeploy(t *testing.T) {
+	s := newBank(t)
+	caller := s.create(Grant{Name: "all", Role: RoleRun, Namespaces: allNames, Queues: allNames}, 0)
+	s.want(Denied, caller, deployCommand("acct-*", "v2", 1, "A.Pay"))
+	s.want(Denied, caller, &RemoveDeployment{Pattern: "acct-*"})
+	s.want(Denied, s.ci, deployCommand("lo*", "v2", 0, "A.Pay"))
+	s.want(OK, s.ci, deployCommand("log", "v2", 0, "A.Pay"))
+	s.want(OK, s.admin, deployCommand("x*", "v2", 0, "A.Pay"))
+	s.want(Denied, s.ci, &RemoveDeployment{Pattern: "x*"})
+}
+
+func TestCallNeedsOnlyItsNamespace(t *testing.T) {
+	s := newBank(t)
+	s.want(Denied, s.web, methodCall("foreign", "acct-2", "A.Pay", ""))
+	s.want(Conflict, s.web, methodCall("other", "acct-1", "A.Pay", "v2"))
+	s.want(NotFound, s.web, methodCall("typo", "acct-1", "A.Pax", ""))
+	s.want(NotFound, s.ci, methodCall("nowhere", "log", "A.Pay", ""))
+	granted := methodCall("granted", "acct-1", "A.Pay", "")
+	granted.Options = workOptions(kinds.Program, nil, "grant:network")
+	s.want(Conflict, s.web, granted)
+
+	s.want(OK, s.web, methodCall("pay", "acct-1", "A.Pay", "v1"))
+	if got := s.Task("pay").Requester(); got != s.ci {
+		t.Errorf("the worker runs the call for %q, want %q", got, s.ci)
+	}
+	if code := s.send("pay", methodCall("in", "acct-2", "A.Pay", ""), methodCall("out", "log", "A.Pay", "")); code != OK {
+		t.Fatalf("the messages were refused: %v", code)
+	}
+	s.wantProgram("out", "v1")
+	s.want(Denied, s.web, &Cancel{ID: "in"})
+	if code := s.send("in", methodCall("secret", "payroll", "A.Pay", "")); code != Denied {
+		t.Errorf("a message beyond the patterns of the deploying token: %v, want %v", code, Denied)
+	}
+}
+
+func TestMessagesOutliveTheDeployingToken(t *testing.T) {
+	s := newBank(t)
+	s.want(OK, s.admin, &RemoveToken{s.ci})
+	s.want(OK, s.web, methodCall("pay", "acct-1", "A.Pay", ""))
+	if code := s.send("pay", methodCall("in", "acct-2", "A.Pay", "")); code != OK {
+		t.Errorf("a message within the deployment: %v", code)
+	}
+	if code := s.send("in", methodCall("out", "log", "A.Pay", "")); code != Denied {
+		t.Errorf("a message to another namespace: %v, want %v", code, Denied)
+	}
+}
+
+func TestMessageToUnknownMethodFailsItsSender(t *testing.T) {
+	s := newBank(t)
+	s.want(OK, s.web, methodCall("pay", "acct-1", "A.Pay", ""))
+	if code := s.send("pay", methodCall("lost", "acct-2", "A.Pax", "")); code != NotFound {
+		t.Errorf("the sender has ended with %v, want %v", code, NotFound)
+	}
+	if s.Namespace("acct-1") != nil {
+		t.Error("the sender has changed its namespace")
+	}
+}
+
+func TestEarlierWorkRunsTheDeployedCode(t *testing.T) {
+	s := newBank(t)
+	s.want(OK, s.admin, &PutSchedule{Name: "fee", CatchUp: CatchUpNone, Next: second, Task: methodCall("", "old-3", "A.Tick", "v0")})
+	s.want(OK, s.admin, methodCall("first", "old-1", "A.Pay", "v0"))
+	s.send("first", timer("timer", "old-1"), methodCall("failed", "old-2", "A.Pay", ""), methodCall("running", "old-4", "A.Pay", ""))
+	s.report("failed", Complete{Status: Permanent})
+	s.want(OK, s.admin, methodCall("newer", "old-1", "A.Pay", "v2"))
+	if got := s.OtherCode(s.Task("newer")); got != "timer" {
+		t.Errorf("the message with other code is %q, want the timer", got)
+	}
+	before := *s.Task("running")
+
+	deploy := deployCommand("old-*", "v2", 0, "A.Pay", "A.Tick")
+	deploy.Deployment.Requires = &Requirements{Amounts: resources.Amounts{CPUs: 1}}
+	s.want(OK, "", &WorkerOffers{Worker: "n1", Incarnation: 1, Offer: Offer{Amounts: resources.Amounts{CPUs: 9}}})
+	s.want(OK, s.admin, deploy)
+	s.want(Stale, "", &Complete{Task: "running", Attempt: before.Attempt, Worker: "n1", Incarnation: 1, Epoch: before.Epoch, Status: Success})
+	s.want(OK, s.admin, &Retry{ID: "failed"})
+	s.want(OK, s.admin, &ChangeSchedule{Name: "fee", Change: RunNow, ID: "1"})
+	for _, id := range []string{"timer", "failed", "running", RunID("fee", "1")} {
+		s.wantProgram(id, "v2")
+		if r := s.Task(id).Requirements(); r == nil || r.CPUs != 1 {
+			t.Errorf("task %s asks for %v, want the CPU of the deployment", id, r)
+		}
+	}
+}
+
+func TestDeployDoesNotStrandWaitingCalls(t *testing.T) {
+	s := newBank(t)
+	s.want(OK, s.web, timer("timer", "acct-1"))
+	s.want(Conflict, s.ci, deployCommand("acct-*", "v2", 1, "A.Pay"))
+	changed := deployCommand("acct-*", "v2", 1, "A.Pay", "A.Tick")
+	changed.Changed = []string{"A.Tick"}
+	s.want(Conflict, s.ci, changed)
+	s.want(OK, s.web, &Cancel{ID: "timer"})
+	s.want(OK, s.web, &PutSchedule{Name: "fee", CatchUp: CatchUpNone, Next: second, Task: methodCall("", "acct-1", "A.Tick", "")})
+	s.want(Conflict, s.ci, changed)
+	changed.Force = true
+	s.want(OK, s.ci, changed)
+	s.want(Duplicate, s.ci, changed)
+	s.want(Conflict, s.ci, deployCommand("acct-*", "v0", 1, "A.Pay", "A.Tick"))
+
+	s.want(OK, s.web, &Retry{ID: "timer"})
+	s.want(Conflict, s.ci, &RemoveDeployment{Pattern: "acct-*"})
+	s.want(OK, s.ci, &RemoveDeployment{Pattern: "acct-*", Force: true})
+	s.wantState("timer", Cancelled)
+	s.want(NotFound, s.web, &Retry{ID: "timer"})
+	if s.blobs.files.bytes != 0 {
+		t.Errorf("the farm still holds %d bytes of programs", s.blobs.files.bytes)
+	}
+}
+
+func TestDeploymentKeepsItsLastVersions(t *testing.T) {
+	s := newBank(t)
+	for base := uint64(1); base < 300; base++ { // beyond the numbers of one byte
+		s.want(OK, s.ci, deployCommand("acct-*", fmt.Sprint("v", base%2*2), base, "A.Pay"))
+	}
+	s.State = mustLoad(s.settled())
+	kept := s.Versions("acct-*")
+	if len(kept) != keptVersions || kept[0].Version != 291 {
+		t.Errorf("%d versions from %d are kept", len(kept), kept[0].Version)
+	}
+	if got := s.DeploymentOf("acct-1").Version; got != 300 {
+		t.Errorf("the present version is %d", got)
+	}
+	if got := s.blobs.files.references(valueID(manifestOf("v1"))); got != 0 {
+		t.Errorf("the first program has %d references", got)
+	}
+}
+
+func TestRemovedNamespaceEndsItsTimers(t *testing.T) {
+	s := newBank(t)
+	s.want(OK, s.admin, methodCall("open", "acct-1", "A.Pay", ""))
+	s.send("open", timer("own", "acct-1"))
+	s.want(OK, s.admin, methodCall("close", "acct-1", "A.Pay", ""))
+	s.want(OK, s.admin, methodCall("other", "acct-2", "A.Pay", ""))
+	s.send("other", timer("foreign", "acct-1"))
+	last := []*Submit{methodCall("again", "acct-1", "A.Tick", ""), methodCall("rest", "acct-2", "A.Pay", "")}
+	s.report("close", Complete{Status: Success, Removes: true, Submits: last})
+	for id, state := range map[string]TaskState{"close": Succeeded, "own": Cancelled, "again": Cancelled, "foreign": Queued, "rest": Running} {
+		s.wantState(id, state)
+	}
+	if s.namespaces.get("acct-1").Exists() {
+		t.Error("the namespace still exists")
+	}
+}
+
+// The oracle tries every name that is short enough to decide the question.
+func TestOverlapOfPatterns(t *testing.T) {
+	names := []string{""}
+	for i := 0; len(names[i]) < 8; i++ {
+		names = append(names, names[i]+"a", names[i]+"b")
+	}
+	rnd := rand.New(rand.NewPCG(1, 1))
+	pattern := func() (string, *regexp.Regexp) {
+		text := make([]byte, 1+rnd.IntN(4))
+		for i := range text {
+			text[i] = "ab*"[rnd.IntN(3)]
+		}
+		return string(text), regexp.MustCompile("^" + strings.ReplaceAll(string(text), "*", ".*") + "$")
+	}
+	for range 500 {
+		a, inA := pattern()
+		b, inB := pattern()
+		want := slices.ContainsFunc(names, func(name string) bool { return inA.MatchString(name) && inB.MatchString(name) })
+		if got := overlap(a, b); got != want {
+			t.Errorf("%s and %s overlap: %v, want %v", a, b, got, want)
+		}
+		if matches(a, b) && slices.ContainsFunc(names, func(name string) bool { return inB.MatchString(name) && !inA.MatchString(name) }) {
+			t.Errorf("a token for %s could deploy to %s", a, b)
+		}
+	}
+}
