@@ -33,6 +33,11 @@ var needed = map[string][]string{
 	"the leader proposes these commands, and waits for these feature levels": {
 		"scheduler.CountedMemory", "scheduler.OwnAllocations", "scheduler.RemovingCommits", "scheduler.SetMemory", "scheduler.Write.Drop",
 	},
+	"the leader proposes and shows deployments, and adds their parts to assignments": {
+		"scheduler.Complete.Removes", "scheduler.Deploy", "scheduler.Deployment", "scheduler.Deployments", "scheduler.RemoveDeployment",
+		"scheduler.State.DeploymentOf", "scheduler.State.Deployments", "scheduler.State.OtherCode", "scheduler.State.Versions",
+		"scheduler.TaskRecord.Deployment", "scheduler.TaskRecord.Needs", "scheduler.TaskRecord.Requirements", "replica/apiconv.CheckArguments",
+	},
 	"clients, workers and programs call these parts of the codec, which need its unexported plans": {
 		"namespace/value.ForeignJSON", "namespace/value.HiddenData", "namespace/value.IsVersionOf", "namespace/value.Replacement",
 		"namespace/value.Mode.ConvertKnownFields", "namespace/value.Mode.DecodeAndWarn", "namespace/value.Mode.EncodeAndWarn",

@@ -30,8 +30,8 @@ func checkWorkers(s *State) error {
 			return fmt.Errorf("worker %s has load %d, %d is counted", w.ID, load, w.place.Load())
 		}
 		hasRoom := !w.Drain && !w.Silent() && !w.place.Exclusive && load < int(w.Slots)*(1+w.ahead())
-		if slices.ContainsFunc(candidates(s), func(c *TaskRecord) bool { return c.Requirements() != nil }) {
-			hasRoom = hasRoom && load < int(w.Slots) // such a task waits for a free slot, and can reserve the next one
+		if slices.ContainsFunc(slices.Concat(w.tasks, candidates(s)), func(x *TaskRecord) bool { return x.Requirements() != nil }) {
+			hasRoom = hasRoom && load < int(w.Slots) // nothing is booked in advance beside such a task
 		}
 		for _, c := range candidates(s) {
 			if s.full == "" && hasRoom && fitting(w, c) && !avoids(s, w, c) && s.canStart(c) {
