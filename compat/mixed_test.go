@@ -48,8 +48,8 @@ const (
 )
 
 // startMixed starts an open farm with two nodes of a release and one of this version. Any of them
-// can be the leader. TestUpgradeKeepsWork shows how a test uses it.
-func startMixed(t *testing.T, r released.Release) *mixed {
+// can be the leader. TestUpgradeKeepsWork shows how a test uses it. The nodes get further arguments.
+func startMixed(t *testing.T, r released.Release, args ...string) *mixed {
 	t.Helper()
 	old := releaseBinary(t, r)
 	ctx, cancel := context.WithTimeout(t.Context(), mixedLimit)
@@ -59,7 +59,7 @@ func startMixed(t *testing.T, r released.Release) *mixed {
 	var err error
 	m.nodes, err = localfarm.Start(ctx, localfarm.ClusterOptions{
 		Open: true,
-		Dir:  t.TempDir(), Binary: old, Binaries: []string{"", "", current}, Args: []string{"--slots", "4"},
+		Dir:  t.TempDir(), Binary: old, Binaries: []string{"", "", current}, Args: append([]string{"--slots", "4"}, args...),
 		Env:    []string{clock.Variable + "=" + m.clock},
 		OnExit: func(i int, err error) { m.fail(m.ending(i, err)) },
 	})

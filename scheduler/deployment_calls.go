@@ -231,11 +231,15 @@ func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(meth
 // switchCalls gives live calls a new version. No attempt of an earlier one can succeed afterwards.
 func (s *State) switchCalls(calls []*TaskRecord, d *Deployment) {
 	for _, t := range calls { // first, because the booking of an attempt depends on its version
-		if t.State == Running {
+		switch {
+		case t.State != Running:
+		case t.IsTransaction(): // only the report of a faulty worker makes a call one
+			s.revokeTransaction(t)
+		default:
 			s.revokeWithSuccessors(t)
 		}
 	}
-	for _, t := range calls {
+	for _, t := range slices.DeleteFunc(calls, func(t *TaskRecord) bool { return t.State.Final() }) {
 		if t.Options.resumable != nil {
 			t.dropResumable()
 			s.touch(t)
@@ -245,6 +249,7 @@ func (s *State) switchCalls(calls []*TaskRecord, d *Deployment) {
 		s.updateRequest(t)
 		s.updateBars(t)
 	}
+	s.reviewPlaces()
 }
 
 // cancelAll cancels live tasks at once, also if they run.
