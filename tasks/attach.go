@@ -9,6 +9,7 @@ import (
 
 	"farm/api"
 	"farm/internal/chunk/bundle"
+	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
@@ -56,6 +57,11 @@ func (t *Task) content() cargo.Content {
 func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (cargo.Attachments, error) {
 	if err := c.conn.CheckLevel(ctx, msg); err != nil {
 		return cargo.Attachments{}, err
+	}
+	if t.callsDeployment() {
+		if err := c.conn.Require(ctx, feature.Deployments); err != nil {
+			return cargo.Attachments{}, err
+		}
 	}
 	if err := t.Program.cargo().CheckTask(ctx, msg); err != nil {
 		return cargo.Attachments{}, err
@@ -105,7 +111,7 @@ func (c *Client) doTask(ctx context.Context, t *Task, msg *api.Submit, call *api
 
 // doProgram makes a call that contains msg, which has the attachments a. p is their program, or nil.
 func (c *Client) doProgram(ctx context.Context, p *cargo.Program, a cargo.Attachments, msg *api.Submit, call *api.Call) (r *api.Reply, err error) {
-	if msg.Namespace != "" {
+	if p != nil && msg.Namespace != "" {
 		p = p.ForMethods()
 	}
 	err = p.OrReleased(ctx, func(p *cargo.Program) (err error) {

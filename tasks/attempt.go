@@ -105,7 +105,7 @@ func newAttempt(a *assignment, c *Client, g *agent.Agent) *Attempt {
 // submitted before. If another task holds the unique key of t, farm creates no task with the returned ID, and lists
 // that ID in Info.DuplicateSubtasks of this task. If the holder has another handler, Info.Causes says so too; at feature
 // level 6 this task fails instead. If this task is the holder, the key passes to t. t.Job is empty or this task's job.
-// t cannot be a program or a command.
+// t can call a deployed method, but cannot have a Program or a Command.
 //
 // Only the farm can check some conditions: for example, whether the tasks in After exist and
 // whether the queue has room. If it must refuse t, this task fails with the reason. One attempt can
@@ -126,8 +126,11 @@ func (a *Attempt) Submit(t Task) (id string, err error) {
 	if derived {
 		t.ID = taskopts.ChildID(cmp.Or(l.tracked.Assign.SubtaskBase, a.Task), len(l.submits)+1)
 	}
-	if k := t.kind(); k.Right == kinds.ByAllowance { // the uploads of its files could expire before the attempt ends
+	if k := t.kind(); k.Right == kinds.ByAllowance && !t.callsDeployment() { // the uploads of its files could expire before the attempt ends
 		return "", fmt.Errorf("submit %s: %w: an attempt of a handler cannot submit a %s: use Client.Submit with a token that allows %s", t.ID, ErrInvalid, k.Name, k.Name.Plural())
+	}
+	if err := t.inlineArguments(); err != nil {
+		return "", fmt.Errorf("submit %s: %w", t.ID, err)
 	}
 	m, err := t.request(false)
 	if err != nil {

@@ -43,7 +43,7 @@ func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 	w := s.Work
 	w.Files, w.KeepFiles, w.Argv = nil, t.KeepFiles || t.KeepFailedFiles, t.Argv
 	w.KeepFailedFiles = t.KeepFailedFiles
-	if t.Program == nil {
+	if k.Name == kinds.Command {
 		if w.Argv, err = t.commandArgs(); err != nil {
 			return conn.Invalid(err)
 		}
@@ -62,7 +62,9 @@ func (t *Task) checkProcess() error {
 		return errors.New("only a cell has an Engine")
 	case len(t.Command) > 0 && (t.Program != nil || len(t.Argv) > 0):
 		return errors.New("a task has either a Command, or a Program with its Argv")
-	case t.Program == nil:
+	case t.callsDeployment() && len(t.Shared)+len(t.Files) > 0:
+		return errors.New("a deployed method has the files of its deployment: deploy the files, or pass their content as an argument")
+	case t.Program == nil && !t.callsDeployment():
 		return argv.Check(t.Command)
 	case t.Call != "" && len(t.Argv) > 0:
 		return errors.New("only the function main gets Argv: leave out Call, or use Inputs")
@@ -82,6 +84,9 @@ func (t *Task) readProcess(s *api.Submit) {
 	switch kinds.Name(s.GetKind()) {
 	case kinds.Program:
 		t.Program, t.Argv = storedProgram(s.GetAttached().GetProgram()), w.GetArgv()
+		if w.GetCall() != "" && len(s.Attached.GetProgram()) == 0 { // it calls a deployment
+			t.Program = nil
+		}
 		t.readArguments(s)
 	case kinds.Command:
 		t.Command, t.Env = w.GetArgv(), cargo.Variables(w.GetEnv())

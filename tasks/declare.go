@@ -58,20 +58,26 @@ func (h Handler[In, Out]) Name() string { return h.name }
 //
 //	task, err := Resize.With(tasks.Task{ID: "thumb-17", Priority: 1}).Submit(ctx, c, picture)
 func (h Handler[In, Out]) With(options Task) Handler[In, Out] {
+	h.options = h.options.with(options)
+	return h
+}
+
+// with returns a copy of t with further options, by the rules of Handler.With.
+func (t Task) with(options Task) Task {
 	if options.Delay != 0 || !options.At.IsZero() {
-		h.options.Delay, h.options.At = 0, time.Time{}
+		t.Delay, t.At = 0, time.Time{}
 	}
 	if options.Within != 0 || !options.Deadline.IsZero() {
-		h.options.Within, h.options.Deadline = 0, time.Time{}
+		t.Within, t.Deadline = 0, time.Time{}
 	}
-	options.Unique = h.options.Unique.with(options.Unique)
-	to, from := reflect.ValueOf(&h.options).Elem(), reflect.ValueOf(&options).Elem()
+	options.Unique = t.Unique.with(options.Unique)
+	to, from := reflect.ValueOf(&t).Elem(), reflect.ValueOf(&options).Elem()
 	for i := range from.NumField() {
 		if field := from.Field(i); field.CanSet() && !field.IsZero() {
 			to.Field(i).Set(field)
 		}
 	}
-	return h
+	return t
 }
 
 // Handle registers fn as the handler, like the function [Handle]. But an attempt fails if its input has a field that

@@ -59,7 +59,7 @@ var (
 // corresponding word.
 type TaskError struct {
 	Task    string   // ID of the task
-	Kind    string   // the cause as one word: compile, not-allowed, panic, exit, crash, timeout, memory, cancelled, unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency, interrupted, denied or internal; for handlers also error (the handler returned one) and stuck
+	Kind    string   // the cause as one word: compile, not-allowed, panic, exit, crash, timeout, memory, cancelled, unserializable, limit, goroutine, call, conflict, not-found, invalid, lost, expired, dependency, interrupted, denied or internal; error if a handler or a deployed method has returned one; for handlers also stuck
 	Message string   // text for people; positions in a cell are LINE:COLUMN
 	Stack   []string // stack of a panic, innermost frame first
 }

@@ -54,7 +54,8 @@ type Task struct {
 	// the job or the namespace declares it.
 	Source string
 	// Call is the name of a function. farm calls it once for each of Inputs, or once without an
-	// argument if there are none.
+	// argument if there are none. With a Namespace and without Source, a name such as "Account.Deposit" calls
+	// that method of the namespace's deployment. Its one input is an array if it has several parameters. See also Method.
 	Call   string
 	Inputs []json.RawMessage
 	// Engine executes the code: "vm", farm's virtual machine, or "yaegi", an interpreter. Empty:
@@ -165,7 +166,7 @@ type Task struct {
 	First uint64
 
 	shared    *api.Manifest // in the Task of a ScheduleInfo: the shared files that the farm has
-	arguments *arguments    // in the result of Program.Method
+	arguments *arguments    // in the result of Method and Program.Method
 	invalid   error         // in the result of Handler.Task: the reason why it has no valid input
 }
 
@@ -177,7 +178,12 @@ const MaxFiles = check.MaxFiles
 const MaxInput = 768 << 10
 
 // kind returns the kind of work of the task.
-func (t *Task) kind() *kinds.Kind { return kindOf(t.Handler, t.Program, t.Command) }
+func (t *Task) kind() *kinds.Kind {
+	if t.callsDeployment() {
+		return kinds.Of(string(kinds.Program), "")
+	}
+	return kindOf(t.Handler, t.Program, t.Command)
+}
 
 // kindOf returns the kind of work of a task or map with these fields.
 func kindOf(handler string, program *Program, command []string) *kinds.Kind {
@@ -198,7 +204,7 @@ func (t *Task) parts(k *kinds.Kind) kinds.Parts {
 	}
 	return kinds.Code.If(t.Source != "") | kinds.Function.If(t.Call != "") | kinds.Namespace.If(t.Namespace != "") |
 		files.If(len(t.Files) > 0) | kinds.Batch.If(len(t.Inputs) > 0) | kinds.HandlerName.If(t.Handler != "") | kinds.Input.If(t.Input != nil) |
-		kinds.Executables.If(t.Program != nil) | kinds.Argv.If(len(t.Argv)+len(t.Command) > 0 || t.Shell || t.Bash) | kinds.Env.If(len(t.Env) > 0) |
+		kinds.Executables.If(k.Name == kinds.Program) | kinds.Argv.If(len(t.Argv)+len(t.Command) > 0 || t.Shell || t.Bash) | kinds.Env.If(len(t.Env) > 0) |
 		kinds.Bundles.If(len(t.Shared) > 0) | kinds.KeptFiles.If(t.KeepFiles || t.KeepFailedFiles) | kinds.Grants.If(len(t.Grants) > 0)
 }
 
@@ -210,8 +216,8 @@ func (t *Task) checkWork(k *kinds.Kind) error {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	case len(t.Input) > MaxInput && plainjson.Size(t.Input) > MaxInput:
 		return fmt.Errorf("%w: the input has %d bytes, the limit is %d", ErrLimit, plainjson.Size(t.Input), MaxInput)
-	case t.arguments != nil && t.Program == nil:
-		return fmt.Errorf("%w: the call of a method needs its Program", ErrInvalid)
+	case t.arguments != nil && k.Name != kinds.Program:
+		return fmt.Errorf("%w: the call of a method has a name such as Account.Deposit, and no Source, Handler or Command", ErrInvalid)
 	case t.Input != nil && !json.Valid(t.Input):
 		return fmt.Errorf("%w: the input of the handler is not valid JSON", ErrInvalid)
 	}
@@ -366,7 +372,7 @@ type Info struct {
 	// ID of each to the task that held the key. A farm records them from feature level 5.
 	DuplicateSubtasks map[string]string
 
-	encoded []byte // exact result of a task from Program.Method
+	encoded []byte // exact result of a call with encoded arguments
 }
 
 // EarlierAttempt describes a failed attempt that was followed by another one.
@@ -394,7 +400,7 @@ func (i *Info) Err() error {
 
 // Decode stores the result of the task in v, like json.Unmarshal. It returns ErrNotFound if the
 // task has no result, and ErrLimit if the Info does not contain it; then Missing has the reason.
-// The result of a task from Program.Method arrives exactly, without JSON.
+// The result of a task from Method or Program.Method arrives exactly, without JSON.
 func (i *Info) Decode(v any) error {
 	if len(i.encoded) > 0 {
 		return i.decodeExactly(v)

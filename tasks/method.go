@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/internal/run/program/protocol"
+	"farm/internal/taskopts"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
 	"farm/namespace/value"
@@ -19,8 +20,31 @@ const maxPlainArguments = 128 << 10
 
 // arguments are the encoded arguments of a method.
 type arguments struct {
-	plain [][]byte
-	large *cargo.Parcel // instead of plain
+	plain [][]byte      // nil if they are too large even for a subtask
+	large *cargo.Parcel // travels instead of plain, unless it is nil
+}
+
+// Method returns a task that calls a deployed method, such as "Account.Deposit". Set Task.Namespace and further options,
+// or pass the task to View.Run or CallEach. The arguments and the result travel as for [Program.Method]. [Method1] lets the
+// compiler check the name and the types.
+//
+//	t := tasks.Method("Account.Deposit", 100)
+//	t.Namespace = "acct-7"
+//	info, err := c.Run(ctx, t)
+//
+// The farm refuses the task with ErrNotFound unless the namespace has a deployment with this method. If the method returns
+// an error, the task fails with a *TaskError of the kind "error", whose Message is the text of that error.
+func Method(name string, args ...any) Task {
+	t := Task{Call: name}
+	t.arguments, t.invalid = encodeArguments(args)
+	return t
+}
+
+// callsDeployment reports whether the task names a method, and leaves the code to the deployment of its namespace.
+func (t *Task) callsDeployment() bool {
+	hasCode := t.Program != nil || t.Source+t.Handler != "" || len(t.Command) > 0
+	needsNamespace := t.Namespace != "" || t.arguments != nil
+	return !hasCode && needsNamespace && kinds.ReceiverOf(t.Call) != ""
 }
 
 // Method returns a task that calls a method of the program, such as "Shard.Assign". Each field of the receiver is a
@@ -32,8 +56,8 @@ type arguments struct {
 // Method copies the arguments, which can have 64 MiB together. They and the result travel exactly, with unexported fields
 // and without JSON. The submission reports an argument that cannot travel. Methods need feature level 6.
 func (p *Program) Method(name string, args ...any) Task {
-	t := Task{Program: p, Call: name}
-	t.arguments, t.invalid = encodeArguments(args)
+	t := Method(name, args...)
+	t.Program = p
 	return t
 }
 
@@ -55,7 +79,10 @@ func encodeArguments(args []any) (*arguments, error) {
 		return nil, fmt.Errorf("%w: the arguments have %d bytes, the limit is %d", ErrLimit, size, protocol.MaxArguments)
 	case size > maxPlainArguments:
 		large, err := cargo.Arguments(list)
-		return &arguments{large: large}, err
+		if size > taskopts.MaxSubmissionBytes {
+			list = nil
+		}
+		return &arguments{plain: list, large: large}, err
 	}
 	return &arguments{plain: list}, nil
 }
@@ -69,13 +96,30 @@ func (t *Task) addMethod(s *api.Submit) error {
 	case t.Namespace == "":
 		return fmt.Errorf("the method %s needs a Namespace for its fields", t.Call)
 	case len(t.Inputs) > 0:
-		return errors.New("a task from Program.Method has its arguments, so it cannot have Inputs")
+		return errors.New("a task from Method has its arguments, so it cannot have Inputs")
+	case t.arguments.large != nil:
+		s.Work.IsMessage = true
 	default:
 		s.Work.IsMessage, s.Work.Encoded = true, t.arguments.plain
 		s.Work.Inputs = make([][]byte, len(s.Work.Encoded))
 	}
+	if t.Program == nil && t.content().Arguments == nil {
+		s.Kind = "" // the leader adds it. A submission without a kind has no attachments, so it takes the short way of a cell
+	}
 	s.Needs = kinds.WithLevel(s.Needs, feature.Methods.Level())
 	return kinds.CheckMethod(t.Call, t.Job, len(t.Inputs))
+}
+
+// inlineArguments lets large arguments travel in the request itself, because a subtask has no attachments.
+func (t *Task) inlineArguments() error {
+	switch a := t.arguments; {
+	case a == nil || a.large == nil:
+	case len(a.plain) == 0:
+		return fmt.Errorf("%w: the arguments have %d bytes, the limit for a subtask is %d", ErrLimit, a.large.Size, taskopts.MaxSubmissionBytes)
+	default:
+		t.arguments = &arguments{plain: a.plain}
+	}
+	return nil
 }
 
 // readArguments is the reverse of addMethod.

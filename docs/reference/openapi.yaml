@@ -193,6 +193,24 @@ paths:
       responses:
         "201": {$ref: "#/components/responses/Submitted"}
         default: {$ref: "#/components/responses/Error"}
+  /namespaces/{namespace}/call/{method}:
+    post:
+      operationId: callMethod
+      summary: Call a deployed method
+      description: >-
+        Without the parameter wait, this route waits for one minute. If the method returns an error, the task has the state failed,
+        and its error has the kind error and that text as its message. A call with options is a task with the fields namespace, call and inputs.
+      parameters:
+        - $ref: "#/components/parameters/namespace"
+        - {name: method, in: path, required: true, description: A name such as Account.Deposit., schema: {type: string}}
+        - $ref: "#/components/parameters/wait"
+        - $ref: "#/components/parameters/idempotencyKey"
+      requestBody:
+        description: The argument, or an array for several parameters. A method without parameters gets no body.
+        content: {application/json: {schema: {nullable: true}}}
+      responses:
+        "201": {$ref: "#/components/responses/Submitted"}
+        default: {$ref: "#/components/responses/Error"}
   /namespaces/{namespace}/variables/{key}:
     parameters:
       - $ref: "#/components/parameters/namespace"

@@ -6,6 +6,8 @@ import (
 
 	"farm/internal/base/sys/budget"
 	"farm/internal/front/view"
+	"farm/internal/work/kinds"
+	"farm/internal/work/names"
 	"farm/tasks"
 )
 
@@ -15,6 +17,21 @@ func execute(c *call) error {
 		return badRequest("the body is empty, but must be the Go source of a cell")
 	}
 	return c.submit(tasks.Task{Namespace: c.r.PathValue("namespace"), Source: string(c.body)})
+}
+
+// callMethod calls a deployed method with the body as its input.
+func callMethod(c *call) error {
+	t := tasks.Task{Namespace: c.r.PathValue("namespace"), Call: c.r.PathValue("method")}
+	switch {
+	case kinds.ReceiverOf(t.Call) == "":
+		return badRequest("%s is not the name of a method, such as Account.Deposit", names.Quote(t.Call))
+	case len(c.body) == 0:
+	case !json.Valid(c.body):
+		return badRequest("the body must be one JSON value, or an array for several parameters; a text needs quotation marks")
+	default:
+		t.Inputs = []json.RawMessage{c.body}
+	}
+	return c.submit(t)
 }
 
 func setVariable(c *call) error {

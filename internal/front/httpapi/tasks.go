@@ -22,10 +22,10 @@ import (
 type Submission struct {
 	ID        string            `json:"id,omitempty" about:"ID of the task, instead of the header Idempotency-Key"`
 	Source    string            `json:"source,omitempty" about:"Go source of a cell"`
-	Namespace string            `json:"namespace,omitempty" about:"namespace of the cell; none for a private one"`
+	Namespace string            `json:"namespace,omitempty" about:"namespace of the cell or method; none for a private one"`
 	Engine    string            `json:"engine,omitempty" about:"engine of the cell: vm or yaegi"`
-	Call      string            `json:"call,omitempty" about:"function of the source or the namespace to call for each of inputs"`
-	Inputs    jsonList          `json:"inputs,omitempty" about:"inputs of that function"`
+	Call      string            `json:"call,omitempty" about:"function of the source or the namespace to call for each of inputs, or a deployed method such as Account.Deposit"`
+	Inputs    jsonList          `json:"inputs,omitempty" about:"inputs of that function; a method has at most one, which is an array for several parameters"`
 	Handler   string            `json:"handler,omitempty" about:"handler to call instead of a cell"`
 	Input     json.RawMessage   `json:"input,omitempty" about:"input of the handler"`
 	Command   []string          `json:"command,omitempty" about:"name and arguments of a command that the workers have, instead of a cell"`
@@ -70,6 +70,8 @@ func (c *call) submit(t tasks.Task) error {
 		return badRequest("the task has nothing to run: it needs source, call, handler or command")
 	case len(t.Inputs) > 0 && t.Call == "":
 		return badRequest("the field inputs needs call, the function to call for each of them; a handler has input instead")
+	case t.Call != "" && t.Handler == "" && t.Input != nil:
+		return badRequest("the field input is for a handler; a function or method has the list inputs instead")
 	case len(t.Command) > 0 && t.Input != nil && string(t.Input) != "null":
 		return badRequest("a command does not get the field input: write the value into command or env, or start a job with placeholders")
 	case t.Inputs != nil && len(t.Inputs) == 0 && t.Call != "":

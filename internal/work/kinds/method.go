@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// ReturnedError is the kind of the failure of a deployed method that has returned an error, or whose arguments do not fit.
+const ReturnedError = "error"
+
 // ReceiverOf returns the type in the name of a method, such as Shard in Shard.Assign. It returns "" for a function.
 func ReceiverOf(call string) string {
 	if receiver, _, isMethod := strings.Cut(call, "."); isMethod {

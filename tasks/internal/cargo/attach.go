@@ -2,6 +2,7 @@ package cargo
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -71,6 +72,7 @@ func (c *Carrier) Attachments(ctx context.Context, f Content) (a Attachments, er
 	}
 	a = a.With(f.Program)
 	if f.Arguments != nil {
+		a.Message = cmp.Or(a.Message, &api.Attachments{}) // the call of a deployed method has nothing else
 		a.Message.Input, a.Parcels = f.Arguments.Manifest, append(a.Parcels, f.Arguments)
 	}
 	return a, nil

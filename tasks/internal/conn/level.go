@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"farm/api"
 	"farm/internal/taskopts"
@@ -73,6 +74,9 @@ func (c *Conn) CheckKind(ctx context.Context, k *kinds.Kind) error {
 	return err
 }
 
+// methodNeed is among the needs of each call of a method. Only the call of a deployed one states no kind.
+var methodNeed = kinds.LevelCapability(feature.Methods.Level())
+
 // CheckLevel returns an error if a node could misread a submission. s can be nil.
 func (c *Conn) CheckLevel(ctx context.Context, s *api.Submit) error {
 	for _, use := range [...]struct {
@@ -84,6 +88,7 @@ func (c *Conn) CheckLevel(ctx context.Context, s *api.Submit) error {
 		{feature.FailedFiles, s.GetWork().GetKeepFailedFiles()},
 		{feature.Methods, s.GetKind() == string(kinds.Program) && s.GetNamespace() != ""},
 		{feature.Reuse, s.GetReuse()},
+		{feature.Deployments, s.GetKind() == "" && slices.Contains(s.GetNeeds(), methodNeed)},
 	} {
 		if !use.used {
 			continue

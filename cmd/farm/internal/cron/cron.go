@@ -102,7 +102,7 @@ type cronOptions struct {
 func (a *actions) cronAddCommand() *cli.Command {
 	var o cronOptions
 	return &cli.Command{
-		Name: "add", Usage: "create a schedule", UsageText: "farm cron add [flags] NAME SPEC FILE.go\nfarm cron add [flags] -c CODE NAME SPEC\nfarm cron add [flags] --handler HANDLER NAME SPEC\nfarm cron add [flags] NAME SPEC FOLDER [-- ARG...]\nfarm cron add [flags] NAME SPEC -- COMMAND [ARG...]",
+		Name: "add", Usage: "create a schedule", UsageText: "farm cron add [flags] NAME SPEC FILE.go\nfarm cron add [flags] -c CODE NAME SPEC\nfarm cron add [flags] --handler HANDLER NAME SPEC\nfarm cron add [flags] NAME SPEC FOLDER [-- ARG...]\nfarm cron add [flags] --ns NS --call TYPE.METHOD NAME SPEC [FOLDER]\nfarm cron add [flags] NAME SPEC -- COMMAND [ARG...]",
 		Description: "SPEC is \"MINUTE HOUR DAY MONTH WEEKDAY\" as in cron, @hourly, @daily, @weekly, @monthly, @yearly, or \"@every 90s\". " +
 			"farm submits the task exactly once for each time. Its ID contains NAME and the time in UTC, such as " +
 			"nightly.20261127T023000Z. Adding the same schedule again changes nothing.\n\n" +

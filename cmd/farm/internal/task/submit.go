@@ -37,7 +37,7 @@ func (a *actions) submitCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "submit",
 		Usage:     "run Go code or a handler once, and print its result",
-		UsageText: "farm submit [flags] FILE.go | -c CODE | - | --handler NAME\nfarm submit [flags] FOLDER [-- ARG...]\nfarm submit [flags] --ns NS --call TYPE.METHOD FOLDER",
+		UsageText: "farm submit [flags] FILE.go | -c CODE | - | --handler NAME\nfarm submit [flags] FOLDER [-- ARG...]\nfarm submit [flags] --ns NS --call TYPE.METHOD [FOLDER]",
 		Description: "Wait for the task. Print its output, and then the value of the last expression as JSON. Without --ns the code " +
 			"starts without variables, and farm keeps none of them. With --handler the task calls a compiled function of your own worker " +
 			"(docs/handlers.md), and waits until a worker offers it. Ctrl-C cancels the task.\n\n" +
@@ -45,6 +45,7 @@ func (a *actions) submitCommand() *cli.Command {
 			"It starts in a private folder with the files of --file, and --out-dir brings back the files that it creates there. " +
 			"If it exits with a code other than 0, the task fails, and farm names that code and exits with 1.\n\n" +
 			"With --call the task calls a method of the program, and each field of its receiver is a variable of the namespace (docs/methods.md). " +
+			"Without a FOLDER it calls the program that \"farm deploy\" has given the namespace. " +
 			connect.SelectionHelp,
 		Flags: cmdline.ClientFlags(o.flags()...),
 		Action: cmdline.Action(0, -1, func(c *cli.Context, args []string) error {
@@ -162,7 +163,7 @@ func (a *actions) runSubmit(ctx context.Context, o *submitOptions) error {
 		return a.callInEach(ctx, conn, src, o)
 	}
 	startsLater := t.Delay > 0 || !t.At.IsZero() || len(t.After) > 0 // then the namespace can change before the start
-	if (t.Namespace != "" || src.ImportsNamespaces()) && !startsLater && t.Program == nil {
+	if (t.Namespace != "" || src.ImportsNamespaces()) && !startsLater && o.Kind() == kinds.Cell {
 		if err := src.CheckIn(ctx, conn, t.Namespace); err != nil {
 			return work.TaskEnd(a.io, src, nil, err, "")
 		}
@@ -182,7 +183,7 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 	}
 	var info *tasks.Info
 	out := console.NewOutput(a.io)
-	if t.Program != nil {
+	if t.Program != nil || t.Call != "" {
 		out = console.NewProgramOutput(a.io)
 	}
 	h, err := a.submitTask(ctx, conn, t)
@@ -211,7 +212,8 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 	}
 	info.Duplicate = duplicate
 	if err := work.ShowOutcome(a.io, src, info, json, ""); err != nil {
-		if info.Error != nil && wording.MissesFile(info.Error.Message+"\n"+info.Stderr) {
+		isAnswer := info.Error != nil && info.Error.Kind == kinds.ReturnedError
+		if info.Error != nil && !isAnswer && wording.MissesFile(info.Error.Message+"\n"+info.Stderr) {
 			work.TellOfPrivateFolder(a.io, kinds.Name(info.Kind))
 		}
 		work.SaveFailedFiles(ctx, a.io, conn, info, outDir)

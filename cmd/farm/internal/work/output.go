@@ -66,7 +66,10 @@ func TaskEnd(streams *console.Streams, src Source, info *tasks.Info, err error, 
 // terminals can open.
 func PrintFailure(streams *console.Streams, src Source, err *tasks.TaskError, prefix string) {
 	msg := src.addName(err.Message)
-	if err.Kind != "compile" && err.Kind != "not-allowed" || msg == "" {
+	isAnswer := err.Kind == kinds.ReturnedError && src.Name == string(kinds.Program)
+	if isAnswer {
+		msg = err.Message
+	} else if err.Kind != "compile" && err.Kind != "not-allowed" || msg == "" {
 		msg = wording.SinglePanic(wording.Failure(err.Kind, msg))
 	}
 	var b strings.Builder

@@ -47,10 +47,15 @@ func (o *TaskOptions) Kind() kinds.Name {
 	switch {
 	case len(o.Task.Command) > 0:
 		return kinds.Command
-	case IsFolder(o.File):
+	case IsFolder(o.File), o.callsDeployment():
 		return kinds.Program
 	}
 	return kinds.Of("", o.Task.Handler).Name
+}
+
+// callsDeployment reports whether the task names something to call, but no code.
+func (o *TaskOptions) callsDeployment() bool {
+	return o.Task.Call != "" && o.File+o.Task.Handler == "" && !o.HasCode
 }
 
 // Flags returns the flags that fill o.
@@ -69,7 +74,7 @@ func (o *TaskOptions) Flags() []cli.Flag {
 		ArgFlag(&t.Args),
 		FileFlag(&o.files),
 		&cli.StringFlag{Name: "handler", Usage: "call the handler `NAME` instead of running code", Destination: &t.Handler},
-		&cli.StringFlag{Name: "call", Usage: "call the method `TYPE.METHOD` of a program. The namespace of --ns keeps the fields of its receiver", Destination: &t.Call},
+		&cli.StringFlag{Name: "call", Usage: "call the method `TYPE.METHOD` of a program. The namespace of --ns keeps the fields of its receiver. Without a FOLDER, the deployment of that namespace has the program", Destination: &t.Call},
 		&cli.StringFlag{Name: "json-input", Usage: "pass `JSON` to the handler; - reads it from standard input. With --call, the method gets it", Destination: &o.input},
 		&cli.StringFlag{Name: "unique", Usage: "if another task holds the unique `KEY`, follow that task instead of creating a new one", Destination: &t.Unique.Key},
 		uniqueWhileFlag(&t.Unique),
@@ -142,7 +147,9 @@ func (o *TaskOptions) Validate(verb string) error {
 	switch {
 	case t.Handler == "" && t.Call == "" && o.input != "":
 		return cmdline.UsageErrorf("%s: --json-input needs --handler or --call; code receives data through --arg and --file", verb)
-	case t.Handler == "" && (!hasCode && len(t.Command) == 0 || o.HasCode && o.File != ""):
+	case o.callsDeployment() && len(o.files)+len(o.build.Tags)+len(o.build.Archs) > 0:
+		return cmdline.UsageErrorf("%s: a deployed method has the code and the files of its deployment: give --file, --tags and --arch to \"farm deploy\"", verb)
+	case t.Handler == "" && (!hasCode && len(t.Command)+len(t.Call) == 0 || o.HasCode && o.File != ""):
 		return cmdline.UsageErrorf("%s: give one of FILE.go, FOLDER, -c CODE and - (standard input), or --handler NAME", verb)
 	case t.Handler != "" && hasCode:
 		return cmdline.UsageErrorf("%s: give code or --handler, not both", verb)
@@ -166,7 +173,7 @@ func (o *TaskOptions) checkKind(verb string) error {
 	case kind == kinds.Command && (o.HasCode || t.Handler != ""):
 		return cmdline.UsageErrorf("%s: give a command after --, or -c or --handler, not both", verb)
 	case t.Call != "" && (kind != kinds.Program || t.Namespace == "" || kinds.ReceiverOf(t.Call) == ""):
-		return cmdline.UsageErrorf("%s: --call needs a namespace, a method and a folder, as in --ns c0 --call Shard.Assign ./model; \"farm map\" calls functions", verb)
+		return cmdline.UsageErrorf("%s: --call needs a namespace, a method, and a folder unless the namespace has a deployment, as in --ns c0 --call Shard.Assign ./model; \"farm map\" calls functions", verb)
 	case t.Call != "" && (t.Engine != "" || t.Argv != nil):
 		return cmdline.UsageErrorf("%s: a method has no --engine, and gets its arguments from --json-input", verb)
 	case t.Call != "":
@@ -188,7 +195,7 @@ func (o *TaskOptions) checkKind(verb string) error {
 // a command.
 func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn *connect.Connection) (err error) {
 	t := &o.Task
-	if err := CheckLocalFarm(ctx, conn, o.Kind()); err != nil {
+	if err := CheckLocalFarm(ctx, conn, o.Kind()); err != nil || o.callsDeployment() { // a call that waits explains itself
 		return err
 	}
 	if o.folder != nil {
@@ -252,9 +259,11 @@ func (o *TaskOptions) loadProgram(ctx context.Context, streams *console.Streams)
 		o.folder, err = LoadFolder(ctx, streams, o.File, "", o.build)
 		return err
 	}
-	o.folder, err = readFolder(ctx, streams, o.File, o.build, func(p *gobuild.Package) error { return p.CheckMethod(o.Task.Call) })
-	if err != nil {
-		return err
+	if !o.callsDeployment() {
+		o.folder, err = readFolder(ctx, streams, o.File, o.build, func(p *gobuild.Package) error { return p.CheckMethod(o.Task.Call) })
+		if err != nil {
+			return err
+		}
 	}
 	input, err := handlerInput(ctx, streams, o.input)
 	if input != nil {
