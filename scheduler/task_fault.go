@@ -37,6 +37,7 @@ func (s *State) followReport(t *TaskRecord, c *Complete) *Complete {
 	switch {
 	case c.Status == Success && len(s.health.byWorker) > 0:
 		s.followSuccess(t)
+	case c.Status == Failure && t.isAnswer(c.Cause):
 	case c.Status == Failure && t.Failures >= t.Retries:
 		s.followLastFailure(t, c.Cause)
 	case c.Status == Failure:

@@ -73,17 +73,21 @@ func (c *taskCounters) count(now int64, events []taskEvent) {
 			q.wait.Observe(seconds(now - e.since))
 		case e.kind == taskEnded:
 			q.finished[e.task.State].Inc()
-			if e.result == failed {
-				c.failures.WithLabelValues(q.label, e.cause).Inc()
-			}
+			c.countFailure(q, e)
 		case e.result == retried:
 			q.retries.Inc()
-			c.failures.WithLabelValues(q.label, e.cause).Inc()
+			c.countFailure(q, e)
 		case e.result == lost:
 			c.lost.Inc()
 		case e.result == blocked, e.result == outdated, e.result == incomplete, e.result == workerFault:
 			q.reruns[e.result].Inc()
 		}
+	}
+}
+
+func (c *taskCounters) countFailure(q *queueCounters, e *taskEvent) {
+	if e.cause != "" {
+		c.failures.WithLabelValues(q.label, e.cause).Inc()
 	}
 }
 

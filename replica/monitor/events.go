@@ -49,7 +49,7 @@ type taskEvent struct {
 	reported bool  // the worker has reported the end of the attempt
 	took     int64 // nanoseconds in that report
 	result   string
-	cause    string // kind of the error, or empty
+	cause    string // kind of the error; empty if there is none, or if it is an answer to a client
 }
 
 // Observer receives the entries that a node applies. Each part can be nil.
@@ -178,10 +178,13 @@ var causes = strings.Fields(`compile not-allowed panic exit crash timeout memory
 
 const otherCause = "other"
 
-// causeOf returns the kind of a task's newest error.
+// causeOf returns the kind of a task's newest error, or "" if that error is an answer to a client.
 func causeOf(t *scheduler.TaskRecord) string {
-	if t.LostTooOften() {
+	switch {
+	case t.LostTooOften():
 		return lost
+	case t.Answered():
+		return ""
 	}
 	return causeKind(wording.LastCause(t.Causes))
 }

@@ -31,6 +31,7 @@ type span struct {
 	assigned, started, ended int64
 	outcome, cause           string
 	rerunBy                  string // namespace that is the reason for the outcome rerun
+	answered                 bool   // the cause is no problem, see scheduler.TaskRecord.Answered
 	usage                    scheduler.AttemptUsage
 }
 
@@ -80,7 +81,8 @@ type spanRing struct {
 
 func (l *attemptLog) add(a *span) {
 	r := &l.quick
-	if a.cause != "" || a.outcome != returned && a.ended-a.started >= notableTime {
+	isLong := a.outcome != returned && a.ended-a.started >= notableTime
+	if a.cause != "" && !a.answered || isLong {
 		r = &l.notable
 	}
 	if len(r.spans) < RecentAttempts {
@@ -135,7 +137,9 @@ func (d *contents) settleAttempts() {
 			a.rerunBy, a.scope = o.Sharing.RerunBy, scopeOf(a.record) // the attempt may have revealed an import
 		}
 		a.findCause(a.record)
-		if a.cause != "" && a.outcome != returned && !a.record.State.Final() {
+		a.answered = a.outcome == scheduler.Failed.String() && a.record.Answered()
+		isProblem := a.cause != "" && a.outcome != returned && !a.answered
+		if isProblem && !a.record.State.Final() {
 			d.activity.add(a.ended, &a.scope, seriesRetried)
 		}
 		d.attempts.add(&a.span)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"farm/internal/wire"
+	"farm/internal/work/kinds"
 	"farm/internal/work/wording"
 	"farm/scheduler"
 )
@@ -16,6 +17,7 @@ type traits struct {
 	troubled bool   // the task has an error or a cause, in which a search can find text
 	cause    string // of a failed or retrying task, see generalize
 	retrying bool   // the task is unfinished, and an attempt has failed or it is circling
+	answered bool   // the error of the failed or retrying task is no problem, see scheduler.TaskRecord.Answered
 	pooled   bool   // the scope lacks the names of the namespaces, see pool.go
 	wait     scheduler.WaitReason
 }
@@ -38,14 +40,17 @@ func traitsOf(t *scheduler.TaskRecord, wait scheduler.WaitReason) traits {
 	x := traits{scope: scopeOf(t), state: t.State, troubled: len(t.Causes) > 0, wait: wait}
 	x.retrying = !t.State.Final() && (t.Failures > 0 || t.Losses >= scheduler.SuspectLosses || t.Circling())
 	if t.State == scheduler.Failed || x.retrying {
-		x.troubled, x.cause = true, generalize(lastCause(t))
+		x.troubled, x.answered, x.cause = true, t.Answered(), generalize(lastCause(t))
+	}
+	if x.answered { // its texts would use up the classes
+		x.cause = kinds.ReturnedError
 	}
 	return x
 }
 
 func (x *traits) appendKey(b []byte) []byte {
 	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state)), x.troubled)
-	b = wire.AppendString(wire.AppendBool(wire.AppendBool(b, x.retrying), x.pooled), x.cause)
+	b = wire.AppendString(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, x.answered), x.retrying), x.pooled), x.cause)
 	return append(wire.AppendString(b, string(x.wait.Code)), x.wait.Text...)
 }
 

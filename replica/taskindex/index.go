@@ -101,10 +101,10 @@ func (d *contents) Retained(t *scheduler.TaskRecord) {
 	if size > 0 {
 		d.countBytes(names[0], size.bytes())
 	}
-	switch t.State {
-	case scheduler.Succeeded:
+	switch {
+	case t.State == scheduler.Succeeded:
 		d.activity.add(t.Finished, &c.scope, seriesSucceeded)
-	case scheduler.Failed:
+	case t.State == scheduler.Failed && !c.answered:
 		d.activity.add(t.Finished, &c.scope, seriesFailed)
 	}
 }

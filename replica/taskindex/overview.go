@@ -103,7 +103,7 @@ func (o *overviewer) isPaused(name string) bool { return o.queues[name].GetPause
 func (o *overviewer) addRetrying(live *census) {
 	groups := map[string]*api.FailureGroup{}
 	for id, c := range live.classes.byID {
-		if !c.retrying || !o.sees(&c.scope) {
+		if !c.retrying || c.answered || !o.sees(&c.scope) {
 			continue
 		}
 		if groups[c.cause] == nil {
@@ -144,6 +144,9 @@ func trueFirst(a, b bool) int {
 func (o *overviewer) addFinished() {
 	groups := map[string]*api.FailureGroup{}
 	o.eachVisible(func(c *class, tasks uint64) {
+		if c.answered {
+			return
+		}
 		o.out.Tasks[c.state.String()] += tasks
 		if c.state == scheduler.Failed {
 			o.queue(c.scope.Queue).Parked += tasks

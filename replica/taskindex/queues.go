@@ -70,7 +70,7 @@ type queueCount struct {
 
 func (q *queueCount) addTasks(c *class, tasks uint64) {
 	switch {
-	case c.state == scheduler.Failed:
+	case c.state == scheduler.Failed && !c.answered:
 		*q.Parked += tasks
 	case c.state == scheduler.Running:
 		q.Running += tasks
