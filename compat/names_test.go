@@ -16,7 +16,7 @@ import (
 // isForUsers reports whether users import a package, or copy it. Package api has the messages of their clients.
 func isForUsers(path string) bool {
 	folder := strings.TrimPrefix(path, "farm/")
-	libraries := []string{"api", "backup", "coord", "dashboard", "embedded", "localfarm", "tasks", "tasks/taskstest"}
+	libraries := []string{"api", "backup", "coord", "dashboard", "embedded", "farm", "farmtest", "localfarm", "tasks", "tasks/taskstest"}
 	return slices.Contains(libraries, folder) || strings.HasPrefix(folder, "examples")
 }
 
@@ -28,7 +28,7 @@ const notForUsers = "It is not meant for users."
 var needed = map[string][]string{
 	"the parts of a node are packages of their own, and read the state through these names": {
 		"fsm.Machine.BeginView", "fsm.Machine.EndView", "scheduler.State.Memory", "scheduler.State.PermitsSubtask",
-		"scheduler.TaskRecord.Places", "scheduler.TaskRecord.ReadCauses", "scheduler.TaskRecord.ReadEarlier",
+		"scheduler.TaskRecord.Answered", "scheduler.TaskRecord.Places", "scheduler.TaskRecord.ReadCauses", "scheduler.TaskRecord.ReadEarlier",
 	},
 	"the leader proposes these commands, and waits for these feature levels": {
 		"scheduler.CountedMemory", "scheduler.OwnAllocations", "scheduler.RemovingCommits", "scheduler.SetMemory", "scheduler.Write.Drop",

@@ -574,10 +574,10 @@ components:
       properties:
         id: {type: string, description: "ID of the task, instead of the header Idempotency-Key"}
         source: {type: string, description: "Go source of a cell"}
-        namespace: {type: string, description: "namespace of the cell; none for a private one"}
+        namespace: {type: string, description: "namespace of the cell or method; none for a private one"}
         engine: {type: string, description: "engine of the cell: vm or yaegi"}
-        call: {type: string, description: "function of the source or the namespace to call for each of inputs"}
-        inputs: {type: array, items: {nullable: true}, description: "inputs of that function"}
+        call: {type: string, description: "function of the source or the namespace to call for each of inputs, or a deployed method such as Account.Deposit"}
+        inputs: {type: array, items: {nullable: true}, description: "inputs of that function; a method has at most one, which is an array for several parameters"}
         handler: {type: string, description: "handler to call instead of a cell"}
         input: {nullable: true, description: "input of the handler"}
         command: {type: array, items: {type: string}, description: "name and arguments of a command that the workers have, instead of a cell"}

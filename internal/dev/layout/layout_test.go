@@ -119,6 +119,9 @@ func checkFiles(pkg string, files map[string]string, uses []string, test bool) [
 
 // refusal returns the reason why pkg must not import imp, or "" if it can.
 func refusal(pkg, imp string, uses []string, test bool) string {
+	if imp == module { // cells and programs lie in many folders
+		return ""
+	}
 	if own, ok := strings.CutPrefix(imp, module+"/"); ok {
 		if own != pkg && !fitsAny(uses, own) {
 			return fmt.Sprintf("it may import of farm only %q", uses)

@@ -78,6 +78,8 @@ var groups = []place{
 //	engine ← namespace ← worker ← replica
 //	api ← tasks ← localfarm ← bench, chaos, cmd
 var places = []place{
+	{pkg: ".", uses: []string{"internal/run/program/host", "internal/base/text/plainjson"}, tests: []string{"engine/cell"}},
+	{pkg: "farmtest", uses: []string{"internal/run/program/host"}},
 	{pkg: "api/..."},
 	{pkg: "scheduler/internal/...", uses: []string{"scheduler/internal/heap", "internal/work/kinds", "internal/work/waiting", "internal/resources"}},
 	{pkg: "scheduler", uses: []string{"scheduler/internal/...", "internal/wire", "internal/chunk", "internal/work/kinds", "internal/work/moving", "internal/work/names", "internal/work/waiting", "internal/resources", "internal/base/text/unicode15"}, tests: []string{"fsm", "internal/work/label"}},
@@ -113,7 +115,7 @@ var places = []place{
 	{pkg: "packaging/monitoring", tests: shared("localfarm", "tasks")},
 	{pkg: "packaging/slurm", tests: []string{"localfarm", "tasks"}},
 	{pkg: "embedded", uses: shared("replica", "worker", "tasks"), tests: []string{"internal/run/sandbox"}},
-	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"localfarm", "tasks/taskstest", "internal/base/net/ports"}},
+	{pkg: "examples/...", uses: []string{"examples/...", "tasks", "embedded", "coord"}, tests: []string{"farmtest", "localfarm", "tasks/taskstest", "internal/base/net/ports"}},
 	{pkg: "cmd/farm/internal/lineedit", uses: []string{"internal/base/sys/durable"}},
 	{pkg: "cmd/...", uses: shared("cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "replica", "replica/monitor", "worker", "namespace", "tasks",
 		"internal/front/...", "internal/tables/...",

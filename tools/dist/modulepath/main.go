@@ -3,7 +3,8 @@
 //	modulepath CHECKOUT example.com/team/farm
 //
 // It changes the paths of packages wherever they occur: in imports, strings, comments and pages. The
-// package that cells import keeps its name, because namespaces store source code that uses it.
+// package that cells import keeps its name, because namespaces store source code that uses it. Only the files that the plain
+// go command compiles import the package in the root of the module by its new path.
 package main
 
 import (
@@ -11,6 +12,8 @@ import (
 	"errors"
 	"fmt"
 	"go/format"
+	"go/parser"
+	"go/token"
 	"io/fs"
 	"log"
 	"os"
@@ -18,6 +21,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/mod/modfile"
@@ -116,13 +120,31 @@ func (r *renamer) rewrite(name string, old []byte) []byte {
 	case ".mod":
 		return r.inModule.ReplaceAll(text, replacement)
 	case ".go":
-		text = r.constant.ReplaceAll(text, replacement)
+		text = r.rewriteRootImport(name, r.constant.ReplaceAll(text, replacement))
 		if bytes.Equal(text, old) {
 			return old
 		}
 		// The order of imports can change. Files of tests can be invalid on purpose.
 		if formatted, err := format.Source(text); err == nil {
 			return formatted
+		}
+	}
+	return text
+}
+
+// rewriteRootImport changes the import of the package in the root of the module. Cells and test programs, which have
+// a build constraint or lie in a folder testdata, get that package from farm.
+func (r *renamer) rewriteRootImport(name string, text []byte) []byte {
+	if bytes.HasPrefix(text, []byte("//go:build ")) || slices.Contains(strings.Split(name, "/"), "testdata") {
+		return text
+	}
+	file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ImportsOnly)
+	if err != nil {
+		return text
+	}
+	for _, spec := range file.Imports {
+		if spec.Path.Value == strconv.Quote(r.from) {
+			return slices.Concat(text[:spec.Path.Pos()-file.FileStart], []byte(strconv.Quote(r.to)), text[spec.Path.End()-file.FileStart:])
 		}
 	}
 	return text

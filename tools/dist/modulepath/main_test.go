@@ -15,6 +15,9 @@ func TestRename(t *testing.T) {
 		"nested/go.mod": "module @/nested\n\nrequire (\n\t@ v0.0.0\n)\n\nreplace @ => ../old\n",
 		"nested/a.go":   "package a\n\nimport \"@/tasks\"\n\nconst module = \"@\"\n\nvar _ = []string{\"@/tasks.call\", \"@/\", \"old\", \"old/host\"}\n",
 		"tasks/cell.go": "import \"old\"\n6*7",
+		"bank/a.go":     "package bank\n\nimport \"@\"\n\nconst cell = `import \"old\"`\n",
+		"bank/cell.go":  "//go:build ignore\n\npackage bank\n\nimport \"old\"\n",
+		"testdata/a.go": "package a\n\nimport \"old\"\n",
 		"README.md":     "`go doc @/tasks`, cmd/old/tasks.go, .old/tasks, old/tasksets",
 		"state.db":      "\x00old/tasks",
 	}

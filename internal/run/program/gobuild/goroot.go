@@ -36,15 +36,22 @@ func Command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
+	// If a module has that package, a second one would be ambiguous. The command itself reports any other error.
+	const question = "{{if .Error}}clash{{end}}"
+	if out, _ := t.run(ctx, "", rootEnv(root), "list", "-e", "-find", "-f", question, runtimePath); bytes.HasPrefix(out, []byte("clash")) {
+		if root, err = c.goroot(t, otherRuntimePath); err != nil {
+			return nil, err
+		}
+	}
 	return t.prepare(ctx, "", rootEnv(root), args...), nil
 }
 
 // rootEnv returns the variables that make the go command use a GOROOT, and not switch to another one.
 func rootEnv(root string) []string { return []string{"GOROOT=" + root, "GOTOOLCHAIN=local"} }
 
-// rootEntry is a link or a file in a GOROOT of the cache.
+// rootEntry is a link or a file in a folder of the cache, such as a GOROOT.
 type rootEntry struct {
-	path    string // relative to the GOROOT
+	path    string // relative to that folder
 	target  string // of a link
 	content []byte // of a file
 }
@@ -64,6 +71,11 @@ func (c cache) gorootWith(t *toolchain, importPath string, files map[string][]by
 	if err != nil {
 		return "", fmt.Errorf("read the installation of Go: %w", err)
 	}
+	return c.folderWith(entries)
+}
+
+// folderWith returns a folder of the cache that has these entries.
+func (c cache) folderWith(entries []rootEntry) (string, error) {
 	h := sha256.New()
 	for _, e := range entries {
 		fmt.Fprintf(h, "%q %q %d\n", e.path, e.target, len(e.content))
@@ -80,7 +92,7 @@ func (c cache) gorootWith(t *toolchain, importPath string, files map[string][]by
 		return "", err
 	}
 	defer os.RemoveAll(temp)
-	// Each entry appears as a whole, so concurrent commands can create or repair the same GOROOT.
+	// Each entry appears as a whole, so concurrent commands can create or repair the same folder.
 	for _, e := range entries {
 		if err := e.create(root, filepath.Join(temp, "entry")); err != nil {
 			return "", fmt.Errorf("prepare the cache of programs: %w", err)

@@ -43,7 +43,8 @@ type Package struct {
 	cache       cache
 	root        string            // GOROOT
 	runtimePath string            // import path of the runtime
-	replaced    map[string]string // the user's own overlay
+	replaced    map[string]string // the user's own overlay, and the files of the library; see replaceLibrary
+	moduleCache string            // replaces GOMODCACHE unless it is empty
 	added       map[string][]byte // files that every go command gets through the overlay
 	fset        *token.FileSet
 
@@ -92,7 +93,8 @@ const listedFields = "-json=Dir,ImportPath,Name,Standard,GoFiles,CgoFiles,SFiles
 // Load reads the package in a folder. It compiles nothing unless it finds an error, so the package can have
 // further errors. The errors of the go command are a *CompileError.
 func Load(ctx context.Context, dir string, o Options) (*Package, error) {
-	p := &Package{Dir: dir, tags: o.Tags, runtimePath: runtimePath, added: map[string][]byte{}, fset: token.NewFileSet(), imports: map[string]listed{}}
+	p := &Package{Dir: dir, tags: o.Tags, runtimePath: runtimePath, replaced: map[string]string{}, added: map[string][]byte{},
+		fset: token.NewFileSet(), imports: map[string]listed{}}
 	err := p.locate(ctx)
 	if err != nil {
 		return nil, p.compileError(err)
@@ -106,28 +108,17 @@ func Load(ctx context.Context, dir string, o Options) (*Package, error) {
 	if err := p.prepareOverlay(); err != nil {
 		return nil, err
 	}
-	list, err := p.find(ctx, hostArch, ".", runtimePath)
-	if err == nil && slices.ContainsFunc(list, clashesWithRuntime) {
-		p.runtimePath = otherRuntimePath
-		if p.root, err = p.cache.goroot(p.tool, p.runtimePath); err == nil {
-			list, err = p.find(ctx, hostArch, ".")
-		}
-	}
+	own, err := p.findWithRuntime(ctx)
 	if err != nil {
 		return nil, p.compileError(err)
 	}
-	if p.Source, err = p.ownSource(ctx, hostArch, list[0]); err != nil {
+	if p.Source, err = p.ownSource(ctx, hostArch, own); err != nil {
 		return nil, err
 	}
 	return p, nil
 }
 
 const hostArch = runtime.GOARCH
-
-// clashesWithRuntime reports whether a module has a package with the import path of the runtime.
-func clashesWithRuntime(l listed) bool {
-	return l.ImportPath == runtimePath && (!l.Standard || l.Error != nil)
-}
 
 // locate finds the folder and its toolchain. If the path has links, the module is the one around their
 // target, or else the one around the links.
@@ -164,7 +155,6 @@ func (p *Package) prepareOverlay() error {
 		if err != nil {
 			return fmt.Errorf("read the overlay of GOFLAGS: %w", err)
 		}
-		p.replaced = map[string]string{}
 		for from, to := range overlay.Replace {
 			if to != "" {
 				to = p.absolute(to)
@@ -210,7 +200,7 @@ func (p *Package) run(ctx context.Context, in invocation) ([]byte, error) {
 	if modes := p.tool.flag("mod"); len(modes) > 0 && modes[len(modes)-1] == "mod" {
 		args = append(args, "-mod=readonly")
 	}
-	if len(p.added)+len(in.generated) > 0 {
+	if len(p.replaced)+len(p.added)+len(in.generated) > 0 {
 		temp, err := p.cache.tempDir()
 		if err != nil {
 			return nil, err
@@ -224,6 +214,9 @@ func (p *Package) run(ctx context.Context, in invocation) ([]byte, error) {
 	}
 	env := append(rootEnv(cmp.Or(in.root, p.root)), "GOOS=linux", "GOARCH="+in.arch, "CGO_ENABLED=0")
 	env = append(env, oldestProcessors...)
+	if p.moduleCache != "" {
+		env = append(env, "GOMODCACHE="+p.moduleCache)
+	}
 	if !p.tool.hasModule() {
 		env = append(env, "GOWORK=off")
 	}

@@ -33,7 +33,7 @@ var oldestProcessors = []string{"GOAMD64=v1", "GOARM64=v8.0"}
 type toolchain struct {
 	command string // path of its go command
 	// The results of "go env".
-	GOROOT, GOVERSION, GOMOD, GOWORK, GOFLAGS, GOCACHE string
+	GOROOT, GOVERSION, GOMOD, GOWORK, GOFLAGS, GOCACHE, GOMODCACHE string
 }
 
 // findToolchain asks the go command of the PATH, which may switch to the release that go.mod names.
@@ -43,7 +43,7 @@ func findToolchain(ctx context.Context, dir string) (*toolchain, error) {
 		return nil, fmt.Errorf("there is no command go in the PATH: %w", ErrNoGo)
 	}
 	t := &toolchain{command: command}
-	out, err := t.run(ctx, dir, nil, "env", "-json", "GOROOT", "GOVERSION", "GOMOD", "GOWORK", "GOFLAGS", "GOCACHE")
+	out, err := t.run(ctx, dir, nil, "env", "-json", "GOROOT", "GOVERSION", "GOMOD", "GOWORK", "GOFLAGS", "GOCACHE", "GOMODCACHE")
 	if err != nil {
 		return nil, err
 	}

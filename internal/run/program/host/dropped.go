@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"farm/internal/base/text/jsonfields"
+	"farm/internal/run/program/protocol"
 )
 
 // farm.Input and farm.Result use JSON, which drops some fields. Such a field can be a mere cache, so they only warn.
@@ -28,6 +29,22 @@ func WarnOfDropped(args []any) {
 	if field := droppedValue(reflect.ValueOf(args)); field != "" {
 		warnOnce("farm.Input drops the field %s: export it, give it the tag `json:\"-\"`, or pass the value to farm.SendWith", field)
 	}
+}
+
+// encodeAndWarn returns the JSON of a deployed method's result, and names a field with data that it lacks. The process
+// serves many callers, so each of them gets the warning.
+func (c *caller) encodeAndWarn(v reflect.Value) protocol.Result {
+	r := protocol.Result{JSON: c.directResults.JSON(v)}
+	if r.JSON == nil {
+		r = encode(v, false)
+	}
+	if r.JSON == nil { // the value can have a cycle
+		return r
+	}
+	if field := droppedValue(v); field != "" {
+		fmt.Fprintf(os.Stderr, "warning: the JSON of the result lacks the field %s: export it, give it the tag `json:\"-\"`, or call the method with tasks.Method\n", field)
+	}
+	return r
 }
 
 // warnOfUnfilled names a field of a variable that JSON cannot set.

@@ -30,9 +30,21 @@ func (t *Task) SendWith(namespace, function string, args []any, description any)
 
 // encodeMessage returns the data of FrameSend without options.
 func (t *Task) encodeMessage(namespace, function string, args []any) ([]byte, error) {
-	if t.Method == nil {
+	switch {
+	case worker == nil:
+		return nil, errors.New("no worker has started this process, so the message would be lost: call the method through farm, as with tasks.Method")
+	case t.Method == nil:
 		return nil, errors.New("only a method that runs in a namespace can send messages: use farm.Submit")
 	}
+	encoded, err := encodeArguments(args)
+	if err != nil {
+		return nil, err
+	}
+	return frame.AppendBlobs(wire.AppendString(wire.AppendString(nil, namespace), function), encoded), nil
+}
+
+// encodeArguments encodes the arguments of a message exactly.
+func encodeArguments(args []any) ([][]byte, error) {
 	encoded := make([][]byte, len(args))
 	for i, arg := range args {
 		var err error
@@ -44,7 +56,7 @@ func (t *Task) encodeMessage(namespace, function string, args []any) ([]byte, er
 			return nil, fmt.Errorf("argument %d: %w", i+1, withoutCellAdvice(err))
 		}
 	}
-	return frame.AppendBlobs(wire.AppendString(wire.AppendString(nil, namespace), function), encoded), nil
+	return encoded, nil
 }
 
 // ExactResult stores the encoded result of an earlier message in the variable to which v points.

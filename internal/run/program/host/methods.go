@@ -114,6 +114,8 @@ func (s *server) prepareMethod(req *protocol.Request) (c *caller, err error) {
 	c.options.Strict = true // a misspelled key would otherwise store a zero for good
 	if req.Method.Exact {
 		c.encodeResult = encodeExactly
+	} else if req.Method.Object != 0 {
+		c.encodeResult = c.encodeAndWarn
 	}
 	return c, object.load(req.Method)
 }

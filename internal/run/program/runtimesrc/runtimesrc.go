@@ -1,5 +1,5 @@
-// Package runtimesrc has the source that farm compiles into programs: package farm and the packages of this module
-// that it imports. Among them is the codec of namespaces, so programs treat values exactly as cells do.
+// Package runtimesrc has the source that farm compiles into programs: packages farm and farmtest, and the packages
+// of this module that they import. Among them is the codec of namespaces, so programs treat values exactly as cells do.
 //
 // Go embeds only files below a package, so go generate collects the source in an archive. A test fails if it is stale.
 package runtimesrc
@@ -55,7 +55,7 @@ func unpack(archive, importPath string) (map[string][]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		files[f.Name] = bytes.ReplaceAll(b, []byte(`"`+Placeholder+"/"), []byte(`"`+importPath+"/"))
+		files[f.Name] = bytes.ReplaceAll(b, []byte(`"`+Placeholder), []byte(`"`+importPath))
 	}
 	return files, nil
 }

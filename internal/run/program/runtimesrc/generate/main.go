@@ -21,11 +21,11 @@ import (
 	"farm/internal/run/program/runtimesrc"
 )
 
-const (
-	farmFolder = "internal/run/program/farm"
-	// below has the other packages in the archive. No module is likely to have the same import paths.
-	below = "internal/compiled"
-)
+// public has the folders of the packages that users import. They keep their places in the archive.
+var public = []string{".", "farmtest"}
+
+// below has the other packages in the archive. No module is likely to have the same import paths.
+const below = "internal/compiled"
 
 // replaced has the files whose originals need another module, by their paths in the archive.
 var replaced = map[string]string{below + "/base/text/unicode15/assigned.go": `package unicode15
@@ -65,10 +65,10 @@ func write() error {
 	return os.WriteFile("source.zip", b.Bytes(), 0o644)
 }
 
-// collect returns the files of package farm and of all that it imports from the module in root.
+// collect returns the files of the public packages and of all that they import from the module in root.
 func collect(root string) (map[string][]byte, error) {
 	files := map[string][]byte{}
-	for folders, i := []string{farmFolder}, 0; i < len(folders); i++ {
+	for folders, i := slices.Clone(public), 0; i < len(folders); i++ {
 		names, err := filepath.Glob(filepath.Join(root, folders[i], "*.go"))
 		if err != nil {
 			return nil, err
@@ -77,10 +77,7 @@ func collect(root string) (map[string][]byte, error) {
 			if strings.HasSuffix(name, "_test.go") {
 				continue
 			}
-			key := filepath.Base(name)
-			if i > 0 {
-				key = path.Join(place(folders[i]), key)
-			}
+			key := path.Join(place(folders[i]), filepath.Base(name))
 			var imported []string
 			if source, ok := replaced[key]; ok {
 				files[key] = []byte(source)
@@ -99,6 +96,9 @@ func collect(root string) (map[string][]byte, error) {
 
 // place returns the folder of a package in the archive. Every other package there can import it.
 func place(folder string) string {
+	if slices.Contains(public, folder) {
+		return folder
+	}
 	return path.Join(below, strings.ReplaceAll(folder, "internal/", ""))
 }
 
@@ -114,7 +114,8 @@ func rewrite(name string) (source []byte, folders []string, err error) {
 	for _, spec := range slices.Backward(file.Imports) {
 		imported, _ := strconv.Unquote(spec.Path.Value) // the parser has checked it
 		first, _, _ := strings.Cut(imported, "/")
-		if folder, own := strings.CutPrefix(imported, module); own {
+		if folder, own := strings.CutPrefix(imported+"/", module); own {
+			folder = path.Clean(folder)
 			folders = append(folders, folder)
 			from, to := int(spec.Path.Pos()-file.FileStart), int(spec.Path.End()-file.FileStart)
 			source = slices.Replace(source, from, to, []byte(strconv.Quote(path.Join(runtimesrc.Placeholder, place(folder))))...)

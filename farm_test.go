@@ -35,7 +35,11 @@ func TestSameMembersAsInCells(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Only time is in signatures.
+		f.Decls = slices.DeleteFunc(f.Decls, func(d ast.Decl) bool {
+			function, ok := d.(*ast.FuncDecl)
+			return ok && !function.Name.IsExported()
+		})
+		// Only time is in the signatures of the other functions.
 		for _, d := range f.Decls {
 			if g, ok := d.(*ast.GenDecl); ok && g.Tok == token.IMPORT {
 				g.Specs = slices.DeleteFunc(g.Specs, func(s ast.Spec) bool { return s.(*ast.ImportSpec).Path.Value != `"time"` })
@@ -56,7 +60,7 @@ func TestSameMembersAsInCells(t *testing.T) {
 		return list
 	}
 	cells := members(cell.FarmPackage(imports), "Wait", "InternalDecodePart", "InternalEncodePart")
-	programs := members(own, "SendWith", "ExactResult", "InternalRegister", "InternalRegisterMethod", "InternalRegisterType", "InternalRegisterVariable", "InternalOnlyComputes", "InternalServe")
+	programs := members(own, "SendWith", "RemoveNamespace", "ExactResult", "InternalRegister", "InternalRegisterMethod", "InternalRegisterType", "InternalRegisterVariable", "InternalOnlyComputes", "InternalServe")
 	if !slices.Equal(cells, programs) {
 		t.Errorf("cells have\n%q\nbut programs\n%q", cells, programs)
 	}
@@ -73,10 +77,4 @@ func TestWithoutWorker(t *testing.T) {
 	if _, err := ReadFile("farm.go"); err != nil || !slices.Contains(Files(), "farm.go") {
 		t.Errorf("%v, %v", err, Files())
 	}
-	defer func() {
-		if r := recover(); r != "farm.Submit: no task is running" {
-			t.Error(r)
-		}
-	}()
-	Submit(Task{Call: "F"})
 }

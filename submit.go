@@ -15,7 +15,7 @@ type Task struct {
 	// attempt of this task.
 	ID string
 	// Namespace is the namespace in which Source runs, or whose function is called. With a Call such as
-	// "Shard.Assign", that method of this program runs there.
+	// "Shard.Assign", that method runs there: the deployed one, or else that of this program.
 	Namespace string
 	// Source is a cell. If Call is set, Source contains the function.
 	Source string
@@ -117,23 +117,41 @@ func SubmitWithOptions(t Task, n Needs, o Options) string {
 }
 
 func submit(function string, t Task, n Needs, o Options) string {
-	id, err := host.Current(function).Submit(struct {
-		Task
-		Needs
-		Options
-	}{t, n, o})
+	if r := host.TestRecording(); r != nil {
+		return record(function, r, description{t, n, o}, nil)
+	}
+	id, err := host.Current(function).Submit(description{t, n, o})
+	check(function, err)
+	return id
+}
+
+// description is a task as its worker reads it.
+type description struct {
+	Task
+	Needs
+	Options
+}
+
+// record adds a task or message to the recording of a test, and returns its ID.
+func record(function string, r *host.Recording, d description, args []any) string {
+	if d.ID == "" {
+		d.ID = host.NewTestID()
+	}
+	check(function, r.Add(d, args))
+	return d.ID
+}
+
+// check panics if a function of this package has failed.
+func check(function string, err error) {
 	if err != nil {
 		panic("farm." + function + ": " + err.Error())
 	}
-	return id
 }
 
 // Input returns the arguments of one call as JSON. It warns if that drops a field with data; SendWith keeps all fields.
 func Input(args ...any) string {
 	b, err := plainjson.Arguments(args)
-	if err != nil {
-		panic("farm.Input: " + err.Error())
-	}
+	check("Input", err)
 	host.WarnOfDropped(args)
 	return string(b)
 }

@@ -1,11 +1,14 @@
-// Package farm gives a program the facts of its task, and lets it report progress, save checkpoints and submit tasks.
-// A program imports it as "farm", and needs no dependency for that.
+// Package farm gives a program the facts of its task, and lets it report progress, save checkpoints, submit tasks and
+// send messages. A program imports it as "farm". The farm that builds the program supplies this package, so only the
+// plain go command needs a dependency on this module.
 //
 // One process calls its functions for many tasks. So the functions that describe the task panic in init functions and
-// in the values of package-level variables, unless the task runs the function main. In a test, where no worker has
-// started the process, they describe an empty task, and Submit panics.
+// in the values of package-level variables, unless the task runs the function main.
 //
-// It has the members of package farm for cells, except Wait. Only programs have SendWith and ExactResult.
+// In a process that no worker has started, these functions describe an empty task. There, Send, Submit and RemoveNamespace
+// panic, because nothing would happen. They do not panic in a test, and package farmtest shows what they have done.
+//
+// It has the members of package farm for cells, except Wait. Only programs have SendWith, ExactResult and RemoveNamespace.
 package farm
 
 import (
@@ -31,30 +34,49 @@ func Attempt() int { return max(int(host.Current("Attempt").Attempt), 1) }
 func Job() string { return host.Current("Job").Job }
 
 // Namespace returns the namespace of the running method, and "" anywhere else.
-func Namespace() string { return host.Namespace() }
+func Namespace() string {
+	if r := host.TestRecording(); r != nil {
+		return r.Namespace
+	}
+	return host.Namespace()
+}
 
 // Send sends a message from a method, and returns the ID of its task. A name such as "Strip.Edge" calls that method of this
-// program in the namespace, with the same shared files and grants. A name without a dot calls a function that a cell has
-// declared there. The message leaves if the sending method succeeds, and arrives exactly once.
+// program in the namespace, with the same shared files and grants. If the namespace has a deployment, the message calls the
+// deployed program instead. A name without a dot calls a function that a cell has declared there. The message leaves if the
+// sending method succeeds, and arrives exactly once.
 func Send(namespace, function string, args ...any) string {
-	id, err := host.Current("Send").Send(namespace, function, args)
-	if err != nil {
-		panic("farm.Send: " + err.Error())
+	if r := host.TestRecording(); r != nil {
+		return record("Send", r, description{Task: Task{Namespace: namespace, Call: function}}, args)
 	}
+	id, err := host.Current("Send").Send(namespace, function, args)
+	check("Send", err)
 	return id
 }
 
 // SendWith is Send for a message with options, such as a Delay or Retries, and with needs. The task has a Namespace and a
 // Call, but no Inputs.
 func SendWith(t Task, n Needs, args ...any) string {
+	if r := host.TestRecording(); r != nil {
+		return record("SendWith", r, description{Task: t, Needs: n}, args)
+	}
 	id, err := host.Current("SendWith").SendWith(t.Namespace, t.Call, args, struct {
 		Task
 		Needs
 	}{t, n})
-	if err != nil {
-		panic("farm.SendWith: " + err.Error())
-	}
+	check("SendWith", err)
 	return id
+}
+
+// RemoveNamespace removes the namespace of the running method if that method succeeds. The waiting messages that the
+// namespace has sent to itself, such as its timers, are cancelled. The other messages of the method leave as usual. A later
+// call begins with zero values. It needs feature level 7.
+func RemoveNamespace() {
+	if r := host.TestRecording(); r != nil {
+		r.RemoveNamespace()
+		return
+	}
+	check("RemoveNamespace", host.Current("RemoveNamespace").RemoveNamespace())
 }
 
 // Source returns "". So a task with this Source and a Call calls a function of the same program, as in a cell.
