@@ -41,7 +41,10 @@ var needed = map[string][]string{
 	"clients, workers and programs call these parts of the codec, which need its unexported plans": {
 		"namespace/value.ForeignJSON", "namespace/value.HiddenData", "namespace/value.IsVersionOf", "namespace/value.Replacement",
 		"namespace/value.Mode.ConvertKnownFields", "namespace/value.Mode.DecodeAndWarn", "namespace/value.Mode.EncodeAndWarn",
-		"namespace/value.Receiver.TakeWarnings", "namespace/value.Receiver.WatchGlobal",
+		"namespace/value.Receiver.Another", "namespace/value.Receiver.TakeWarnings", "namespace/value.Receiver.WatchGlobal",
+	},
+	"a program describes its types for a deployment, from the unexported plans of the codec": {
+		"namespace/value.DescribeParameters", "namespace/value.Receiver.Describe",
 	},
 	"engines and programs load their variables through a tracker, which tells their worker about slow steps": {
 		"namespace/value.Receiver.Tracker", "namespace/value.Tracker.Decode", "namespace/value.Tracker.Notes",

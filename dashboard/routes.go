@@ -2,22 +2,24 @@ package dashboard
 
 // pages are the answers to GET, by path.
 var pages = map[string]pageRoute{
-	"":           {"overview", "Overview", overviewPage},
-	"tasks":      {"tasks", "Tasks", tasksPage},
-	"confirm":    {"confirm", "Tasks", confirmPage},
-	"change":     {"change", "Tasks", changePage},
-	"task":       {"task", "Tasks", taskPage},
-	"result":     {"value", "Tasks", valuePage},
-	"jobs":       {"jobs", "Jobs", jobsPage},
-	"job":        {"job", "Jobs", jobPage},
-	"namespaces": {"namespaces", "Namespaces", namespacesPage},
-	"namespace":  {"namespace", "Namespaces", namespacePage},
-	"variable":   {"value", "Namespaces", valuePage},
-	"stream":     {"stream", "Task stream", streamPage},
-	"queues":     {"queues", "Queues", queuesPage},
-	"queue":      {"queue", "Queues", queuePage},
-	"schedules":  {"schedules", "Schedules", schedulesPage},
-	"nodes":      {"nodes", "Nodes", nodesPage},
+	"":            {"overview", "Overview", overviewPage},
+	"tasks":       {"tasks", "Tasks", tasksPage},
+	"confirm":     {"confirm", "Tasks", confirmPage},
+	"change":      {"change", "Tasks", changePage},
+	"task":        {"task", "Tasks", taskPage},
+	"result":      {"value", "Tasks", valuePage},
+	"jobs":        {"jobs", "Jobs", jobsPage},
+	"job":         {"job", "Jobs", jobPage},
+	"namespaces":  {"namespaces", "Namespaces", namespacesPage},
+	"namespace":   {"namespace", "Namespaces", namespacePage},
+	"variable":    {"value", "Namespaces", valuePage},
+	"stream":      {"stream", "Task stream", streamPage},
+	"queues":      {"queues", "Queues", queuesPage},
+	"queue":       {"queue", "Queues", queuePage},
+	"schedules":   {"schedules", "Schedules", schedulesPage},
+	"deployments": {"deployments", "Deployments", deploymentsPage},
+	"deployment":  {"deployment", "Deployments", deploymentPage},
+	"nodes":       {"nodes", "Nodes", nodesPage},
 }
 
 // downloads are the answers to GET that browsers save, by path.
@@ -55,7 +57,7 @@ type anchor struct{ Text, Address string }
 // sections returns the entries of the navigation.
 func sections() []anchor {
 	return []anchor{
-		{"Overview", "./"}, {"Tasks", "tasks"}, {"Jobs", "jobs"}, {"Namespaces", "namespaces"},
+		{"Overview", "./"}, {"Tasks", "tasks"}, {"Jobs", "jobs"}, {"Namespaces", "namespaces"}, {"Deployments", "deployments"},
 		{"Task stream", "stream"}, {"Queues", "queues"}, {"Schedules", "schedules"}, {"Nodes", "nodes"},
 	}
 }

@@ -203,7 +203,7 @@ func refuseLateFlags(path string, raw []string, next cli.ActionFunc) cli.ActionF
 var readingVerbs = []string{
 	"status", "get", "gather", "logs", "ns list", "ns show", "ns history", "ns export", "node list", "worker list",
 	"task list", "task show", "task wait", "job list", "job show", "job wait", "job results", "job failures",
-	"queue list", "queue show", "cron list", "cron show",
+	"queue list", "queue show", "cron list", "cron show", "deployment list", "deployment show",
 	"token create", "token list", "token remove", "token hand-over", "token authority", "audit", "secure", "rotate",
 }
 

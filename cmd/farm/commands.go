@@ -11,6 +11,7 @@ import (
 	"farm/cmd/farm/internal/cluster"
 	"farm/cmd/farm/internal/completion"
 	"farm/cmd/farm/internal/cron"
+	"farm/cmd/farm/internal/deploy"
 	"farm/cmd/farm/internal/dev"
 	"farm/cmd/farm/internal/gotool"
 	"farm/cmd/farm/internal/job"
@@ -28,7 +29,7 @@ import (
 var groups = []struct{ title, commands string }{
 	{"Run work", "submit map run exec repl jupyter cron go"},
 	{"Watch and control work", "status dashboard task logs job queue"},
-	{"Keep data in namespaces", "get set remove scatter gather ns"},
+	{"Keep data in namespaces", "get set remove scatter gather ns deploy deployment"},
 	{"Operate a farm", "dev node worker backup restore verify"},
 	{"Control access", "login logout token audit secret secure rotate"},
 	{"Test farm on this machine", "bench chaos"},
@@ -47,6 +48,7 @@ func (a *app) commands() (sorted []*cli.Command) {
 		gotool.Commands(a.io),
 		queue.Commands(a.io, a.farm),
 		ns.Commands(a.io, a.farm),
+		deploy.Commands(a.io, a.farm),
 		cluster.Commands(a.io, a.farm),
 		node.Commands(a.io, versionText(), cluster.NodeCommands(a.io, a.farm), cluster.WorkerCommands(a.io, a.farm)),
 		dev.Commands(a.io, a.farm),

@@ -219,6 +219,7 @@ var schemas = []schema{
 	{[]string{"job remove"}, "One line for each removed job.", view.RemovedJobJSON{}},
 	{[]string{"job failures"}, "One line for each input without a result.", view.FailureJSON{}},
 	{[]string{"cron add", "cron list", "cron show", "cron pause", "cron resume", "cron hand-over"}, "One line for each schedule. `cron list` lacks the fields from `input` to `keep_files`.", view.ScheduleJSON{}},
+	{[]string{"deploy", "deployment list", "deployment show", "deployment rollback"}, "One line for each deployment.", view.DeploymentJSON{}},
 	{[]string{"get"}, "One line for each namespace.", view.VariableJSON{}},
 	{[]string{"scatter"}, "One object.", view.ScatterJSON{}},
 	{[]string{"gather"}, "One object.", view.GatherJSON{}},
@@ -235,5 +236,5 @@ var schemas = []schema{
 	{[]string{"chaos"}, "One line for each scenario; `go doc farm/chaos Report` describes the fields. Times are nanoseconds.", chaos.Report{}},
 	{[]string{"backup", "backup verify", "restore"}, "One object. `restore --ns` prints nothing.", backup.BackupJSON{}},
 	{[]string{"verify"}, "One object if the folder is sound.", view.VerifyJSON{}},
-	{[]string{"set", "remove", "ns remove", "ns restore", "ns fork", "ns import", "node remove", "cron remove", "token remove", "token hand-over"}, "Nothing. The exit code 0 reports success.", nil},
+	{[]string{"set", "remove", "ns remove", "ns restore", "ns fork", "ns import", "node remove", "cron remove", "deployment remove", "token remove", "token hand-over"}, "Nothing. The exit code 0 reports success.", nil},
 }

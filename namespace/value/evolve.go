@@ -62,8 +62,7 @@ func (p part) comparePlaces(places []place, to *plan) (paired, agree bool) {
 		if !agree || (at.path != nil && !x.isVersionOf(to.fieldAt(at.path))) {
 			return false, false
 		}
-		hasPlace := at.path != nil || to.discards(p.desc().fields[i].name) // after several edits, only that name may be left
-		paired = paired || innerPaired || hasPlace
+		paired = paired || innerPaired || at.path != nil
 	}
 	return paired, true
 }

@@ -57,7 +57,7 @@ var groups = []place{
 	{pkg: "internal/work/...", uses: []string{"api", "internal/work/..."}},
 	{pkg: "internal/command/...", uses: []string{"api", "internal/command/...", "internal/work/...", "internal/base/sys/...", "internal/base/text/advice"}},
 	{pkg: "internal/run/sandbox/...", uses: []string{"internal/run/sandbox/...", "internal/base/sys/timerslack", "internal/work/kinds"}},
-	{pkg: "internal/run/program/...", uses: shared("internal/run/program/...", "engine/typeinfo/packages", "namespace/value"), tests: []string{"engine/cell", "namespace"}},
+	{pkg: "internal/run/program/...", uses: shared("internal/run/program/...", "internal/program/schema", "engine/typeinfo/packages", "namespace/value"), tests: []string{"engine/cell", "namespace"}},
 	{pkg: "internal/leaderstream/...", uses: shared("internal/leaderstream", "internal/leaderstream/relay")},
 	{pkg: "internal/run/agent/...", uses: shared("internal/run/agent/...", "internal/leaderstream")},
 	{pkg: "internal/front/assist", uses: shared("internal/front/console", "engine/cell", "engine/typeinfo/...", "namespace", "tasks"), tests: []string{"embedded"}},
@@ -100,7 +100,7 @@ var places = []place{
 	{pkg: "worker/internal/...", uses: workerPart("worker/internal/...", "internal/run/program/protocol", "internal/program/schema", "namespace"), tests: []string{"embedded", "tasks", "worker", "internal/run/program/gobuild"}},
 	{pkg: "worker", uses: workerPart("worker/internal/...", "internal/program/schema", "namespace/...", "engine/cell")},
 	{pkg: "tasks/taskstest", uses: shared("tasks", "tasks/internal/timeskip", "replica/memnode", "scheduler"), tests: []string{"tasks/...", "replica"}},
-	{pkg: "tasks/...", uses: shared("tasks/...", "internal/tables/records", "namespace/value", "internal/run/agent/...", "internal/leaderstream", "internal/leaderstream/relay", "internal/run/program/gobuild", "internal/run/program/protocol")},
+	{pkg: "tasks/...", uses: shared("tasks/...", "internal/tables/records", "namespace/value", "internal/run/agent/...", "internal/leaderstream", "internal/leaderstream/relay", "internal/run/program/gobuild", "internal/run/program/protocol", "internal/run/program/deploycheck", "internal/program/schema")},
 	{pkg: "localfarm", uses: shared("tasks", "scheduler", "internal/run/sandbox")},
 	{pkg: "bench", uses: shared("localfarm", "tasks")},
 	{pkg: "bench/internal/steps", uses: []string{"localfarm", "tasks"}},
@@ -119,7 +119,7 @@ var places = []place{
 	{pkg: "cmd/farm/internal/lineedit", uses: []string{"internal/base/sys/durable"}},
 	{pkg: "cmd/...", uses: shared("cmd/...", "backup", "dashboard", "examples", "chaos", "bench", "localfarm", "replica", "replica/monitor", "worker", "namespace", "tasks",
 		"internal/front/...", "internal/tables/...",
-		"internal/run/agent", "internal/leaderstream/...", "internal/run/program/gobuild", "internal/dev/released"), tests: []string{"tasks/taskstest/...", "internal/run/sandbox"}},
+		"internal/run/agent", "internal/leaderstream/...", "internal/run/program/gobuild", "internal/run/program/deploycheck", "internal/dev/released"), tests: []string{"tasks/taskstest/...", "internal/run/sandbox"}},
 }
 
 // nodePart returns what a part of a node can import: the named other parts, and the packages that all

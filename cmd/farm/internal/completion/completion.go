@@ -148,6 +148,7 @@ var argKinds = map[string][]string{
 	"ns list": {"ns"}, "ns show": {"ns"}, "ns remove": {"ns"}, "ns history": {"ns"}, "ns restore": {"ns"}, "ns fork": {"ns", ""}, "ns export": {"ns", ""},
 	"task show": {"task"}, "task cancel": {"task"}, "task wait": {"task"}, "task retry": {"task"}, "task remove": {"task"}, "logs": {"task"},
 	"cron show": {"cron"}, "cron pause": {"cron"}, "cron resume": {"cron"}, "cron remove": {"cron"}, "cron run-now": {"cron"}, "cron hand-over": {"cron"},
+	"deployment show": {"deployment"}, "deployment rollback": {"deployment"}, "deployment remove": {"deployment"},
 	"job show": {"job"}, "job wait": {"job"}, "job results": {"job"}, "job failures": {"job"}, "job retry": {"job"}, "job cancel": {"job"}, "job remove": {"job"},
 	"queue show": {"queue"}, "queue pause": {"queue"}, "queue resume": {"queue"}, "queue set": {"queue"},
 	"node remove": {"node"}, "node drain": {"node"}, "worker drain": {"worker"}, "worker stop": {"worker"}, "completion": {"shell"}, "help": {"verb"}, "example": {"example"},
@@ -157,6 +158,7 @@ var argKinds = map[string][]string{
 var flagKinds = map[string]string{
 	"ns": "ns", "job": "job", "parent": "task", "queue": "queue", "unique-while": "while", "engine": "engine", "handler": "handler", "submit label": "label", "cron add label": "label", "task list label": "label", "task retry label": "label", "task remove label": "label", "task cancel label": "label", "task list state": "task state", "task retry state": "parked state", "task remove state": "final state", "task cancel state": "live state", "after": "task", "cron add catch-up": "catch up", "job list state": "job state", "log-store": "log store", "log-level": "log level",
 	"log-format": "log format", "format": "format", "separator": "separator", "arch": "arch", "use": "grant",
+	"deploy ns": "deployment", "deploy label": "label",
 }
 
 // fixedWords has the kinds whose words never change.
@@ -308,6 +310,8 @@ func (a *actions) completionsOfKind(ctx context.Context, l *typedWords, kind, la
 		return queueCompletions(ctx, conn)
 	case "cron":
 		return scheduleCompletions(ctx, conn)
+	case "deployment":
+		return deploymentCompletions(ctx, conn)
 	case "handler", "label", "grant":
 		return workerCompletions(ctx, conn, kind)
 	case "worker":
@@ -425,6 +429,17 @@ func workerNameCompletions(ctx context.Context, conn *connect.Connection) (out [
 	}
 	for _, w := range s.Workers {
 		out = append(out, completion{w.ID, w.State})
+	}
+	return out
+}
+
+func deploymentCompletions(ctx context.Context, conn *connect.Connection) (out []completion) {
+	list, err := conn.Deployments(ctx)
+	if err != nil {
+		return nil
+	}
+	for _, i := range list {
+		out = append(out, completion{i.Pattern, i.Source})
 	}
 	return out
 }

@@ -32,6 +32,12 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{allWork, "Queues", "queue key priority wait-for-room"},
 	{jobs + ", set, scatter", "Formats of inputs", "format sheet encoding separator decimal dates header missing no-quotes keep-spaces strict"},
 
+	{"deploy", "What to run", "ns tags arch force"},
+	{"deploy", "Inputs", "file arg"},
+	{"deploy", "Placement", "cpus memory resource label use"},
+	{"deploy", "Outputs", "json o"},
+	{"deploy", "Connection", "addr timeout"},
+
 	{"task remove", "Succeeded tasks", "force"},
 	{taskFilters, "Selection by state", "all state cause error waiting worker since until"},
 	{taskFilters, "Selection by origin", "job queue key ns handler label parent by"},
@@ -91,6 +97,11 @@ var mainFlags = []flagText{
 	{singleTasks, "retries", "retry a failed task up to N times"},
 	{singleTasks, "timeout", "stop an attempt that takes longer than TIME"},
 	{"submit", "detach", "print the ID of the task instead of waiting"},
+
+	{"deploy", "ns", "deploy for the namespaces that match PATTERN"},
+	{"deploy", "file", "pass FILE to each call"},
+	{"deploy", "use", "let each call use GRANT, such as network"},
+	{"deploy", "force", "switch even if that strands stored state or waiting calls"},
 
 	{"task list", "state", "select tasks in STATE, such as queued, running or failed"},
 	{taskChanges, "all", "select tasks of the whole farm"},

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -94,6 +95,9 @@ func (a *actions) runNsShow(ctx context.Context, conn *connect.Connection, name 
 		engine = ", engine " + namespace.EngineText(n.Engine)
 	}
 	a.io.Message("namespace %s, version %d, %d bytes, %d tasks queued%s", n.Name, n.Version, n.Bytes, n.Queue, engine)
+	if d := deploymentOf(ctx, conn, name); d != nil {
+		a.io.Message("its methods run version %d of the deployment %s", d.Version, d.Pattern)
+	}
 	for _, d := range n.Declarations {
 		fmt.Fprintln(a.io.Out, console.Visible(view.DeclarationText(d)))
 	}
@@ -101,6 +105,17 @@ func (a *actions) runNsShow(ctx context.Context, conn *connect.Connection, name 
 		fmt.Fprintln(a.io.Out)
 	}
 	view.PrintVariables(a.io, n.Variables)
+	return nil
+}
+
+// deploymentOf returns the deployment of a namespace. It returns nil if there is none, or if the farm does not tell.
+func deploymentOf(ctx context.Context, conn *connect.Connection, name string) *tasks.DeploymentInfo {
+	list, _ := conn.Deployments(ctx) // an older farm refuses the call
+	for _, d := range list {
+		if matches, _ := path.Match(d.Pattern, name); matches { // names have no special character
+			return d
+		}
+	}
 	return nil
 }
 

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"farm/internal/program/schema"
 )
 
 // generate returns the files that turn the package into a program, and the folder of its package main.
@@ -26,6 +28,9 @@ func (p *Package) generate(ctx context.Context, s *Source, arch, release string)
 	}
 	if HasMethods(release) {
 		code = s.appendMethods(code, farm)
+	}
+	if release == "" && len(s.Methods()) > 0 {
+		code = fmt.Appendf(code, "\t%s.InternalRegister(%q, %[1]s.InternalDescribe)\n", farm, schema.DescribeCall)
 	}
 	if s.onlyComputes() {
 		code = fmt.Appendf(code, "\t%s.InternalOnlyComputes()\n", farm)

@@ -43,6 +43,12 @@ func (s *Source) findMethods() (methods, types []string) {
 	return methods, types
 }
 
+// Methods returns the sorted methods that tasks can call.
+func (s *Source) Methods() []string {
+	methods, _ := s.findMethods()
+	return methods
+}
+
 // isGenericMethod reports whether a method has type parameters of its own. It reads the text, because the parser of
 // Go 1.26 drops them.
 func (d *decl) isGenericMethod() bool {
@@ -81,7 +87,7 @@ func (s *Source) appendVariables(code []byte, farm, prefix string) []byte {
 // addVariablesOfImports adds a file to each package of the user's modules that a package with methods imports, also
 // indirectly. That file registers the variables, so that the runtime notices their pointers in fields.
 func (p *Package) addVariablesOfImports(ctx context.Context, s *Source, arch string, files map[string][]byte) error {
-	if methods, _ := s.findMethods(); len(methods) == 0 || s.onlyComputes() {
+	if len(s.Methods()) == 0 || s.onlyComputes() {
 		return nil
 	}
 	imports, err := p.ownImports(ctx, arch, s)
@@ -106,7 +112,7 @@ func (p *Package) addVariablesOfImports(ctx context.Context, s *Source, arch str
 
 // CheckMethod returns an error unless a task with a namespace can call the method with this name.
 func (p *Package) CheckMethod(name string) error {
-	p.methodsOnce.Do(func() { p.methods, _ = p.findMethods() })
+	p.methodsOnce.Do(func() { p.methods = p.Methods() })
 	switch {
 	case slices.Contains(p.methods, name):
 		return nil
@@ -114,4 +120,12 @@ func (p *Package) CheckMethod(name string) error {
 		return fmt.Errorf("%s has no method %s that a task can call: declare an exported method of a struct without type parameters", p.Dir, name)
 	}
 	return fmt.Errorf("%s has no method %s that a task can call; %s", p.Dir, name, suggest(p.methods, name))
+}
+
+// CheckMethods returns an error unless the package has a method that a task can call.
+func (p *Package) CheckMethods() error {
+	if len(p.Methods()) == 0 {
+		return fmt.Errorf("%s has no method that a task can call: declare an exported method of a struct without type parameters", p.Dir)
+	}
+	return nil
 }

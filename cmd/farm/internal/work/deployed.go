@@ -1,0 +1,14 @@
+package work
+
+import (
+	"context"
+
+	"farm/internal/front/console"
+	"farm/internal/run/program/gobuild"
+	"farm/tasks"
+)
+
+// LoadMethods reads the package in a folder, and checks that it has methods.
+func LoadMethods(ctx context.Context, streams *console.Streams, dir string, o tasks.BuildOptions) (*Folder, error) {
+	return readFolder(ctx, streams, dir, o, (*gobuild.Package).CheckMethods)
+}

@@ -1,0 +1,101 @@
+package schema
+
+// DescribeCall is the function with which each program that has methods returns its Description.
+const DescribeCall = "farm_describe"
+
+// Format is the Description.Format that this version writes. A further field needs a new number only if a reader that
+// ignores the field could accept a harmful change.
+const Format = 1
+
+// Description has the structs with methods of a program, and their types. A deployment keeps it as JSON for years, so
+// its fields keep their names and meanings.
+type Description struct {
+	Format  int
+	Package string   // import path
+	Structs []Struct // sorted by name
+	Types   []Type   // the first one stands for no type
+}
+
+// Ref is an index of Description.Types.
+type Ref int
+
+// Add appends a type.
+func (d *Description) Add(t Type) Ref {
+	if len(d.Types) == 0 {
+		d.Types = []Type{{}}
+	}
+	d.Types = append(d.Types, t)
+	return Ref(len(d.Types) - 1)
+}
+
+// Struct is a struct with exported methods.
+type Struct struct {
+	Name    string
+	Methods []Method // sorted by name
+	// Obstacle is the reason why no namespace can keep its fields.
+	Obstacle string `json:",omitempty"`
+	// Nested reports whether it is a part of another receiver, so that it is probably no receiver itself.
+	Nested bool `json:",omitempty"`
+	// Fields is a struct type with its variables. It is absent if there is an Obstacle, or if no method can change a field.
+	Fields Ref `json:",omitempty"`
+	// Declared has the sorted names of the types and imports that this version or an earlier one declares in a namespace.
+	Declared []string `json:",omitempty"`
+}
+
+// Method is an exported method.
+type Method struct {
+	Name     string
+	Params   []Ref `json:",omitempty"` // without the receiver and a first context
+	Variadic bool  `json:",omitempty"`
+}
+
+// Kind is the way in which the values of a type are stored. A predeclared type such as int32 has its name.
+type Kind string
+
+// The further kinds.
+const (
+	KindArray     Kind = "array"
+	KindSlice     Kind = "slice"
+	KindMap       Kind = "map"
+	KindPointer   Kind = "pointer"
+	KindStruct    Kind = "struct"
+	KindInterface Kind = "interface"
+	KindLock      Kind = "lock"     // has no data
+	KindOpaque    Kind = "opaque"   // only a type with the same ID reads it
+	KindBinary    Kind = "binary"   // stores itself with MarshalBinary
+	KindProtobuf  Kind = "protobuf" // stores itself in the wire format
+)
+
+// Type is a type as farm stores or sends it.
+type Type struct {
+	Kind Kind   `json:",omitempty"`
+	Text string `json:",omitempty"` // for people
+	ID   string `json:",omitempty"` // of a named type: its name in stored values
+	// Std marks a struct or interface of the standard library, and any. Holds of such an interface has only the types
+	// of the program's module.
+	Std     bool `json:",omitempty"`
+	OwnJSON bool `json:",omitempty"` // in a parameter: it has JSON methods
+	Len     int  `json:",omitempty"`
+	Key     Ref  `json:",omitempty"`
+	Elem    Ref  `json:",omitempty"`
+
+	Fields   []Field  `json:",omitempty"`
+	Discards []string `json:",omitempty"` // the fields with the tag `farm:"-"`, also promoted ones
+	// Former has the fields of earlier versions that this struct discards or has moved. Each one is the only field of a
+	// struct, and of its embedded structs. The client adds them.
+	Former []Ref `json:",omitempty"`
+
+	Holds []Ref `json:",omitempty"` // the named types that implement an interface, or else their pointers
+}
+
+// Field is a stored field of a struct.
+type Field struct {
+	Name    string
+	Type    Ref
+	JSON    string `json:",omitempty"` // in a parameter: its tag for JSON
+	Removed bool   `json:",omitempty"` // it only keeps the name of a removed field
+	// Embedded reports whether fields of an earlier version can move into it.
+	Embedded bool `json:",omitempty"`
+	// Open reports whether its own fields can move out of it in a later version.
+	Open bool `json:",omitempty"`
+}

@@ -1,0 +1,169 @@
+// Package deploycheck compares two versions of a deployed program, before the farm switches from one to the other. It
+// works on their descriptions (package schema), and runs none of their code.
+//
+// A version passes if the decoder in package value converts every value that the present version can store. Objects
+// convert only when they are next used, so the version must also read the values of all earlier ones. Most edits keep
+// that true by themselves: a wider number stays wider. The exceptions are the fields that a version discards or moves.
+// Compare notes them in the new description (schema.Type.Former), so it never needs more than the present one.
+package deploycheck
+
+import (
+	"fmt"
+	"slices"
+
+	"farm/internal/program/schema"
+)
+
+// Verdict is the result of Compare.
+type Verdict struct {
+	// Refusals are the changes that strand stored state, each with its path and its remedy.
+	Refusals []string
+	Warnings []string
+	// Changed has the sorted methods that cannot take all arguments of the present version.
+	Changed []string
+	// Description is the new description, with the fields that stored objects of earlier versions can still have.
+	Description *schema.Description
+}
+
+// Compare checks whether a version can follow the present one, which is nil for a first deployment. It changes neither.
+func Compare(present, next *schema.Description) Verdict {
+	if present == nil {
+		present = &schema.Description{}
+	}
+	d, before := join(next, present)
+	var v Verdict
+	for _, old := range before {
+		v.compareStruct(d, old, successor(old, before, d.Structs))
+		v.Changed = append(v.Changed, changedMethods(d, old, structNamed(d.Structs, old.Name))...)
+	}
+	for _, s := range d.Structs {
+		if s.Obstacle != "" && !s.Nested {
+			v.Warnings = append(v.Warnings, fmt.Sprintf("%s cannot be a receiver, so the deployment lacks its methods: %s", s.Name, s.Obstacle))
+		}
+	}
+	slices.Sort(v.Changed)
+	v.Description = compact(d)
+	return v
+}
+
+// Methods returns the sorted methods that a deployment serves, such as Account.Deposit.
+func Methods(d *schema.Description) (names []string) {
+	for _, s := range d.Structs {
+		for _, m := range s.Methods {
+			if s.Obstacle == "" {
+				names = append(names, s.Name+"."+m.Name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// CheckReceivers returns an error if namespaces can keep none of the structs whose methods they are likely to run.
+func CheckReceivers(d *schema.Description) error {
+	keepsState := slices.ContainsFunc(d.Structs, func(s schema.Struct) bool { return s.Fields != 0 })
+	i := slices.IndexFunc(d.Structs, func(s schema.Struct) bool { return s.Obstacle != "" })
+	if keepsState || i < 0 {
+		return nil
+	}
+	const remedyCache = "A cache that your code rebuilds can have the tag `farm:\"-\"`"
+	return fmt.Errorf("%s cannot be a receiver, because %s: %s. %s", d.Structs[i].Name, d.Structs[i].Obstacle, remedyWrap, remedyCache)
+}
+
+func structNamed(list []schema.Struct, name string) *schema.Struct {
+	if i := slices.IndexFunc(list, func(s schema.Struct) bool { return s.Name == name }); i >= 0 {
+		return &list[i]
+	}
+	return nil
+}
+
+func methodNamed(s *schema.Struct, name string) *schema.Method {
+	if i := slices.IndexFunc(s.Methods, func(m schema.Method) bool { return m.Name == name }); i >= 0 {
+		return &s.Methods[i]
+	}
+	return nil
+}
+
+// successor returns the struct that takes over the namespaces of an old one, or nil. A renamed struct is the only new
+// one that has all its methods.
+func successor(old schema.Struct, before, now []schema.Struct) *schema.Struct {
+	if same := structNamed(now, old.Name); same != nil {
+		return same
+	}
+	var found []*schema.Struct
+	for i := range now {
+		lacks := func(m schema.Method) bool { return methodNamed(&now[i], m.Name) == nil }
+		if structNamed(before, now[i].Name) == nil && !slices.ContainsFunc(old.Methods, lacks) {
+			found = append(found, &now[i])
+		}
+	}
+	if len(found) != 1 {
+		return nil
+	}
+	return found[0]
+}
+
+// compareStruct compares the variables of a struct with its successor, which can be nil.
+func (v *Verdict) compareStruct(d *schema.Description, old schema.Struct, now *schema.Struct) {
+	if old.Fields == 0 || len(d.Types[old.Fields].Fields)+len(d.Types[old.Fields].Former) == 0 {
+		return
+	}
+	c := newComparison(d)
+	switch {
+	case old.Nested && (now == nil || now.Fields == 0):
+	case now == nil:
+		c.refuse(old.Name, "the receiver is gone, so no call would reach its objects: keep the struct and its methods. If no namespace has used it, force the change")
+	case now.Obstacle != "":
+		c.refuse(old.Name, "the receiver cannot be kept, because %s: %s", now.Obstacle, remedyWrap)
+	case now.Fields == 0:
+		c.refuse(old.Name, "no method can change its objects: keep a method with a pointer receiver, and give the struct no method Error")
+	default:
+		c.compareReceivers(old, now)
+		if now.Name != old.Name && !old.Nested {
+			c.warn(old.Name, "%s takes over its objects, so callers must use that name", now.Name)
+		}
+	}
+	if !old.Nested {
+		v.Refusals, v.Warnings = append(v.Refusals, c.refusals...), append(v.Warnings, c.warnings...)
+		return
+	}
+	// The receiver around it has checked its stored values. Only the user knows whether it has namespaces too.
+	if len(c.refusals) > 0 {
+		v.Warnings = append(v.Warnings, fmt.Sprintf("if namespaces have %s as their receiver, they lose data: %s", old.Name, c.refusals[0]))
+	}
+}
+
+func (c *comparison) compareReceivers(old schema.Struct, now *schema.Struct) {
+	c.run(step{pair: pair{old: old.Fields, now: now.Fields}, path: now.Name, isReceiver: true})
+	for _, f := range c.Types[now.Fields].Fields {
+		if slices.Contains(old.Declared, f.Name) && fieldNamed(c.Types[old.Fields], f.Name) == nil {
+			c.refuse(now.Name+"."+f.Name, "the namespaces have a type or an import with the name of this new field: give the field another name")
+		}
+	}
+	now.Declared = slices.Compact(slices.Sorted(slices.Values(slices.Concat(old.Declared, now.Declared))))
+}
+
+// changedMethods returns the methods of both structs that cannot take all old arguments. now can be nil.
+func changedMethods(d *schema.Description, old schema.Struct, now *schema.Struct) (names []string) {
+	if now == nil || old.Obstacle != "" || now.Obstacle != "" {
+		return nil
+	}
+	for _, was := range old.Methods {
+		if m := methodNamed(now, was.Name); m != nil && !takesArguments(d, was, *m) {
+			names = append(names, old.Name+"."+was.Name)
+		}
+	}
+	return names
+}
+
+func takesArguments(d *schema.Description, old, now schema.Method) bool {
+	if len(old.Params) != len(now.Params) || old.Variadic != now.Variadic {
+		return false
+	}
+	c := newComparison(d)
+	c.forArguments = true
+	for i := range old.Params {
+		c.run(step{pair: pair{old: old.Params[i], now: now.Params[i]}})
+	}
+	return len(c.refusals) == 0
+}

@@ -1,0 +1,198 @@
+package deploycheck
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"farm/internal/program/schema"
+)
+
+// This file pairs the fields of two structs by the rules of placesIn in package value.
+
+// route leads from a struct through its embedded structs to a field.
+type route []schema.Field
+
+func (r route) field() schema.Field { return r[len(r)-1] }
+
+func (r route) to(f schema.Field) route { return append(slices.Clone(r), f) }
+
+func (r route) String() string {
+	var b strings.Builder
+	for _, f := range r {
+		b.WriteString("." + f.Name)
+	}
+	return b.String()
+}
+
+func fieldNamed(t schema.Type, name string) *schema.Field {
+	if i := slices.IndexFunc(t.Fields, func(f schema.Field) bool { return f.Name == name }); i >= 0 {
+		return &t.Fields[i]
+	}
+	return nil
+}
+
+// compareFields compares a struct and the former fields of its earlier versions with its new version.
+func (c *comparison) compareFields(s step) {
+	old, now := c.Types[s.old], c.Types[s.now]
+	m := matching{comparison: c, step: s, known: map[string]bool{}}
+	for _, former := range old.Former {
+		earlier := matching{comparison: c, step: s, isFormer: true}
+		earlier.match(c.Types[former])
+		m.known[c.formerName(former)] = true
+	}
+	refused := len(c.refusals)
+	m.match(old)
+	// Only locks and empty structs can vanish without a refusal. The decoder takes such a struct for another type.
+	isRelated := m.related || s.isReceiver || (old.ID != "" && old.ID == now.ID)
+	hasFields := len(old.Fields) > 0 && len(now.Fields) > 0
+	if !isRelated && hasFields && len(c.refusals) == refused {
+		c.refuseType(s.path, old, now)
+	}
+}
+
+// matching finds the places of the fields of one old struct.
+type matching struct {
+	*comparison
+	step
+	isFormer bool            // the old struct is an element of schema.Type.Former
+	known    map[string]bool // names of the former fields, whose types the description has
+
+	related  bool     // some field has a place, or is discarded
+	taken    []string // the routes of the new fields that have a value
+	homeless []route  // the old fields that are not at their old place
+}
+
+func (m *matching) match(old schema.Type) {
+	m.keep(old, m.Types[m.now], nil)
+	free := m.free(m.Types[m.now], nil)
+	for _, r := range m.homeless {
+		hasOtherName := func(other route) bool { return other.field().Name != r.field().Name }
+		rivals := slices.DeleteFunc(slices.Clone(m.homeless), hasOtherName)
+		switch places := slices.DeleteFunc(slices.Clone(free), hasOtherName); {
+		case len(places) == 0:
+			m.lose(r)
+		case len(places) > 1 || len(rivals) > 1:
+			m.refuse(m.path+r.String(), "a field moves only if its name is unique in the struct and its embedded structs: leave it at its place")
+		default:
+			m.place(r, places[0].field())
+			m.remember(r)
+		}
+	}
+}
+
+// keep places the fields that have not moved. in is the new version of the struct at a route, or the zero type.
+func (m *matching) keep(old, in schema.Type, at route) {
+	for _, f := range old.Fields {
+		r, target := at.to(f), fieldNamed(in, f.Name)
+		switch {
+		case f.Removed && m.known[f.Name]: // the former field speaks for it
+			m.related = true
+		case slices.Contains(in.Discards, f.Name), target == nil && slices.Contains(m.Types[m.now].Discards, f.Name):
+			m.discard(r, target)
+		case target == nil && f.Open:
+			m.keep(m.Types[f.Type], schema.Type{}, r)
+		case target == nil:
+			m.homeless = append(m.homeless, r)
+		case f.Open && target.Embedded:
+			m.keep(m.Types[f.Type], m.Types[target.Type], r)
+		default:
+			m.place(r, *target)
+			m.taken = append(m.taken, r.String())
+			if target.Open { // its fields can leave it later, unlike the fields of this old value
+				m.remember(r)
+			}
+		}
+	}
+}
+
+// free returns the new fields that have no value yet.
+func (m *matching) free(in schema.Type, at route) (list []route) {
+	for _, f := range in.Fields {
+		switch r := at.to(f); {
+		case f.Removed, slices.Contains(m.taken, r.String()):
+		case f.Embedded:
+			list = append(list, m.free(m.Types[f.Type], r)...)
+		default:
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+func (m *matching) place(r route, target schema.Field) {
+	m.related = true
+	switch f, path := r.field(), m.path+r.String(); {
+	case f.Removed:
+		m.refuse(path, "the field has the name of a removed field, whose data objects can still have: give it another name, and keep the line %s", tombstone(f))
+	case f.JSON != target.JSON:
+		m.refuse(path, "the field has another name in JSON")
+	default:
+		m.enqueue(path, f.Type, target.Type, m.inKey)
+	}
+}
+
+// discard handles a field whose data may go. target is the stored field with its name, or nil.
+func (m *matching) discard(r route, target *schema.Field) {
+	m.related = true
+	if m.inKey && !r.field().Removed {
+		m.refuse(m.path+r.String(), "keys of the map could become equal without this field: keep the map, add a map with the new keys, and move the entries")
+	}
+	if !r.field().Removed || target == nil {
+		m.remember(r)
+	}
+}
+
+// lose handles a field that has no place.
+func (m *matching) lose(r route) {
+	const remedyRename = "To rename it, keep it beside the new field, and move its value at the start of each method"
+	f, path := r.field(), m.path+r.String()
+	t := m.Types[f.Type]
+	isEmpty := t.Kind == schema.KindLock || (t.Kind == schema.KindStruct && len(t.Fields)+len(t.Former) == 0)
+	switch {
+	case f.Removed || (m.isFormer && !isEmpty):
+		m.refuse(path, "objects that no call has used since an earlier version can still have this field: keep the line %s", tombstone(f))
+	case isEmpty:
+		m.remember(r)
+	case m.isReceiver:
+		m.refuse(path, "the field is gone, so its variable would stay behind, also if it has moved into an embedded struct: to discard its data, add the line %s. %s", tombstone(f), remedyRename)
+	default:
+		m.refuse(path, "the field is gone: to discard its data, add the line %s. %s", tombstone(f), remedyRename)
+	}
+}
+
+func tombstone(f schema.Field) string { return fmt.Sprintf("%s struct{} `farm:\"-\"`", f.Name) }
+
+// formerKey identifies an element of schema.Type.Former.
+type formerKey struct {
+	owner, fieldType schema.Ref
+	route            string
+}
+
+// remember adds an old field to the former fields of the new struct.
+func (m *matching) remember(r route) {
+	key := formerKey{owner: m.now, fieldType: r.field().Type, route: r.String()}
+	if m.forArguments || m.remembered[key] {
+		return
+	}
+	m.remembered[key] = true
+	inner := r.field().Type
+	for _, f := range slices.Backward(r) {
+		f.Type = inner
+		inner = m.Add(schema.Type{Kind: schema.KindStruct, Fields: []schema.Field{f}})
+	}
+	m.Types[m.now].Former = append(m.Types[m.now].Former, inner)
+}
+
+// formerName returns the name of the field in an element of schema.Type.Former. Only its wrappers have no text.
+func (c *comparison) formerName(former schema.Ref) string {
+	t := c.Types[former]
+	if len(t.Fields) == 0 {
+		return ""
+	}
+	f := t.Fields[0]
+	if f.Open && c.Types[f.Type].Text == "" {
+		return c.formerName(f.Type)
+	}
+	return f.Name
+}

@@ -1,0 +1,171 @@
+package deploycheck
+
+import (
+	"fmt"
+	"slices"
+
+	"farm/internal/program/schema"
+)
+
+// The procedures of the manual.
+const (
+	remedyReplace = "keep the old field, add a field with the new type, and move the value at the start of each method"
+	remedyWrap    = "store plain data, or wrap it in a struct that has the methods MarshalBinary and UnmarshalBinary"
+)
+
+// comparison relates the old types of one receiver or method to the new ones.
+type comparison struct {
+	*schema.Description      // has the types of both versions
+	forArguments        bool // the values can be JSON, and nothing may be discarded
+
+	queue      []step // so that each change gets its shortest path, and a deep type needs no stack
+	seen       map[pair]bool
+	remembered map[formerKey]bool
+	refusals   []string
+	warnings   []string
+}
+
+// pair has an old type and the type that must hold its values.
+type pair struct {
+	old, now schema.Ref
+	inKey    bool // values that differ must stay different
+}
+
+// step is a pair with the path that leads to it.
+type step struct {
+	pair
+	path       string
+	isReceiver bool
+}
+
+func newComparison(d *schema.Description) *comparison {
+	return &comparison{Description: d, seen: map[pair]bool{}, remembered: map[formerKey]bool{}}
+}
+
+func (c *comparison) refuse(path, format string, args ...any) {
+	if text := path + ": " + fmt.Sprintf(format, args...); !slices.Contains(c.refusals, text) {
+		c.refusals = append(c.refusals, text)
+	}
+}
+
+func (c *comparison) warn(path, format string, args ...any) {
+	c.warnings = append(c.warnings, path+": "+fmt.Sprintf(format, args...))
+}
+
+// run compares a pair and all its components.
+func (c *comparison) run(first step) {
+	for c.queue = []step{first}; len(c.queue) > 0; c.queue = c.queue[1:] {
+		if s := c.queue[0]; !c.seen[s.pair] {
+			c.seen[s.pair] = true
+			c.compare(s)
+		}
+	}
+}
+
+func (c *comparison) enqueue(path string, old, now schema.Ref, inKey bool) {
+	c.queue = append(c.queue, step{pair: pair{old, now, inKey}, path: path})
+}
+
+func (c *comparison) compare(s step) {
+	old, now := c.Types[s.old], c.Types[s.now]
+	if !isVersion(old, now) {
+		c.refuseType(s.path, old, now)
+		return
+	}
+	switch old.Kind {
+	case schema.KindArray:
+		c.enqueue(s.path+"[]", old.Elem, now.Elem, s.inKey)
+	case schema.KindSlice:
+		c.enqueue(s.path+"[]", old.Elem, now.Elem, false)
+	case schema.KindPointer:
+		c.enqueue(s.path, old.Elem, now.Elem, false)
+	case schema.KindMap:
+		c.enqueue(s.path+"[key]", old.Key, now.Key, true)
+		c.enqueue(s.path+"[]", old.Elem, now.Elem, false)
+	case schema.KindStruct:
+		c.compareFields(s)
+	case schema.KindInterface:
+		c.compareHeld(s)
+	case schema.KindBinary, schema.KindProtobuf:
+		if old.Text != now.Text {
+			c.warn(s.path, "%s stores itself, so farm cannot check that %s reads its bytes", old.Text, now.Text)
+		}
+	default:
+	}
+}
+
+// isVersion reports whether a type can hold the values of an old one, if their components agree.
+func isVersion(old, now schema.Type) bool {
+	from, wasNumber := numbers[old.Kind]
+	to, isNumber := numbers[now.Kind]
+	switch {
+	case old.OwnJSON != now.OwnJSON:
+		return false
+	case wasNumber && isNumber:
+		return to.holds(from)
+	case old.Kind != now.Kind, old.Len != now.Len:
+		return false
+	case old.Kind == schema.KindInterface: // the description lacks most types that implement one of the standard library
+		return !old.Std || old.ID == now.ID || now.ID == "any"
+	case old.Kind == schema.KindOpaque, old.Kind == schema.KindLock, old.Std, now.Std:
+		return old.ID == now.ID
+	}
+	return true
+}
+
+func (c *comparison) refuseType(path string, old, now schema.Type) {
+	was, is := old.Text, now.Text
+	if was == is { // a named type has another underlying type, or has begun to store itself
+		was, is = fmt.Sprintf("%s (%s)", was, old.Kind), fmt.Sprintf("%s (%s)", is, now.Kind)
+	}
+	c.refuse(path, "%s cannot hold each stored %s: %s", is, was, remedyReplace)
+}
+
+// number is the range of a kind.
+type number struct {
+	bits            int // of the greatest integer up to which it has all of them
+	signed, isFloat bool
+}
+
+// numbers has the real numbers. All workers for programs have 64 bits. The manual lets every integer become a float64,
+// because a stored number above 2^53 is rare, and then an error.
+var numbers = map[schema.Kind]number{
+	"int8": {bits: 7, signed: true}, "int16": {bits: 15, signed: true}, "int32": {bits: 31, signed: true},
+	"int64": {bits: 63, signed: true}, "int": {bits: 63, signed: true},
+	"uint8": {bits: 8}, "uint16": {bits: 16}, "uint32": {bits: 32}, "uint64": {bits: 64}, "uint": {bits: 64}, "uintptr": {bits: 64},
+	"float32": {bits: 24, signed: true, isFloat: true}, "float64": {bits: 64, signed: true, isFloat: true},
+}
+
+func (n number) holds(old number) bool {
+	keepsSign, keepsFraction := n.signed || !old.signed, n.isFloat || !old.isFloat
+	return n.bits >= old.bits && keepsSign && keepsFraction
+}
+
+// compareHeld compares the types that an interface can hold. A stored value finds its type by name.
+func (c *comparison) compareHeld(s step) {
+	successors := map[string]schema.Ref{}
+	for _, held := range c.Types[s.now].Holds {
+		successors[c.Types[c.named(held)].ID] = held
+	}
+	for _, held := range c.Types[s.old].Holds {
+		old := c.Types[c.named(held)]
+		path := s.path + ".(" + c.Types[held].Text + ")"
+		switch now, exists := successors[old.ID]; {
+		case !exists:
+			c.refuse(path, "the interface can hold this type, which is gone, has another name in the namespace, or lacks a method: "+
+				"keep the type with its name and its methods. If no object holds it, force the change")
+		case c.named(held) == held && c.named(now) != now:
+			c.refuse(path, "only a pointer to this type implements the interface: keep the value receivers of its methods")
+		default:
+			c.enqueue(path, c.named(held), c.named(now), s.inKey)
+		}
+	}
+}
+
+// named returns the named type of an element of schema.Type.Holds.
+func (c *comparison) named(held schema.Ref) schema.Ref {
+	if t := c.Types[held]; t.ID == "" {
+		return t.Elem
+	}
+	return held
+}

@@ -1,0 +1,21 @@
+package deploycheck
+
+import "context"
+
+// Watcher observes the task in which a program describes itself, until stop is called.
+type Watcher func(task string) (stop func())
+
+type watcherKey struct{}
+
+// WithWatcher returns a context with which tasks.Client.Deploy calls a watcher. So the command can explain why that task waits.
+func WithWatcher(ctx context.Context, w Watcher) context.Context {
+	return context.WithValue(ctx, watcherKey{}, w)
+}
+
+// Watch calls the watcher of a context, if it has one.
+func Watch(ctx context.Context, task string) (stop func()) {
+	if w, ok := ctx.Value(watcherKey{}).(Watcher); ok {
+		return w(task)
+	}
+	return func() {}
+}

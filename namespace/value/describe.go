@@ -1,0 +1,174 @@
+package value
+
+import (
+	"maps"
+	"path"
+	"reflect"
+	"slices"
+	"strings"
+
+	"farm/internal/program/schema"
+)
+
+// This file describes types for the check before a deployment, which follows the rules of evolve.go.
+
+// Describe adds the types of the fields to a description, and sets Fields and Declared of a struct. isOwn reports
+// whether a package belongs to the program's module. Afterwards the receiver serves no namespace.
+func (r *Receiver) Describe(to *schema.Description, s *schema.Struct, isOwn func(pkg string) bool) {
+	s.Declared = declaredNames(r.Schema()) // first, because the types in interfaces would join them
+	d := describer{to: to, refs: map[*plan]schema.Ref{}, receiver: r, isOwn: isOwn}
+	variables := d.describe(r.plan)
+	for i := range variables.Fields { // each field is a variable, whether it is embedded or not
+		variables.Fields[i].Embedded, variables.Fields[i].Open = false, false
+	}
+	s.Fields = to.Add(variables)
+}
+
+// DescribeParameters adds the types of parameters to a description, and returns them by their Go types.
+func DescribeParameters(to *schema.Description, list []reflect.Type) map[reflect.Type]schema.Ref {
+	d := describer{to: to, refs: map[*plan]schema.Ref{}}
+	refs := map[reflect.Type]schema.Ref{}
+	for _, rt := range list {
+		if refs[rt] == 0 {
+			refs[rt] = d.add(Exact.sentPlan(planOfReflect(rt)))
+		}
+	}
+	return refs
+}
+
+// declaredNames returns the sorted names of the types and imports of a receiver.
+func declaredNames(r schema.Receiver) []string {
+	names := map[string]bool{}
+	for _, t := range r.Types {
+		names[t.Name] = true
+		t.Source(func(pkg, _ string) string {
+			names[path.Base(strings.TrimSuffix(pkg, "/v2"))] = true
+			return ""
+		})
+	}
+	return slices.Sorted(maps.Keys(names))
+}
+
+type describer struct {
+	to       *schema.Description
+	refs     map[*plan]schema.Ref
+	receiver *Receiver // nil for parameters
+	isOwn    func(pkg string) bool
+}
+
+// add describes a plan, which can be nil, unless the description has it.
+func (d *describer) add(p *plan) schema.Ref {
+	if p == nil || d.refs[p] != 0 {
+		return d.refs[p]
+	}
+	d.refs[p] = d.to.Add(schema.Type{}) // its components can mention it
+	t := d.describe(p)
+	d.to.Types[d.refs[p]] = t
+	return d.refs[p]
+}
+
+func (d *describer) describe(p *plan) schema.Type {
+	t := schema.Type{Kind: describedKind(p), Text: shorten(p.id), Len: p.len, OwnJSON: isBypassed(p.pkg)}
+	if p.rt != nil {
+		t.Text = p.rt.String()
+	}
+	if p.name != "" || t.Kind == schema.KindOpaque || t.Kind == schema.KindInterface {
+		t.ID = p.id
+	}
+	switch t.Kind {
+	case schema.KindArray, schema.KindSlice, schema.KindPointer, schema.KindMap:
+		t.Key, t.Elem = d.add(p.key), d.add(p.elem)
+	case schema.KindStruct:
+		t.Std = isStdPackage(p.pkg)
+		d.addFields(&t, p)
+	case schema.KindInterface:
+		t.Std = p.rt.PkgPath() == "" || p.rt.NumMethod() == 0 || isStdPackage(p.rt.PkgPath())
+		if d.receiver != nil {
+			t.Holds = d.held(p.rt, t.Std)
+		}
+	default:
+	}
+	return t
+}
+
+func describedKind(p *plan) schema.Kind {
+	switch {
+	case storesItself(p) && isMessage(p.rt):
+		return schema.KindProtobuf
+	case storesItself(p):
+		return schema.KindBinary
+	case p.kind == kOpaque && p.pkg == "sync":
+		return schema.KindLock
+	case p.pkg == jsonPath, isZone(p):
+		return schema.KindOpaque
+	case p.kind <= kString:
+		return schema.Kind(kindNames[p.kind])
+	}
+	switch p.kind {
+	case kArray:
+		return schema.KindArray
+	case kSlice:
+		return schema.KindSlice
+	case kMap:
+		return schema.KindMap
+	case kPointer:
+		return schema.KindPointer
+	case kStruct:
+		return schema.KindStruct
+	case kInterface:
+		return schema.KindInterface
+	default:
+		return schema.KindOpaque
+	}
+}
+
+func (d *describer) addFields(t *schema.Type, p *plan) {
+	for _, f := range p.fields {
+		if f.name == "_" {
+			continue
+		}
+		tag := reflect.StructTag(f.tag)
+		described := schema.Field{Name: f.name, Type: d.add(f.plan), Removed: isNeverStored(tag), Embedded: p.promotes(f)}
+		described.Open = described.Embedded && f.embedded // stored values have only this mark
+		if d.receiver == nil {
+			described.JSON = tag.Get("json")
+		}
+		t.Fields = append(t.Fields, described)
+	}
+	if d.receiver == nil || p.rt == nil {
+		return
+	}
+	for _, f := range reflect.VisibleFields(p.rt) {
+		if isNeverStored(f.Tag) {
+			t.Discards = append(t.Discards, f.Name)
+		}
+	}
+}
+
+// held describes the storable types that implement an interface. With onlyOwn it leaves out the types of other
+// modules, because thousands of them implement any, and each upgrade of a library changes some.
+func (d *describer) held(rt reflect.Type, onlyOwn bool) (refs []schema.Ref) {
+	types := d.receiver.types
+	candidates := linkedTypes()
+	for _, p := range types.atStart.declared {
+		candidates = append(candidates, p.rt)
+	}
+	plans := map[string]*plan{}
+	for _, c := range candidates {
+		isValue := c.Kind() != reflect.Interface && c != d.receiver.plan.rt && !strings.Contains(c.Name(), "go.shape.")
+		isWanted := d.isOwn(c.PkgPath()) || (!onlyOwn && !isStdPackage(c.PkgPath()))
+		if !isValue || !isWanted || !reflect.PointerTo(c).Implements(rt) {
+			continue
+		}
+		if !c.Implements(rt) {
+			c = reflect.PointerTo(c)
+		}
+		if p, err := types.planOfHeld(c); err == nil && p != nil { // no stored interface holds another type
+			plans[p.id] = p
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(plans)) {
+		refs = append(refs, d.add(plans[id]))
+	}
+	return refs
+}

@@ -1,0 +1,115 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"farm/api"
+	"farm/internal/work/feature"
+)
+
+// DeploymentInfo describes one version of a deployment.
+type DeploymentInfo struct {
+	Pattern  string
+	Version  uint64    // from 1
+	Created  time.Time // when this version took effect
+	By       string    // ID of the token that has deployed it, and whose rights its messages have; empty in an open farm
+	Source   string    // import path of the package
+	Methods  []string  // sorted names such as Account.Deposit
+	Restores uint64    // for a rollback: the version that it repeats
+
+	// Archs are the architectures of the program. The sizes are those of its executables and of the shared files.
+	Archs                     []string
+	ProgramBytes, SharedBytes int64
+
+	// These fields are as in Deployment.
+	Grants    []string
+	Args      map[string]string
+	Labels    map[string]string
+	CPUs      int
+	Memory    int64
+	Resources map[string]int
+
+	// Earlier has the kept versions before this one, the newest first. Only Client.Deployment returns it.
+	Earlier []*DeploymentInfo
+
+	// Only Client.Deploy and Client.RollbackDeployment set the following fields.
+	Unchanged  bool     // the deployment had this program and these settings already
+	Warnings   []string // what the check could not prove, and the structs that cannot be receivers
+	Overridden []string // the refusals that force has overridden
+}
+
+// Deployments returns the present versions of the deployments to which the token applies, sorted by pattern.
+func (c *Client) Deployments(ctx context.Context) ([]*DeploymentInfo, error) {
+	r, err := c.doDeployments(ctx, &api.Call{Op: &api.Call_ListDeployments{ListDeployments: &api.ListDeployments{}}})
+	if err != nil {
+		return nil, fmt.Errorf("deployments: %w", err)
+	}
+	var out []*DeploymentInfo
+	for _, d := range r.GetDeployments().GetDeployments() {
+		out = append(out, newDeployment(d))
+	}
+	return out, nil
+}
+
+// Deployment returns the deployment with exactly this pattern, and its earlier versions. Errors include ErrNotFound.
+func (c *Client) Deployment(ctx context.Context, pattern string) (*DeploymentInfo, error) {
+	d, err := c.deployment(ctx, pattern, 0)
+	if err != nil {
+		return nil, fmt.Errorf("deployment %s: %w", pattern, err)
+	}
+	return newDeployment(d), nil
+}
+
+// RemoveDeployment removes a deployment with all its versions. Its namespaces stay. The error is ErrConflict while calls
+// wait for it or schedules call it, unless force is set, which cancels the calls. Errors also include ErrNotFound.
+func (c *Client) RemoveDeployment(ctx context.Context, pattern string, force bool) error {
+	if _, err := c.Deployment(ctx, pattern); err != nil {
+		return err
+	}
+	_, err := c.doDeployments(ctx, &api.Call{Op: &api.Call_RemoveDeployment{RemoveDeployment: &api.RemoveDeployment{Pattern: pattern, Force: force}}})
+	if err != nil && !errors.Is(err, ErrNotFound) { // a request that is repeated after a lost reply finds nothing
+		return fmt.Errorf("remove deployment %s: %w", pattern, err)
+	}
+	return nil
+}
+
+// deployment returns a version of a deployment with its description. The version 0 is the present one.
+func (c *Client) deployment(ctx context.Context, pattern string, version uint64) (*api.Deployment, error) {
+	r, err := c.doDeployments(ctx, &api.Call{Op: &api.Call_GetDeployment{GetDeployment: &api.GetDeployment{Pattern: pattern, Version: version}}})
+	return r.GetDeployment(), err
+}
+
+// deploymentIfAny returns the present version of a deployment, or nil.
+func (c *Client) deploymentIfAny(ctx context.Context, pattern string) (*api.Deployment, error) {
+	d, err := c.deployment(ctx, pattern, 0)
+	if errors.Is(err, ErrNotFound) {
+		return nil, nil
+	}
+	return d, err
+}
+
+// doDeployments makes a call about deployments.
+func (c *Client) doDeployments(ctx context.Context, call *api.Call) (*api.Reply, error) {
+	if err := c.conn.Require(ctx, feature.Deployments); err != nil {
+		return nil, err
+	}
+	return c.conn.Do(ctx, call, false)
+}
+
+func newDeployment(d *api.Deployment) *DeploymentInfo {
+	t, attached := readTask(d.GetProgram()), d.GetProgram().GetAttached()
+	program := storedProgram(attached.GetProgram())
+	i := &DeploymentInfo{
+		Pattern: d.GetPattern(), Version: d.GetVersion(), Created: unixTime(d.GetCreated()), By: d.GetBy(),
+		Source: d.GetSource(), Methods: d.GetMethods(), Restores: d.GetRestores(),
+		Archs: program.Archs(), ProgramBytes: program.Size(), SharedBytes: int64(attached.GetShared().GetSize()),
+		Grants: t.Grants, Args: t.Args, Labels: t.Labels, CPUs: t.CPUs, Memory: t.Memory, Resources: t.Resources,
+	}
+	for _, earlier := range d.GetEarlier() {
+		i.Earlier = append(i.Earlier, newDeployment(earlier))
+	}
+	return i
+}
