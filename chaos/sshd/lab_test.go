@@ -279,15 +279,20 @@ type command struct {
 	out, errs string // paths
 }
 
-// start starts a command in a folder. Spaces separate the words of line, and each of more is one further word.
+// start starts a command in a folder. Spaces separate the words of line, and each of more is one further word. The first
+// word can set a variable, as in a shell.
 func (l lab) start(dir, line string, more ...string) command {
 	logs := l.TempDir()
-	c := command{exec.CommandContext(l.Context(), "/mnt/farm", append(strings.Fields(line), more...)...), logs + "/out", logs + "/err"}
+	env, words := []string{"HOME=/home/farmer", "PATH=/usr/bin:/bin"}, strings.Fields(line)
+	if strings.Contains(words[0], "=") {
+		env, words = append(env, words[0]), words[1:]
+	}
+	c := command{exec.CommandContext(l.Context(), "/mnt/farm", append(words, more...)...), logs + "/out", logs + "/err"}
 	out, outErr := os.Create(c.out)
 	errs, errErr := os.Create(c.errs)
 	l.must(errors.Join(outErr, errErr))
 	c.Dir, c.Stdout, c.Stderr = dir, out, errs
-	c.Env = []string{"HOME=/home/farmer", "PATH=/usr/bin:/bin"}
+	c.Env = env
 	c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: user, Gid: user}, Setpgid: true}
 	l.must(errors.Join(c.Start(), out.Close(), errs.Close()))
 	l.Cleanup(func() {

@@ -148,6 +148,40 @@ func TestJumpHostGetsNoPassword(t *testing.T) {
 	}
 }
 
+// With --no-sandbox, the worker of a host runs the commands of its client without the sandbox, and no command of another token.
+func TestNoSandbox(t *testing.T) {
+	l := newLab(t)
+	l.startHost(3)
+	dir := l.startFarm()
+	filters := func(flags string) string { // the sandbox adds a filter to those of the host
+		return l.finish(l.start(dir, "run --label via=ssh --ssh lab3 "+flags+" -- grep Seccomp_filters: /proc/self/status"))
+	}
+	plain := filters("--no-sandbox")
+	if !strings.Contains(textOf("/proc/self/status"), plain) {
+		t.Errorf("with --no-sandbox, a command has %q, unlike its host", plain)
+	}
+	if confined := filters(""); confined == plain {
+		t.Errorf("without --no-sandbox, a command also has %q", confined)
+	}
+
+	// The worker stays idle while this job waits for its retry.
+	owner := l.start(dir, "run --label via=ssh --ssh lab3 --no-sandbox --retries 1 --backoff 1h -- sh -c", "touch /mnt/shared/owner; false")
+	l.await("the worker has run the command of its client", func() bool { return exists("/mnt/shared/owner") })
+	token := strings.TrimSpace(l.finish(l.start(dir, "token create --allow commands guest")))
+	guest := l.start(dir, "FARM_TOKEN="+token+" run --label via=ssh -- touch /mnt/shared/guest")
+	if guest.Wait() == nil {
+		t.Error("the command of another token has succeeded")
+	}
+	if errs := textOf(guest.errs); !strings.Contains(errs, "may do without the sandbox") {
+		t.Errorf("the other token reads %q", errs)
+	}
+	if exists("/mnt/shared/guest") {
+		t.Error("the command of another token has run")
+	}
+	l.must(owner.Process.Signal(os.Interrupt))
+	_ = owner.Wait() // the signal has cancelled the job
+}
+
 // BenchmarkFirstTask measures the time from the start of "farm run" to that of its task, on a host that has the binary.
 func BenchmarkFirstTask(b *testing.B) {
 	l := newLab(b)

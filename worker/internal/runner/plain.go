@@ -22,10 +22,10 @@ func (p *Plain) Admit(task *api.Assign) error {
 	case task.By == "":
 		return needsSandbox("a task without a token cannot run without the sandbox", "submit it with a token")
 	case p.Owner != "" && strings.HasSuffix(task.By, kinds.WithOutsider):
-		return needsSandbox("only token "+p.Owner+" may do without the sandbox, which the system lacks, and another token has started or chosen this task",
+		return needsSandbox("only token "+p.Owner+" may do without the sandbox, which is off on this worker, and another token has started or chosen this task",
 			"start it with the token that may")
 	case p.Owner != "" && !isToken(task.By, p.Owner):
-		return needsSandbox("only token "+p.Owner+" may do without the sandbox, which the system lacks",
+		return needsSandbox("only token "+p.Owner+" may do without the sandbox, which is off on this worker",
 			`start that worker or "farm dev" with --no-sandbox if you trust all tokens`)
 	}
 	for _, need := range task.Grants {
