@@ -263,7 +263,7 @@ func testFleets(c cluster) {
 		"generations": testGenerations, "endings": testEndings, "mistakes": testMistakes, "long": testLongInput, "offer": testOffer,
 		"fold": testFold, "cells": testCells, "kmeans": testKMeans, "neighbours": testNeighbours, "subtasks": testSubtasks,
 		"sick": testOnlyBrokenMachine, "lone": testNoOtherMachine, "solver": testRestartFile, "staggered": testStaggered, "unfit": testUnfitOptions,
-		"inside": testInsideSbatch, "sbatch": testLikeSbatch, "secrets": testSecrets, "retry": testRetryOnSharedWorker,
+		"inside": testInsideSbatch, "sbatch": testLikeSbatch, "sharing": testSharing, "secrets": testSecrets, "retry": testRetryOnSharedWorker,
 	} {
 		c.Run(name, func(t *testing.T) {
 			t.Parallel()

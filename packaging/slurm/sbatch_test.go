@@ -77,9 +77,14 @@ var jobScripts = []jobScript{
 	{name: "conda-inside", text: `eval "$(micromamba shell hook -s bash)"; micromamba activate "$CONDA"; apptainer --version`, has: "apptainer version"},
 	{name: "scratch", all: "-c 2", has: "1\nlocal\n",
 		text: meet + `cd $SLURM_TMPDIR; echo $1 >>work; meet $1; cp work "$SLURM_SUBMIT_DIR/out.$1"; cat "$SLURM_SUBMIT_DIR/out.$1"; pwd | grep -o local`},
+	{name: "site-folders", all: "-c 2", shell: "export SITE_KIND=filled", has: "staged\n1\n1\n1\n1\nstaged\n2\n",
+		text: meet + `mkdir $LATER; for f in $FAST/note $FAST_TMP/a $TMPDIR/b $LATER/c; do echo $1 >>$f; done; meet $1; cat $FAST/note $FAST/tmp/a $TMPDIR/b $LATER/c`},
+	{name: "site-folders-srun", all: "-c 2 --mem=2G", shell: "export SITE_KIND=filled", has: "1\n1\n1\n2\n",
+		text: meet + `srun bash -c 'for d in $FAST $TMPDIR $SLURM_TMPDIR; do echo $0 >>$d/f; done; meet $0' $1; cat $FAST/f $TMPDIR/f $SLURM_TMPDIR/f`},
+	{name: "own-prolog", shell: `printf '#!/bin/sh\necho export MINE=yes\n' >mine; chmod +x mine; export SLURM_TASK_PROLOG=$PWD/mine`, text: "srun printenv MINE", has: "yes"},
 	{name: "job", one: "-c 2 --mem=3G -t 10", flags: "--cpus 2", has: "SLURM_MEM_PER_NODE=3072",
 		text: sizes + `echo $ENVIRONMENT $HOSTNAME $SLURM_JOB_NAME $SLURM_SUBMIT_DIR $SLURM_SUBMIT_HOST $SLURM_CLUSTER_NAME $SLURM_JOB_PARTITION $SLURM_JOB_NODELIST
-			squeue -h -j $SLURM_JOB_ID -o '%C %l'; compgen -e | grep -E '^(SLURM|SRUN|PMI)' | grep -vE '^SLURM_(JOB_END_TIME|TASK_PID)$' | sort`},
+			squeue -h -j $SLURM_JOB_ID -o '%C %l'; compgen -e | grep -E '^(SLURM|SRUN|PMI)' | grep -vE '^SLURM_(JOB_END_TIME|TASK_PID|TASK_PROLOG|FARM_PROLOG)$' | sort`},
 	{name: "share", one: "-n 1 -c 1 --mem=2G", all: "-c 2 --mem=4G", text: sizes, has: "SLURM_MEM_PER_NODE=2048"},
 	{name: "srun", one: "-c 2", flags: "--cpus 2", text: `srun bash -c 'greet $SLURM_PROCID; squeue -h -j $SLURM_JOB_ID -o "%j %C"'`, has: "hello, 0\nsbatch 2"},
 	{name: "srun-share", all: "-c 2 --mem=2G", text: meet + `srun bash -c "meet $1; echo \$SLURM_NTASKS \$SLURM_CPUS_ON_NODE"`, has: "1 1"},
@@ -129,12 +134,41 @@ func testLikeSbatch(u user) {
 			if !strings.Contains(want, s.has) {
 				t.Fatalf("under sbatch, the output lacks %q:\n%s", s.has, want)
 			}
-			got := u.output(u.bash(fmt.Sprintf("%s\nexport MEETING=$PWD/got-%s\n"+
-				`exec farm run --slurm "-J $JOB %s" --allocations 1 --here %s --grid n=1,2 -- ./%[2]s {n}`, s.shell, s.name, cmp.Or(s.all, s.one), s.flags)))
-			if got != want {
+			run := u.bash(fmt.Sprintf("%s\nexport MEETING=$PWD/got-%s\n"+
+				`exec farm run --slurm "-J $JOB %s" --allocations 1 --here %s --grid n=1,2 -- ./%[2]s {n}`, s.shell, s.name, cmp.Or(s.all, s.one), s.flags))
+			if got := u.output(run); got != want {
 				t.Errorf("under farm:\n%s\nunder sbatch:\n%s", got, want)
 			}
+			if errs := read(run.errs); strings.Contains(errs, "an input has changed") {
+				t.Errorf("farm warns of a right script:\n%s", errs)
+			}
 		})
+	}
+}
+
+// Where two inputs share what two jobs of sbatch do not, farm says so.
+func testSharing(u user) {
+	u.dev()
+	for name, c := range map[string]struct{ site, options, flags, text, warning string }{
+		"built":    {text: `echo $1 >$(dirname $(dirname $SLURM_TMPDIR))/f`, warning: "an input has changed the folder of its whole allocation"},
+		"nameless": {site: "nameless", text: `echo $1 >$FAST/f`, warning: "share $FAST"},
+		"kept":     {site: "filled", text: `echo $1 >$FAST/result; echo $FAST/result >>kept`},
+		"mixed": {options: "-p gpu --gres=gpu:2", flags: "--resource gpu=1", warning: "another GPU than its own",
+			text: `[ $CUDA_VISIBLE_DEVICES = $(echo $CUDA_VISIBLE_DEVICES >$MEETING.gpu$1; meet $1; sort $MEETING.gpu? | head -1) ] || srun true`},
+		"overlap": {options: "-p gpu --gres=gpu:2", flags: "--resource gpu=1", text: `srun --overlap bash -c "meet $1"`, warning: "another GPU than its own"},
+		"direct":  {options: "-p gpu --gres=gpu:2", flags: "--resource gpu=1"},
+	} {
+		u.must(os.WriteFile(filepath.Join(u.folder, name+".sh"), []byte("#!/bin/bash\n"+meet+c.text+"\nmeet $1\n"), 0o755))
+		run := u.start(fmt.Sprintf(`SITE_KIND=%s MEETING=$PWD/%s exec farm run --slurm "-J $JOB -c 2 %s" --allocations 1 --here %s --grid n=1,2 -- ./%[2]s.sh {n}`,
+			c.site, name, c.options, c.flags))
+		u.output(run)
+		errs := read(run.errs)
+		if warns := strings.Contains(errs, "warning"); warns != (c.warning != "") || !strings.Contains(errs, c.warning) {
+			u.Errorf("%s: want the warning %q:\n%s", name, c.warning, errs)
+		}
+	}
+	if got := u.sh("cat $(cat kept) | sort"); got != "1\n2\n" {
+		u.Errorf("the folders of the site have the results %q", got)
 	}
 }
 

@@ -69,11 +69,20 @@ PartitionName=one Nodes=one
 PartitionName=whole Nodes=whole
 `
 
-// prolog gives each job the variables of its site, and a folder on a local disk.
+// prolog gives each job the variables of its site, and a folder on a local disk. SITE_KIND adds the folders of other sites.
 const prolog = `#!/bin/sh
 mkdir -p DIR/local/$SLURM_JOB_ID
 echo export SLURM_TMPDIR=DIR/local/$SLURM_JOB_ID
 echo export SITE_NAME=test
+case $SITE_KIND in
+filled)
+	folder=DIR/local/job$SLURM_JOB_ID.d
+	[ -d $folder ] || { mkdir -p $folder/tmp; echo staged >$folder/note; }
+	printf 'export %s\n' FAST=$folder FAST_TMP=$folder/tmp TMPDIR=$folder/tmp LATER=DIR/local/later-$SLURM_JOB_ID;;
+nameless)
+	mkdir -p DIR/local/nameless
+	echo export FAST=DIR/local/nameless;;
+esac
 `
 
 // program needs 20 seconds for each input, which is more than the workers drain.

@@ -1,5 +1,5 @@
 // Package batch computes the environment that sbatch would give a script, for a command that runs in a part of an allocation.
-// It only transforms lists of NAME=VALUE.
+// It only transforms text, such as lists of NAME=VALUE.
 //
 // A worker of --slurm is a step that srun has started from outside the job. Its environment differs from a batch script's
 // in three ways: it has the variables of that step, it lacks the variables that salloc sets, and sh has removed the exported
@@ -37,6 +37,7 @@ type Allocation struct {
 	cpus      int
 	memoryMiB int64    // 0 if Slurm does not count memory
 	gpus      []string // as the machine numbers them
+	site      []SitePath
 }
 
 // Read returns the allocation that the environment of a worker describes. It drops all variables of farm, which can have tokens.
@@ -56,6 +57,7 @@ func Read(environ []string) *Allocation {
 	})
 	maps.Copy(a.env, wrapped)
 	maps.DeleteFunc(a.env, func(name, _ string) bool { return strings.HasPrefix(name, "FARM_") })
+	a.site = findSitePaths(a.env, wrapped, step[knownVariable])
 	return a
 }
 
@@ -66,11 +68,6 @@ func (a *Allocation) Others(host string) []string {
 	env["ENVIRONMENT"], env["HOSTNAME"] = "BATCH", host
 	return env.list()
 }
-
-// Scratch returns the folder that the site has made for the job, or "".
-func (a *Allocation) Scratch() string { return a.env[scratchVariable] }
-
-const scratchVariable = "SLURM_TMPDIR"
 
 // describesJob reports whether a variable belongs to Slurm. SLURM_JWT is a secret of the user.
 func describesJob(name string) bool {

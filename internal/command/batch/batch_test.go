@@ -2,6 +2,8 @@ package batch
 
 import (
 	"math/rand/v2"
+	"os"
+	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -66,5 +68,50 @@ func TestOthers(t *testing.T) {
 	}
 	if got := a.Variables(Share{CPUs: 1}); !slices.Equal(got, []string{"SLURM_JOB_ID=7"}) {
 		t.Errorf("the variables of Slurm are %q", got)
+	}
+}
+
+func TestSitePaths(t *testing.T) {
+	user := strings.Fields("TOOL=/opt/tool-7 WORK=/work/ann LOCAL=/local/6")
+	site := strings.Fields(`TOOL=/opt/tool-7 WORK=/work/ann LOCAL=/local/7 PWD=/home/7 A=/s/job7.x B=/s/17 C=/s/71 NUMBER=7
+		SLURM_SUBMIT_DIR=/home/7 SLURM_TMPDIR=/tmp`)
+	a := Read(slices.Concat(step, site, Wrap([]string{"SLURM_SUBMIT_DIR=/home/7"}), []string{Known(user)}))
+	want := []SitePath{{"A", "/s/job7.x", true}, {"B", "/s/17", false}, {"C", "/s/71", false}, {"LOCAL", "/local/7", true}, {"SLURM_TMPDIR", "/tmp", false}}
+	if got := a.SitePaths(); !slices.Equal(got, want) {
+		t.Errorf("the site has set %v, want %v", got, want)
+	}
+	const mountinfo = `7 1 8:7 / / rw - ext4 /dev/sda7 rw
+31 7 8:2 /containers/7/.7 /tmp rw - xfs /dev/sdb rw
+32 7 8:2 /volumes/a7b /data/7 rw - xfs /dev/sdb rw
+`
+	if got := a.JobMounts(mountinfo); !slices.Equal(got, []string{"/tmp"}) {
+		t.Errorf("the job has the mounts %q", got)
+	}
+}
+
+func TestProlog(t *testing.T) {
+	a := Read(append([]string{"LOCAL=/it's/7"}, step...))
+	for _, c := range []struct {
+		task, want string
+		alarm      bool
+	}{
+		{"LOCAL=/it's/7 SLURM_STEP_GPUS=5,7", "export LOCAL=/own $x\n/own $x\n", false},
+		{"LOCAL=/chosen SLURM_STEP_GPUS=7", "/chosen\n", false},
+		{"LOCAL=/chosen SLURM_STEP_GPUS=5,6", "/chosen\n", true},
+		{"LOCAL=/it's/8 SLURM_STEP_GPUS=6 SLURM_JOB_ID=8", "/it's/8\n", false},
+	} {
+		dir := t.TempDir()
+		p := Prolog{Paths: map[string]string{"LOCAL": "/own $x"}, Share: Share{GPUs: []int{1, 3}}, Alarm: dir + "/alarm", Next: "env"}
+		cmd := exec.Command("sh", "-c", "("+PrologProgram+") | sed -n '/^export/p; s/^LOCAL=//p'")
+		cmd.Env = slices.Concat([]string{"SLURM_JOB_ID=7"}, a.PrologVariables(p), strings.Fields(c.task))
+		if out, err := cmd.Output(); err != nil || string(out) != c.want {
+			t.Errorf("%s: the output is %q (%v), want %q", c.task, out, err, c.want)
+		}
+		if _, err := os.Stat(p.Alarm); (err == nil) != c.alarm {
+			t.Errorf("%s: the look for the alarm returns %v", c.task, err)
+		}
+	}
+	if got := a.PrologVariables(Prolog{Share: Share{GPUs: []int{0, 1, 2, 3}}}); got != nil {
+		t.Errorf("an input with all GPUs and no folders has the prolog %q", got)
 	}
 }

@@ -7,10 +7,9 @@ import (
 
 // Share is the part of an allocation that one input has.
 type Share struct {
-	CPUs    int    // at least 1
-	Memory  int64  // in bytes; 0 means as much as belongs to its CPUs
-	GPUs    []int  // positions among the GPUs of the allocation; none means that all inputs use all GPUs
-	Scratch string // replaces Allocation.Scratch, unless it is empty
+	CPUs   int   // at least 1
+	Memory int64 // in bytes; 0 means as much as belongs to its CPUs
+	GPUs   []int // positions among the GPUs of the allocation; none means that all inputs use all GPUs
 }
 
 // Variables returns the variables of Slurm for an input. Those that state a size describe its share, and so srun in a script
@@ -18,9 +17,6 @@ type Share struct {
 func (a *Allocation) Variables(s Share) []string {
 	env := maps.Clone(a.env)
 	maps.DeleteFunc(env, func(name, _ string) bool { return !describesJob(name) })
-	if s.Scratch != "" {
-		env[scratchVariable] = s.Scratch
-	}
 	tasks := max(env.number("SLURM_NTASKS"), 1)
 	isPart := s.CPUs < a.cpus || (len(s.GPUs) > 0 && len(s.GPUs) < len(a.gpus))
 	if isPart {
@@ -77,17 +73,21 @@ func (a *Allocation) divideGPUs(env variables, s Share, tasks int, isPart bool) 
 		env["SLURM_OVERLAP"] = "1"
 		return
 	}
-	var own []string
-	for _, i := range s.GPUs {
-		if i < len(a.gpus) {
-			own = append(own, a.gpus[i])
-		}
-	}
-	env["SLURM_JOB_GPUS"] = strings.Join(own, ",")
+	env["SLURM_JOB_GPUS"] = strings.Join(a.gpusOf(s), ",")
 	env.set(len(s.GPUs), "SLURM_GPUS_ON_NODE")
 	env.change(len(s.GPUs), "SLURM_GPUS", "SLURM_GPUS_PER_NODE")
 	env.change(len(s.GPUs)/tasks, "SLURM_GPUS_PER_TASK")
 	if !env.has("SLURM_GPUS_PER_NODE") && !env.has("SLURM_GPUS_PER_TASK") {
 		env.set(len(s.GPUs), "SLURM_GPUS") // --gres leaves no variable, and a step would take all GPUs
 	}
+}
+
+// gpusOf returns the GPUs of a share, as the machine numbers them.
+func (a *Allocation) gpusOf(s Share) (own []string) {
+	for _, i := range s.GPUs {
+		if i < len(a.gpus) {
+			own = append(own, a.gpus[i])
+		}
+	}
+	return own
 }

@@ -2,11 +2,17 @@ package command
 
 import (
 	"cmp"
+	"crypto/rand"
+	"fmt"
+	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"farm/internal/command/batch"
+	"farm/worker/internal/subprocess"
 	"farm/worker/internal/workdir"
 )
 
@@ -16,6 +22,10 @@ import (
 type ownAllocation struct {
 	*batch.Allocation
 	here []string // takes the place of commonHere and of the variables that the job has stored
+
+	folders  *siteFolders
+	prolog   string       // path of batch.PrologProgram; empty if the worker could not write it
+	attempts atomic.Int64 // that have begun
 }
 
 // findOwnAllocation returns nil for a worker that serves all jobs.
@@ -31,7 +41,34 @@ func findOwnAllocation(cfg Config) *ownAllocation {
 			a.here = setVariable(a.here, len(a.here), v)
 		}
 	}
+	mounts, _ := os.ReadFile("/proc/self/mountinfo") // Linux always has it
+	a.folders = findSiteFolders(a.SitePaths(), a.JobMounts(string(mounts)))
+	var err error
+	if a.prolog, err = installProlog(); err != nil {
+		a.folders.doubt = cmp.Or(a.folders.doubt, fmt.Sprintf("inside srun, the inputs in an allocation can share folders and GPUs, because farm cannot write its prolog: %.200v", err))
+	}
 	return a
+}
+
+// installProlog returns the path of batch.PrologProgram. It lies beside the binary, where programs can run and the workers of the user share it.
+func installProlog() (string, error) {
+	binary, err := os.Executable()
+	if err != nil {
+		return "", err
+	}
+	path := filepath.Join(filepath.Dir(binary), "srun-prolog")
+	if text, _ := os.ReadFile(path); string(text) == batch.PrologProgram {
+		return path, nil
+	}
+	part := path + "." + rand.Text()
+	defer os.Remove(part)
+	if err := os.WriteFile(part, []byte(batch.PrologProgram), 0o700); err != nil {
+		return "", err
+	}
+	if err := os.Rename(part, path); err != nil {
+		return "", err
+	}
+	return path, nil
 }
 
 // ownsAllocation reports whether the allocation belongs to the job of the attempt. The variables of the user can have secrets,
@@ -40,33 +77,36 @@ func (x *execution) ownsAllocation() bool {
 	return x.allocation != nil && x.attempt.Assign.Job == x.cfg.SlurmJob
 }
 
-// makeScratch gives the attempt a folder of its own in the site's folder for the job, because a batch script has that folder
-// to itself. It returns a function that removes the new folder.
-func (x *execution) makeScratch(folder *workdir.Folder) (remove func()) {
-	if !x.ownsAllocation() || x.allocation.Scratch() == "" {
-		return func() {}
+// copySiteFolders sets x.folders. The caller must release them, also after an error.
+func (x *execution) copySiteFolders() (err error) {
+	if x.ownsAllocation() {
+		x.allocation.attempts.Add(1)
+		x.folders, err = x.allocation.folders.copyFor(x.attempt.Work.First)
 	}
-	_ = os.MkdirAll(x.allocation.Scratch(), 0o700) // some sites leave that to the script; MkdirTemp has the same error
-	path, err := os.MkdirTemp(x.allocation.Scratch(), "input-")
-	if err != nil {
-		x.Log.Warn("SLURM_TMPDIR is not usable, so a command gets its TMPDIR instead", "error", err)
-		x.scratch = folder.Scratch()
-		return func() {}
-	}
-	x.scratch = path
-	return func() { _ = os.RemoveAll(path) } // the site removes the rest with the job
+	return err
 }
 
+// gpuAlarm returns the file that tells of a step with the GPU of another input.
+func gpuAlarm(folder *workdir.Folder) string { return filepath.Join(folder.Temp(), "foreign-gpu") }
+
 // addSlurm adds the variables of the allocation to env.
-func (x *execution) addSlurm(env []string) []string {
+func (x *execution) addSlurm(env []string, folder *workdir.Folder) []string {
 	grant := x.attempt.Grant
-	share := batch.Share{CPUs: max(int(grant.CPUs), 1), Memory: grant.Memory, Scratch: x.scratch}
+	share := batch.Share{CPUs: max(int(grant.CPUs), 1), Memory: grant.Memory}
 	for _, device := range grant.Units[gpuResource] {
 		share.GPUs = append(share.GPUs, slices.Index(x.cfg.GPUs, device))
 	}
 	own := len(env)
 	for _, v := range x.allocation.Variables(share) {
 		env = setVariable(env, own, v)
+	}
+	for name, path := range x.folders.variables {
+		if hasVariable(env, name) { // a command in a private folder lacks the variables of the site
+			env = setVariable(env, len(env), name+"="+path)
+		}
+	}
+	for _, v := range x.prologVariables(env, share, folder) {
+		env = setVariable(env, len(env), v)
 	}
 	// Beside the variables of Slurm, Open MPI counts tasks instead of CPUs, and would refuse "mpirun -n $FARM_CPUS".
 	for _, v := range []string{"OMPI_MCA_rmaps_base_oversubscribe=1", "PRTE_MCA_rmaps_default_mapping_policy=:oversubscribe"} {
@@ -75,6 +115,47 @@ func (x *execution) addSlurm(env []string) []string {
 		}
 	}
 	return env
+}
+
+// prologVariables returns the variables with which the tasks of srun keep the folders of their input, and report foreign GPUs.
+func (x *execution) prologVariables(env []string, share batch.Share, folder *workdir.Folder) []string {
+	if x.allocation.prolog == "" {
+		return nil
+	}
+	p := batch.Prolog{Program: x.allocation.prolog, Paths: map[string]string{}, Share: share, Alarm: gpuAlarm(folder)}
+	maps.Copy(p.Paths, x.folders.variables)
+	if os.Getenv("TMPDIR") != "/tmp" { // Slurm's default shows no choice of the site
+		p.Paths["TMPDIR"] = folder.Scratch()
+	}
+	for _, v := range env {
+		if next, ok := strings.CutPrefix(v, batch.PrologVariable+"="); ok {
+			p.Next = next
+		}
+	}
+	return x.allocation.PrologVariables(p)
+}
+
+// noteSharing tells the user if the inputs in an allocation may have shared a folder or a GPU, which jobs of sbatch would not do.
+func (x *execution) noteSharing(output *subprocess.Output, folder *workdir.Folder) {
+	if !x.ownsAllocation() {
+		return
+	}
+	hasForeignGPU := os.Remove(gpuAlarm(folder)) == nil
+	if x.allocation.attempts.Load() < 2 {
+		return
+	}
+	warnings := []string{x.allocation.folders.warning(x.here.GetFolder().GetPath()), x.folders.warning()}
+	if hasForeignGPU {
+		warnings = append(warnings, "srun has given an input another GPU than its own, so two inputs can have shared a GPU; "+
+			"that is harmless if the script uses GPUs only inside srun and without --overlap; otherwise start its GPU programs without srun")
+	}
+	for i, text := range slices.DeleteFunc(warnings, func(text string) bool { return text == "" }) {
+		if i == 0 {
+			x.attempt.Notice = "warning: " + text
+		} else { // an attempt has only one notice
+			output.Append("farm: warning: " + text)
+		}
+	}
 }
 
 // noteHiddenGPUs tells the user if a command cannot see the GPUs of an allocation, for which the account pays.

@@ -1,8 +1,6 @@
 package command
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 
@@ -35,21 +33,5 @@ func TestOwnVariablesKeepTheirMeaning(t *testing.T) {
 		if got := valuesOf(findOwnAllocation(Config{SlurmJob: "j"}).here, name); !slices.Equal(got, want) {
 			t.Errorf("commands inherit %s as %q, want %q", name, got, want)
 		}
-	}
-}
-
-func TestEachInputHasItsOwnScratch(t *testing.T) {
-	site := filepath.Join(t.TempDir(), "job")
-	t.Setenv("SLURM_TMPDIR", site)
-	first, second := executionOf("j", Config{SlurmJob: "j"}), executionOf("j", Config{SlurmJob: "j"})
-	removeFirst := first.makeScratch(nil)
-	defer second.makeScratch(nil)()
-	removeFirst()
-	left, err := os.ReadDir(site)
-	if err != nil || len(left) != 1 {
-		t.Fatalf("the site's folder has %v (%v), want the folder of the second input", left, err)
-	}
-	if got, want := valuesOf(second.addSlurm(nil), "SLURM_TMPDIR"), filepath.Join(site, left[0].Name()); !slices.Equal(got, []string{want}) {
-		t.Errorf("SLURM_TMPDIR is %q, want %q", got, want)
 	}
 }

@@ -46,7 +46,7 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 		env = addHere(append(env, x.commonHere...), x.here)
 	}
 	if x.ownsAllocation() {
-		env = x.addSlurm(env)
+		env = x.addSlurm(env, folder)
 	}
 	env = append(env, "TMPDIR="+folder.Scratch(), "FARM_TASK="+a.Task, "FARM_ATTEMPT="+strconv.Itoa(int(a.Number)))
 	if a.Assign.Job != "" {

@@ -43,7 +43,7 @@ type execution struct {
 	grants  sandbox.Grants // those that the task has asked for
 	here    *api.Here      // nil unless the command runs in the folder of its client
 	home    string         // the private HOME, without here
-	scratch string         // its SLURM_TMPDIR, or empty
+	folders inputFolders   // of the site, in the allocation of its job
 	mark    *os.File       // of here, until the command has started
 	// The packages in the worker's home folder, from userPythons and userLibraries.
 	pythons, libraries []string
@@ -203,7 +203,11 @@ func (x *execution) execute(folder *workdir.Folder) error {
 		return err
 	}
 	x.attempt.Witness = witness
-	defer x.makeScratch(folder)()
+	err = x.copySiteFolders()
+	defer x.folders.release()
+	if err != nil {
+		return err
+	}
 	killsBefore := confine.RecentMemoryKills()
 	tree, output, err := x.start(folder)
 	if err != nil {
@@ -263,6 +267,7 @@ func (x *execution) noteCauses(tree *sandbox.Tree, output *subprocess.Output, fo
 		p.created = nil // the command has not refused them
 	}
 	x.noteHiddenGPUs()
+	x.noteSharing(output, folder)
 	if hint := p.hint(messages); hint != "" {
 		output.Append("farm: " + hint)
 		unexplained = ""

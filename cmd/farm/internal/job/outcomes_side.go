@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"farm/cmd/farm/internal/work"
 	"farm/internal/base/text"
@@ -14,11 +16,29 @@ import (
 
 // sideOutcomes counts what happens beside the results of the inputs. None of it ends the results early.
 type sideOutcomes struct {
-	discarded    bool // the user knows that files are discarded
-	noticed      bool // the user has read a notice of a worker
-	conflicts    int  // files whose names belong to other ones
-	failedFiles  int  // folders with the files of failed runs, as far as the user knows of them
-	failedJoined int  // joined tasks that have failed or were cancelled
+	discarded    bool     // the user knows that files are discarded
+	noticed      []string // the beginnings of the notices of workers that the user has read
+	conflicts    int      // files whose names belong to other ones
+	failedFiles  int      // folders with the files of failed runs, as far as the user knows of them
+	failedJoined int      // joined tasks that have failed or were cancelled
+}
+
+const (
+	// maxNotices is the number of notices of workers that a job shows.
+	maxNotices = 5
+	// noticeStart is the number of characters in which two notices must differ, because their ends name files and workers.
+	noticeStart = 50
+)
+
+// tellNotice shows the first notice of the workers, and further warnings. A harmless notice must not hide them.
+func (r *resultFile) tellNotice(notice string) {
+	start := fmt.Sprintf("%.*s", noticeStart, notice)
+	matters := len(r.side.noticed) == 0 || strings.HasPrefix(notice, "warning: ")
+	isNew := notice != "" && !slices.Contains(r.side.noticed, start)
+	if matters && isNew && len(r.side.noticed) < maxNotices {
+		r.io.Message("%s", console.Visible(notice))
+		r.side.noticed = append(r.side.noticed, start)
+	}
 }
 
 // takeBeside reports what an outcome has besides a result. It returns true if the outcome has nothing else.
@@ -34,10 +54,7 @@ func (r *resultFile) takeBeside(o tasks.InputResult, err error) (done bool) {
 		work.TellDiscarded(r.io, o.Task, o.Discarded)
 		r.side.discarded = true
 	}
-	if o.Notice != "" && !r.side.noticed {
-		r.io.Message("%s", console.Visible(o.Notice))
-		r.side.noticed = true
-	}
+	r.tellNotice(o.Notice)
 	for _, c := range o.Conflicts {
 		r.side.conflicts++
 		if r.side.conflicts <= maxReportedInputs {

@@ -1,7 +1,6 @@
 package work
 
 import (
-	"bytes"
 	"encoding/json"
 	"maps"
 	"os"
@@ -71,12 +70,13 @@ type VariableCheck struct {
 
 	mu          sync.Mutex
 	told, tried map[string]bool // variables and words
+	followed    map[string]bool // the paths that followScripts has tried
 	ofInputs    bool            // the command line is done
 }
 
 // WarnOfVariables checks a command line and the scripts that it names. The result can check the inputs of that command.
 func WarnOfVariables(streams *console.Streams, command []string, s Surroundings) *VariableCheck {
-	c := &VariableCheck{streams: streams, place: s, told: map[string]bool{}, tried: map[string]bool{}}
+	c := &VariableCheck{streams: streams, place: s, told: map[string]bool{}, tried: map[string]bool{}, followed: map[string]bool{}}
 	c.check("the command", command...)
 	c.ofInputs = true
 	return c
@@ -118,7 +118,7 @@ func (c *VariableCheck) check(source string, args ...string) {
 	for _, word := range words {
 		if !c.tried[word] && len(c.tried) < maxScriptWords {
 			c.tried[word] = true
-			c.warn(strconv.Quote(word), c.variablesOfScript(word))
+			c.checkScript(word)
 		}
 	}
 }
@@ -143,63 +143,38 @@ func (c *VariableCheck) warn(source string, mentioned []string) {
 	}
 }
 
-// warnOfAllocation warns of the variables with which jobs of sbatch keep their files and their work apart, but inputs cannot.
-func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
-	knowsTask := slices.Contains(mentioned, "FARM_TASK")
-	for _, name := range mentioned {
-		var text string
-		switch _, isSent := c.place.Env[name]; {
-		case isSent, c.told[name]:
-			continue
-		case name == "SLURM_ARRAY_TASK_ID":
-			text = "which farm does not set; give the command the number of its input, for example with --grid i=1..100 and {i}"
-		case knowsTask:
-			continue
-		case name == "SLURM_JOB_ID", name == "SLURM_JOBID":
-			text = "which is the same for all inputs in an allocation; if it is part of the name of a file, add $FARM_TASK"
-		case c.place.mayBeJobFolder(name):
-			text = "which all inputs in an allocation share if your site sets it; use $TMPDIR, or a subfolder with the name $FARM_TASK"
-		default:
-			continue
-		}
-		c.told[name] = true
-		c.streams.Message("warning: %s names %s, %s", source, name, text)
+// checkScript checks the small text file or the program that a word names, if there is one.
+func (c *VariableCheck) checkScript(word string) {
+	path := word
+	if _, err := os.Stat(path); err != nil {
+		path, _ = exec.LookPath(path) // readScript refuses an empty path
+	}
+	text := readScript(path)
+	if c.ofInputs && !strings.HasPrefix(text, "#!") && !strings.Contains(text, "$") { // most such files are data
+		return
+	}
+	c.warn(strconv.Quote(word), variablesOfScript(text))
+	if c.place.isBatch() && text != "" {
+		c.followScripts(path, text)
 	}
 }
 
-// jobFolderName matches the names that sites give the folder of a job, such as LOCAL_SCRATCH, JOBSCRATCH and SLURM_JOB_TMP.
-var jobFolderName = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^[A-Z_]*(SCRATCH|(JOB|LOCAL|SLURM|SNIC)_?TMP|PFSDIR)[A-Z_]*$`)
-})
-
-// mayBeJobFolder reports whether a variable can give a run a folder that the site has made for its whole allocation. Each run has
-// its own SLURM_TMPDIR, and jobs of sbatch also share the folders that this process knows.
-func (s Surroundings) mayBeJobFolder(name string) bool {
-	arrives := s.Here || strings.HasPrefix(name, "SLURM")
-	isNew := os.Getenv(name) == "" || os.Getenv("SLURM_JOB_ID") != ""
-	isShared := name != "SLURM_TMPDIR" && jobFolderName().MatchString(name)
-	return arrives && isNew && isShared
-}
-
-// variablesOfScript is like namedVariables for the small text file or the program that a word names, if there is one.
-func (c *VariableCheck) variablesOfScript(path string) []string {
+// readScript returns the content of a small text file, or "".
+func readScript(path string) string {
 	info, err := os.Stat(path)
-	if err != nil {
-		path, _ = exec.LookPath(path) // Stat refuses an empty path
-		info, err = os.Stat(path)
-	}
 	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 || info.Size() > maxScriptBytes {
-		return nil
+		return ""
 	}
 	text, err := os.ReadFile(path)
 	if err != nil || slices.Contains(text, 0) {
-		return nil
+		return ""
 	}
-	if c.ofInputs && !bytes.HasPrefix(text, []byte("#!")) && !bytes.Contains(text, []byte("$")) { // most such files are data
-		return nil
-	}
-	var names []string
-	for line := range strings.Lines(string(text)) {
+	return string(text)
+}
+
+// variablesOfScript is like namedVariables for the lines of a script that are no comments.
+func variablesOfScript(text string) (names []string) {
+	for line := range strings.Lines(text) {
 		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
 			names = append(names, namedVariables(line)...)
 		}

@@ -31,6 +31,7 @@ func (a *Allocation) Step(ctx context.Context, limits Limits, line string) *exec
 	cmd := command(ctx, "srun", slices.Concat(options, allGPUs(ofJob), []string{"/usr/bin/env"}, limits.variables(), []string{"/bin/sh", "-c", line})...)
 	// The steps of the commands would otherwise wait for this one. A Slurm that lacks --overlap ignores the variable.
 	cmd.Env = append(cmd.Env, "SLURM_OVERLAP=1")
+	cmd.Env = append(cmd.Env, batch.Known(os.Environ()))
 	cmd.Env = append(cmd.Env, batch.Wrap(append(lostVariables(os.Environ()), ofJob...))...)
 	return cmd
 }

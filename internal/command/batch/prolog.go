@@ -1,0 +1,57 @@
+package batch
+
+import (
+	"fmt"
+	"strings"
+)
+
+// srun runs the task prolog of the site again, which sets the site's variables back to the folders of the whole job. It then runs
+// the program in SLURM_TASK_PROLOG, and obeys the lines "export NAME=VALUE" in its output.
+
+// PrologVariable names the task prolog of the user.
+const PrologVariable = "SLURM_TASK_PROLOG"
+
+// PrologProgram is the same for all inputs, because a job that a script submits inherits its path, and outlives the input.
+// Slurm passes on a variable whose name begins with SLURM_ even after --export=NONE.
+const PrologProgram = "#!/bin/sh\neval \"$SLURM_FARM_PROLOG\"\n"
+
+// Prolog describes the work of PrologProgram for one input.
+type Prolog struct {
+	Program string            // path of PrologProgram
+	Paths   map[string]string // the input's values for the names of SitePaths
+	Share   Share
+	Alarm   string // a file that a task creates if it gets a GPU outside the share
+	Next    string // the user's own prolog, or empty
+}
+
+// PrologVariables returns the variables that give srun a prolog, or nil if the input needs none.
+func (a *Allocation) PrologVariables(p Prolog) []string {
+	var lines []string
+	for _, site := range a.site {
+		own, has := p.Paths[site.Name]
+		if has && !strings.ContainsFunc(site.Name, isNotInName) {
+			// Another value is the choice of the script.
+			lines = append(lines, fmt.Sprintf(`[ "$%s" != %s ] || { export %[3]s; printf 'export %%s\n' %[3]s; }`, site.Name, quote(site.Value), quote(site.Name+"="+own)))
+		}
+	}
+	if own := a.gpusOf(p.Share); len(own) > 0 && len(own) < len(a.gpus) {
+		lines = append(lines, fmt.Sprintf(`[ "$SLURM_JOB_ID" != %s ] || (IFS=,; for gpu in $SLURM_STEP_GPUS; do case %s in *,$gpu,*) ;; *) true >%s;; esac; done)`,
+			quote(a.ID()), quote(","+strings.Join(own, ",")+","), quote(p.Alarm)))
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	last := "true" // a prolog that fails ends its task
+	if p.Next != "" {
+		last = "exec " + quote(p.Next)
+	}
+	return []string{PrologVariable + "=" + p.Program, "SLURM_FARM_PROLOG=" + strings.Join(append(lines, last), "; ")}
+}
+
+// isNotInName reports whether sh refuses a character in the name of a variable.
+func isNotInName(r rune) bool {
+	return !strings.ContainsRune("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_", r)
+}
+
+// quote returns a word for sh.
+func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
