@@ -261,7 +261,7 @@ bench-all: build ## measure all figures of docs/performance.md, in about half an
 	$(GO) test ./bench -run XXX -bench 'Shapes|Moves' -benchtime 9x -timeout 30m
 	$(GO) test ./bench -run XXX -bench ContextResume -benchtime 3x
 	$(GO) test ./bench -run XXX -bench Methods -benchtime 3s
-	$(GO) test ./bench -run XXX -bench Customers -benchtime 1x -v
+	$(GO) test ./bench -run XXX -bench 'Customers|Objects' -benchtime 1x -v
 	$(GO) test ./bench -run XXX -bench WakeUp -benchtime 300x
 	$(GO) test ./bench -run XXX -bench 'Stragglers|UnevenInputs' -benchtime 1x
 	bin/farm bench --only workers --runs 1

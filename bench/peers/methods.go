@@ -9,17 +9,27 @@ import (
 
 // methodSteps call the methods of bench/testdata/actor. Each step has contexts of its own.
 var methodSteps = []step{
-	{title: "one call", Contexts: 1, Runs: 201, Method: &methodCall{"FillNothing", "Count", 201}},
-	{title: "change one element of a list of 25 MB", Contexts: 1, Runs: 25, Method: &methodCall{"FillList", "ChangeList", 25}},
-	{title: "change one entry of a map of a million", Contexts: 1, Runs: 9, Method: &methodCall{"FillMap", "ChangeMap", 9}},
-	{title: "insert into a map of a million pointers", Contexts: 1, Runs: 5, Method: &methodCall{"FillRows", "AddRow", 1_000_005}},
-	{title: "a round of k-means on 200 MB in eight contexts", Contexts: 8, Runs: 9, Method: &methodCall{"FillPoints", "Assign", 4}},
+	{title: "one call", Contexts: 1, Runs: 201, Method: &methodCall{Setup: "FillNothing", Step: "Count", Want: 201}},
+	{title: "change one element of a list of 25 MB", Contexts: 1, Runs: 25, Method: &methodCall{Setup: "FillList", Step: "ChangeList", Want: 25}},
+	{title: "change one entry of a map of a million", Contexts: 1, Runs: 9, Method: &methodCall{Setup: "FillMap", Step: "ChangeMap", Want: 9}},
+	{title: "insert into a map of a million pointers", Contexts: 1, Runs: 5, Method: &methodCall{Setup: "FillRows", Step: "AddRow", Want: 1_000_005}},
+	{title: "a round of k-means on 200 MB in eight contexts", Contexts: 8, Runs: 9, Method: &methodCall{Setup: "FillPoints", Step: "Assign", Want: 4}},
+	{title: "one deployed call", Contexts: 1, Runs: 201, Method: counting(1, 1, 201)},
+	{title: "2,000 deployed calls of one object, 100 at a time", Contexts: 1, Runs: 5, Method: counting(20, 100, 10_000)},
+	{title: "a round over 100 deployed objects", Contexts: 100, Runs: 9, Method: counting(1, 1, 9)},
 }
 
 // methodCall names the method that prepares a context, and the method that is timed. Its last call must return Want.
 type methodCall struct {
 	Setup, Step string
 	Want        int
+	// With Batches, farm deploys the program. Each run then has so many batches, in which each context gets AtOnce calls.
+	Batches, AtOnce int
+}
+
+// counting returns deployed calls that only count.
+func counting(batches, atOnce, want int) *methodCall {
+	return &methodCall{Setup: "FillNothing", Step: "Count", Want: want, Batches: batches, AtOnce: atOnce}
 }
 
 // rayMethods does with Ray's actors what bench/internal/steps does with farm's methods.
@@ -82,9 +92,10 @@ for s in steps:
     call(actors, method["Setup"])
     for _ in range(s["Runs"]):
         begun = time.perf_counter()
-        results = call(actors, method["Step"])
+        for _ in range(method["Batches"] or 1):
+            results = call(actors * (method["AtOnce"] or 1), method["Step"])
         times.append(1000 * (time.perf_counter() - begun))
-    assert set(results) == {method["Want"]}, (method, results)
+    assert set(results[-len(actors):]) == {method["Want"]}, (method, results)
     medians.append(sorted(times)[len(times) // 2])
 print(json.dumps(medians))
 `

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"farm/localfarm"
 	"farm/tasks"
 )
@@ -28,6 +30,8 @@ type step struct {
 	Method         struct {
 		Setup, Step string
 		Want        int
+		// With Batches, the namespaces have a deployment, and each run calls each of them so many times from each of AtOnce callers.
+		Batches, AtOnce int
 	}
 }
 
@@ -63,7 +67,12 @@ func run() (err error) {
 		if err != nil {
 			return err
 		}
-		measure = func(s step) (float64, error) { return s.measureMethod(ctx, client, program) }
+		measure = func(s step) (float64, error) {
+			if s.Method.Batches > 0 {
+				return s.measureDeployed(ctx, client, program)
+			}
+			return s.measureMethod(ctx, client, program)
+		}
 	}
 	medians := make([]float64, len(steps))
 	for i, s := range steps {
@@ -117,6 +126,38 @@ func (s step) measureMethod(ctx context.Context, client *tasks.Client, program *
 		}
 	}
 	return milliseconds, nil
+}
+
+// measureDeployed is measureMethod for calls that name only a method of a deployment.
+func (s step) measureDeployed(ctx context.Context, client *tasks.Client, program *tasks.Program) (milliseconds float64, err error) {
+	prefix := "deployed-" + tasks.NewID()
+	if _, err := client.Deploy(ctx, tasks.Deployment{Pattern: prefix + "-*", Program: program}); err != nil {
+		return 0, err
+	}
+	view := s.view(client, prefix)
+	if _, err := view.Run(ctx, tasks.Method("Actor."+s.Method.Setup)); err != nil {
+		return 0, err
+	}
+	milliseconds, err = s.median(func() error {
+		var callers errgroup.Group
+		for range s.Method.AtOnce {
+			callers.Go(func() (err error) {
+				for i := 0; i < s.Method.Batches && err == nil; i++ {
+					_, err = view.Run(ctx, tasks.Method("Actor."+s.Method.Step))
+				}
+				return err
+			})
+		}
+		return callers.Wait()
+	})
+	if err != nil {
+		return 0, err
+	}
+	counts, err := tasks.Pull[int](ctx, view, "calls")
+	if err == nil && slices.ContainsFunc(counts, func(n int) bool { return n != s.Method.Want }) {
+		err = fmt.Errorf("the objects have counted %v calls, not %d", counts, s.Method.Want)
+	}
+	return milliseconds, err
 }
 
 // view returns the contexts of the step. Their names begin with the prefix.

@@ -35,12 +35,14 @@ import (
 )
 
 // sampleChunks returns the manifest and the chunks of the sample program. Call use first.
-var sampleChunks = sync.OnceValues(func() (*storedValue, error) {
-	p, err := gobuild.Load(context.Background(), filepath.Join(shared.dir, "sample"), gobuild.Options{})
+var sampleChunks = sync.OnceValues(func() (*storedValue, error) { return buildChunks("sample", (*gobuild.Package).Build) })
+
+func buildChunks(name string, build func(*gobuild.Package, context.Context, []string) ([]gobuild.Executable, error)) (*storedValue, error) {
+	p, err := gobuild.Load(context.Background(), filepath.Join(shared.dir, name), gobuild.Options{})
 	if err != nil {
 		return nil, err
 	}
-	built, err := p.Build(context.Background(), []string{runtime.GOARCH})
+	built, err := build(p, context.Background(), []string{runtime.GOARCH})
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +50,7 @@ var sampleChunks = sync.OnceValues(func() (*storedValue, error) {
 	b, err := io.ReadAll(built[0].File)
 	m, chunks := chunk.Split(b)
 	return &storedValue{manifest: transfer.EncodeManifest(&m), chunks: chunks}, err
-})
+}
 
 // storedValue is an agent.ChunkStore from which one value can be read.
 type storedValue struct {
@@ -109,7 +111,8 @@ type machine struct {
 	dialled  chan *leader
 	leader   *leader
 	drain    func()
-	checks   chan error        // results for the checks of source; a check waits for one
+	checks   chan error // results for the checks of source; a check waits for one
+	binder   binder
 	adjust   func(*api.Assign) // changes each assignment; can be nil
 }
 
@@ -120,18 +123,20 @@ func startMachine(t *testing.T, drainTimeout time.Duration) *machine {
 // startMachineWith also sets runner.Shared.SlowSender.
 func startMachineWith(t *testing.T, drainTimeout, slowSender time.Duration) *machine {
 	m := &machine{user: use(t, sample), dialled: make(chan *leader), checks: make(chan error, 1)}
-	var err error
-	m.sample, err = sampleChunks()
+	built, err := sampleChunks()
 	m.must(err)
+	m.sample = new(*built) // a test can replace the program
 	log := slog.New(slog.DiscardHandler)
 	var offers offer.Offer
 	offers.Memory = 1 << 30
-	g := agent.New(agent.Config{ID: "w", Slots: 1, Offers: offers, Log: log, Dial: m.dial, Chunks: m.sample, ReturnAfter: time.Hour, DrainTimeout: drainTimeout, Patience: time.Hour})
+	g := agent.New(agent.Config{ID: "w", Slots: 1, Offers: offers, Log: log, Dial: m.dial, Chunks: m.sample, ReturnAfter: time.Hour, DrainTimeout: drainTimeout, Patience: time.Hour,
+		CacheBytes: 1 << 30})
 	dir, err := workdir.Open(workdir.Config{Path: t.TempDir(), FolderBytes: folderBytes, Download: g.Download})
 	m.must(err)
 	common := runner.Shared{Agent: g, Log: log, Stored: outcome.Limits{OutputBytes: 1 << 10}, Budget: outcome.NewBudget(1 << 30), SlowSender: slowSender}
 	m.executor = program.New(common, program.Config{Slots: 1, Dir: dir,
-		Limits: program.Limits{MemoryBytes: 1 << 30, StackBytes: 1 << 20, RecycleBytes: 1 << 30, Timeout: time.Hour, StartTimeout: time.Hour}, CheckSource: m.checkSource})
+		Limits: program.Limits{MemoryBytes: 1 << 30, StackBytes: 1 << 20, RecycleBytes: 1 << 30, Timeout: time.Hour, StartTimeout: time.Hour,
+			CacheBytes: 1 << 30, RoomBytes: 1 << 30, ValueBytes: 1 << 20, DeltaBytes: 1 << 20}, CheckSource: m.checkSource, Namespaces: &m.binder})
 	m.dir = dir
 	g.Add(m.executor)
 	ctx, drain := context.WithCancel(t.Context())
