@@ -162,6 +162,7 @@ func withFreePorts(t *testing.T, script string) string {
 // of the page ends with exitSkipped.
 var needsOfPages = map[string]string{
 	"methods.md":  allows + "program",
+	"deploy.md":   allows + "program && command -v curl && command -v jq",
 	"programs.md": allows + "program",
 	"commands.md": runsCommands,
 	"faq.md":      runsCommands,
@@ -226,7 +227,7 @@ func TestPagesOnAFarm(t *testing.T) {
 	if _, err := localfarm.Build(bin); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "commands", "transactions", "backup", "security",
+	for _, name := range []string{"cells", "namespaces", "tasks", "jobs", "programs", "methods", "deploy", "commands", "transactions", "backup", "security",
 		"workers", "handlers", "troubleshooting", "faq",
 		"coming-from/parallel", "coming-from/ipyparallel", "coming-from/dask", "coming-from/queues"} {
 		t.Run(name, func(t *testing.T) { runPage(t, "../docs/"+name+".md", bin) })

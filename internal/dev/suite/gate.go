@@ -65,6 +65,7 @@ var gateChoices = map[string]choice{
 	"farm/examples": {except: []string{
 		"TestExamples", "TestExamplesSurviveTheirLeader", "TestFoldsOfFolders", "TestOperatePages", "TestPagesOnAFarm", "TestStart",
 	}},
+	"farm/examples/accounts":            {except: []string{"TestTenThousandAccounts"}},
 	"farm/examples/billing":             {except: []string{"TestProduction"}},
 	"farm/internal/front/httpapi":       {only: []string{"TestInterfacesAgree", "TestRoutes"}},
 	"farm/internal/front/jupyter":       {only: []string{"TestInterrupt", "TestMap", "TestOutputAndErrors"}},

@@ -1,0 +1,230 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"farm/localfarm"
+)
+
+var farmBinary = flag.String("farm", "", "test this farm command instead of building one")
+
+// patience limits each wait of the test.
+const patience = 3 * time.Minute
+
+// clockVariable names a file with the offsets of farm's clocks. A process reads the variable at its start.
+const clockVariable = "FARM_CLOCK"
+
+// runWithClock runs the test again, in a process with a movable clock. The nodes and all other processes inherit that clock.
+// The test needs it too, because it checks the certificates of restarted nodes.
+func runWithClock(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$", "-farm="+*farmBinary)
+	cmd.Env = append(os.Environ(), clockVariable+"="+filepath.Join(t.TempDir(), "clock"))
+	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+	if err := cmd.Run(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// site is three secured nodes, two workers and the web front, each in its own process.
+type site struct {
+	t       *testing.T
+	life    context.Context // ends with the first failure
+	end     context.CancelCauseFunc
+	dir     string // has the commands and the tokens
+	nodes   *localfarm.Cluster
+	workers []*exec.Cmd // the oldest first
+	front   *exec.Cmd
+	url     atomic.Value // of the front
+	ahead   time.Duration
+}
+
+func startSite(t *testing.T) *site {
+	s := &site{t: t, dir: t.TempDir()}
+	s.life, s.end = context.WithCancelCause(t.Context())
+	binary := *farmBinary
+	if binary == "" {
+		var err error
+		binary, err = localfarm.Build(t.TempDir())
+		s.must(err)
+	}
+	s.must(os.Symlink(binary, s.path("farm")))
+	if out, err := exec.CommandContext(s.life, "go", "build", "-ldflags=-s -w", "-o", s.path("front")).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	s.startNodes(binary)
+	s.createTokens()
+	t.Cleanup(s.explainFailure)
+	s.startWorker()
+	s.startWorker()
+	s.startFront()
+	return s
+}
+
+func (s *site) startNodes(binary string) {
+	var err error
+	s.nodes, err = localfarm.Start(s.life, localfarm.ClusterOptions{
+		Dir:    s.t.TempDir(),
+		Binary: binary,
+		Args:   []string{"--no-work"},
+		OnExit: func(_ int, err error) { s.end(err) },
+	})
+	s.must(err)
+	s.t.Cleanup(func() {
+		if err := s.nodes.Stop(); err != nil {
+			s.t.Error(err)
+		}
+	})
+	if s.nodes.MissingSandbox() != nil && os.Getenv("FARM_TEST_TOOLS") != "required" {
+		s.t.Skip("this machine cannot confine programs")
+	}
+}
+
+// createTokens runs the commands of the guide, which write deploy.token and web.token.
+func (s *site) createTokens() {
+	s.must(os.WriteFile(s.path("admin.token"), []byte(s.nodes.Token()), 0o600))
+	guide, err := os.ReadFile("../../docs/deploy.md")
+	s.must(err)
+	lines := regexp.MustCompile(`(?m)^farm token create .*`).FindAllString(string(guide), -1)
+	for _, line := range append(lines, "farm token create --worker --expires never >worker.token") {
+		if out, err := s.command("admin", "sh", "-c", "umask 077; ./"+line).CombinedOutput(); err != nil {
+			s.t.Fatalf("%s: %v\n%s", line, err, out)
+		}
+	}
+}
+
+// explainFailure logs the state of the farm if the test has failed.
+func (s *site) explainFailure() {
+	if !s.t.Failed() {
+		return
+	}
+	const script = `./farm status; ./farm task list --limit 10; ./farm task list --state failed -o '{{if .parent}}{{.id}} {{.causes}}{{end}}' | grep . | head`
+	cmd := exec.Command("sh", "-c", script) // the context of the test has ended
+	cmd.Dir, cmd.Env = s.dir, append(os.Environ(), s.settings("admin")...)
+	out, _ := cmd.CombinedOutput() // the output has the error
+	s.t.Logf("the farm after the failure:\n%s", out)
+}
+
+// must ends the test after an error, also if another goroutine has had it.
+func (s *site) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.end(err)
+	}
+	if err := context.Cause(s.life); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
+
+func (s *site) addrs() string { return strings.Join(s.nodes.Addrs(), ",") }
+
+// settings returns the variables with which a process reaches the farm.
+func (s *site) settings(token string) []string {
+	return []string{"FARM_ADDR=" + s.addrs(), "FARM_TOKEN_FILE=" + s.path(token+".token"), clockVariable + "=" + os.Getenv(clockVariable)}
+}
+
+func (s *site) command(token, name string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(s.life, name, args...)
+	cmd.Dir, cmd.Env = s.dir, append(os.Environ(), s.settings(token)...)
+	return cmd
+}
+
+// try runs the farm command with a token, and returns its output. The error has its messages.
+func (s *site) try(token string, args ...string) (string, error) {
+	var messages strings.Builder
+	cmd := s.command(token, s.path("farm"), args...)
+	cmd.Stderr = &messages
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("farm %s: %w\n%s", strings.Join(args, " "), err, &messages)
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+func (s *site) run(token string, args ...string) string {
+	s.t.Helper()
+	out, err := s.try(token, args...)
+	s.must(err)
+	return out
+}
+
+// launch starts a process that lasts until the test ends or kills it, and returns its first line.
+func (s *site) launch(cmd *exec.Cmd) string {
+	cmd.Stderr = s.t.Output()
+	out, err := cmd.StdoutPipe()
+	s.must(err)
+	s.must(cmd.Start())
+	s.t.Cleanup(func() { _ = cmd.Wait() }) // it reports the signal
+	line, err := bufio.NewReader(out).ReadString('\n')
+	s.must(err)
+	return strings.TrimSpace(line)
+}
+
+func (s *site) startWorker() {
+	cmd := s.command("worker", s.path("farm"), "worker", "--join", s.addrs(), "--token-file", s.path("worker.token"),
+		"--allow", "programs", "--slots", "2", "--log-level", "error", "--work-dir", s.t.TempDir())
+	s.launch(cmd)
+	s.workers = append(s.workers, cmd)
+}
+
+// startFront starts the front without a PATH, so it cannot find a compiler. Its folder has no source.
+func (s *site) startFront() {
+	s.front = s.command("web", s.path("front"), "-listen", "127.0.0.1:0")
+	s.front.Env = s.settings("web")
+	s.url.Store(s.launch(s.front))
+}
+
+func (s *site) killWorker() {
+	s.must(s.workers[0].Process.Kill())
+	s.workers = s.workers[1:]
+	s.startWorker()
+}
+
+func (s *site) killFront() {
+	s.must(s.front.Process.Kill())
+	s.startFront()
+}
+
+func (s *site) killLeader() {
+	var leader string
+	s.must(s.await("a leader", func() bool {
+		leader, _ = s.try("admin", "status", "-o", "{{.leader}}") // fails during an election
+		return leader != ""
+	}))
+	i := slices.IndexFunc(s.nodes.Nodes(), func(n localfarm.NodeAddresses) bool { return n.ID == leader })
+	s.must(s.nodes.Kill(i))
+	s.must(s.nodes.Restart(s.life, i))
+}
+
+// advance lets time pass for all processes: it moves their wall clocks and their monotonic clocks.
+func (s *site) advance(by time.Duration) {
+	s.ahead += by
+	s.must(os.WriteFile(s.path("clock"), fmt.Append(nil, s.ahead, " ", s.ahead), 0o600))
+	s.must(os.Rename(s.path("clock"), os.Getenv(clockVariable)))
+}
+
+// await repeats a check until it holds.
+func (s *site) await(what string, holds func() bool) error {
+	for end := time.Now().Add(patience); !holds(); time.Sleep(50 * time.Millisecond) {
+		if err := context.Cause(s.life); err != nil {
+			return err
+		}
+		if time.Now().After(end) {
+			return fmt.Errorf("the test has waited %v for %s", patience, what)
+		}
+	}
+	return nil
+}
