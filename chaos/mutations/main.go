@@ -85,20 +85,15 @@ func (m mutation) try(buildFlags, args []string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if m.test != "" {
-		err := m.runGo("test", buildFlags, "-count=1", "-failfast", "-vet=off", "-run", m.test, m.pkg)
-		if err == nil {
-			return fmt.Errorf("%s: %s did not find the mutation", m.name, m.test)
-		}
-		if !strings.Contains(err.Error(), "--- FAIL") {
-			return err
-		}
-		fmt.Printf("%s: %s found the mutation\n", m.name, m.test)
-		return nil
+	if m.test != "" && !m.onNodes {
+		return m.runTest(buildFlags)
 	}
 	farm := filepath.Join(dir, "farm")
 	if err := m.runGo("build", buildFlags, "-o", farm, "./cmd/farm"); err != nil {
 		return err
+	}
+	if m.onNodes {
+		return m.runTest(nil, "-farm", farm)
 	}
 	if m.minutes > 0 {
 		args = append([]string{"--minutes", strconv.Itoa(m.minutes)}, args...)
@@ -121,6 +116,19 @@ func (m mutation) try(buildFlags, args []string) error {
 		fmt.Printf("%s: seed %d failed for another reason:\n%s", m.name, seed, out)
 	}
 	return fmt.Errorf("%s: scenario %s did not find the mutation in %d runs", m.name, m.scenario, tries)
+}
+
+// runTest returns nil if the test of the mutation fails.
+func (m mutation) runTest(buildFlags []string, testFlags ...string) error {
+	err := m.runGo("test", buildFlags, append([]string{"-count=1", "-failfast", "-vet=off", "-run", m.test, m.pkg}, testFlags...)...)
+	if err == nil {
+		return fmt.Errorf("%s: %s did not find the mutation", m.name, m.test)
+	}
+	if !strings.Contains(err.Error(), "--- FAIL") {
+		return err
+	}
+	fmt.Printf("%s: %s found the mutation\n", m.name, m.test)
+	return nil
 }
 
 // runGo runs the go command in the current folder.

@@ -14,6 +14,7 @@ type mutation struct {
 	scenario string // scenario that must fail; empty if test is set
 	test     string // pattern of the tests that must fail, for faults that a scenario would rarely show
 	pkg      string // folder of these tests
+	onNodes  bool   // the tests start real nodes, so they get a farm command with the fault through their flag -farm
 	minutes  int    // minimum duration of the scenario; 0 means each fault once
 	edits    []edit
 }

@@ -190,4 +190,8 @@ var testedMutations = []mutation{
 		name: "unfair-keys", what: "keys do not take turns", test: "TestKeysTakeTurns", pkg: "./scheduler",
 		edits: []edit{{"scheduler/task_life.go", "s.Level >= FairKeys &&", "false &&"}},
 	},
+	{
+		name: "old-timers", what: "waiting messages and timers keep their code after a deployment", test: "TestSmallBank", pkg: "./examples/accounts", onNodes: true,
+		edits: []edit{{"scheduler/deployment_calls.go", "\t\tt.Options.deployment = d\n", ""}},
+	},
 }
