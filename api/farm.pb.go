@@ -14640,8 +14640,11 @@ type Assign struct {
 	MayCheckpointFiles bool                   `protobuf:"varint,690,opt,name=may_checkpoint_files,json=mayCheckpointFiles,proto3" json:"may_checkpoint_files,omitempty"`  // for programs: the farm has feature level 4, so every leader stores CheckpointRequest.files
 	MayAttachArguments bool                   `protobuf:"varint,1640,opt,name=may_attach_arguments,json=mayAttachArguments,proto3" json:"may_attach_arguments,omitempty"` // the farm has feature level 6, so a message can have its arguments in Attachments.input
 	MayKeepLargeFiles  bool                   `protobuf:"varint,1280,opt,name=may_keep_large_files,json=mayKeepLargeFiles,proto3" json:"may_keep_large_files,omitempty"`  // the farm has feature level 5, so Complete.files can have more than 1 GiB of content
-	Folder             string                 `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`                                                       // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
-	Cluster            string                 `protobuf:"bytes,1000,opt,name=cluster,proto3" json:"cluster,omitempty"`                                                    // for programs and commands: ID of the farm, whose data the worker keeps from them
+	// The farm has feature level 7 and no worker of an earlier release, so a stored variable can number its objects unlike a
+	// complete encoding.
+	MayRenumber bool   `protobuf:"varint,1800,opt,name=may_renumber,json=mayRenumber,proto3" json:"may_renumber,omitempty"`
+	Folder      string `protobuf:"bytes,740,opt,name=folder,proto3" json:"folder,omitempty"`    // the task's need that begins with "folder:"; the command then runs as JobSpec.here says
+	Cluster     string `protobuf:"bytes,1000,opt,name=cluster,proto3" json:"cluster,omitempty"` // for programs and commands: ID of the farm, whose data the worker keeps from them
 	// For a deployed method: the pattern of its deployment. The fields attached, by, grants, resources and work include its parts.
 	Deployment    string `protobuf:"bytes,1900,opt,name=deployment,proto3" json:"deployment,omitempty"`
 	MayRemove     bool   `protobuf:"varint,1901,opt,name=may_remove,json=mayRemove,proto3" json:"may_remove,omitempty"` // for methods: the farm has feature level 7, so every leader knows Complete.removes
@@ -14935,6 +14938,13 @@ func (x *Assign) GetMayAttachArguments() bool {
 func (x *Assign) GetMayKeepLargeFiles() bool {
 	if x != nil {
 		return x.MayKeepLargeFiles
+	}
+	return false
+}
+
+func (x *Assign) GetMayRenumber() bool {
+	if x != nil {
+		return x.MayRenumber
 	}
 	return false
 }
@@ -18400,7 +18410,7 @@ const file_farm_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\x03R\x05lease\x12\x12\n" +
 	"\x04beat\x18\x02 \x01(\x03R\x04beat\x12!\n" +
 	"\fbundle_bytes\x18\x03 \x01(\x03R\vbundleBytes\x12\x18\n" +
-	"\adrained\x18\x04 \x01(\bR\adrained\"\xac\n" +
+	"\adrained\x18\x04 \x01(\bR\adrained\"\xd0\n" +
 	"\n" +
 	"\x06Assign\x12\x12\n" +
 	"\x04task\x18\x01 \x01(\tR\x04task\x12\x18\n" +
@@ -18442,7 +18452,8 @@ const file_farm_proto_rawDesc = "" +
 	"\x14may_checkpoint_files\x18\xb2\x05 \x01(\bR\x12mayCheckpointFiles\x121\n" +
 	"\x14may_attach_arguments\x18\xe8\f \x01(\bR\x12mayAttachArguments\x120\n" +
 	"\x14may_keep_large_files\x18\x80\n" +
-	" \x01(\bR\x11mayKeepLargeFiles\x12\x17\n" +
+	" \x01(\bR\x11mayKeepLargeFiles\x12\"\n" +
+	"\fmay_renumber\x18\x88\x0e \x01(\bR\vmayRenumber\x12\x17\n" +
 	"\x06folder\x18\xe4\x05 \x01(\tR\x06folder\x12\x19\n" +
 	"\acluster\x18\xe8\a \x01(\tR\acluster\x12\x1f\n" +
 	"\n" +

@@ -49,6 +49,9 @@ var needed = map[string][]string{
 	"engines and programs load their variables through a tracker, which tells their worker about slow steps": {
 		"namespace/value.Receiver.Tracker", "namespace/value.Tracker.Decode", "namespace/value.Tracker.Notes",
 	},
+	"engines and programs tell their tracker whether a worker of an earlier release can get its bytes": {
+		"namespace/value.Tracker.KeepsNumbers",
+	},
 	"the worker passes these to a released function":                {"namespace.Given.Variables", "namespace.Given.Warn"},
 	"the command configures the workers that it starts for one job": {"worker.Allowance.NoSandboxFor", "worker.Allowance.SlurmJob"},
 	"the released fixture is one program, and the tests name these types": {

@@ -46,7 +46,7 @@ func newLiveEngine(h host) engine {
 	e := &liveEngine{programs: map[string]*foldProgram{}}
 	e.namespace = live.New(live.LoadOptions{Stdout: h.stdout, Stderr: h.stderr, Progress: h.progress, NextInput: h.nextInput, StackBytes: h.limits.stack,
 		Limits:  namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
-		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.noteWhole},
+		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.noteWhole, KeepsNumbers: e.keepsNumbers},
 		SaveCheckpoint: func(ctx context.Context, input int, data []byte) error {
 			_, err := h.checkpoint(ctx, input, data)
 			return err
@@ -79,6 +79,11 @@ func (e *liveEngine) run(ctx context.Context, req *request) *response {
 	resp := e.answer(ctx, req)
 	resp.whole = e.current.whole
 	return resp
+}
+
+func (e *liveEngine) keepsNumbers() bool {
+	req := e.current.request
+	return req == nil || !req.mayRenumber
 }
 
 func (e *liveEngine) noteWhole(w changes.Whole) {

@@ -48,6 +48,8 @@ var changeMutations = []mutation{
 		edit{"namespace/value/patcher.go", "o.hasUnusedType())", "(false && o.hasUnusedType()))"}),
 	missInCodec("renumbered", "a reference keeps the old number of a moved object", "TestGeneratedHistories",
 		edit{"namespace/value/reach.go", "int(e.to) >= count || !reached[e.to]", "(false && int(e.to) >= count) || !reached[e.to]"}),
+	missInCodec("other-numbers", "a patch reorders references although an earlier release compares the bytes", "TestHistoriesThatKeepTheNumbers",
+		edit{"namespace/value/patcher.go", "slices.Equal(oldEdges, edges) &&", "len(oldEdges) == len(edges) &&"}),
 	missInCodec("split-unit", "variables that share nothing stay in one unit", "TestPatchesFollowSharing",
 		edit{"namespace/value/patcher.go", "!o.isConnected()", "false && !o.isConnected()"}),
 	missInCodec("shared-object", "two large variables each store the same new object", "TestPatchesFollowSharing",

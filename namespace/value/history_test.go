@@ -93,6 +93,9 @@ func (s *storedReceiver[T]) check(want []Unit) error {
 	}
 	for i, u := range want {
 		stored := s.units[u.Names[0]].Data
+		if s.Tracker.KeepsNumbers && !bytes.Equal(stored, u.Data) {
+			return fmt.Errorf("%v differs from its complete encoding", u.Names)
+		}
 		if !bytes.Equal(again[i].Data, u.Data) {
 			return fmt.Errorf("%v has another value after loading", u.Names)
 		}
@@ -287,7 +290,7 @@ func setBlockBytes(t *testing.T, n int) {
 
 func TestGeneratedHistories(t *testing.T) {
 	for seed := range seeds.Range(3, 3) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { checkHistory(t, seed) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { checkHistory(t, seed, false) })
 	}
 }
 
@@ -295,10 +298,16 @@ func TestGeneratedHistories(t *testing.T) {
 func TestHistoryWithoutMapLayout(t *testing.T) {
 	defer func(before func() bool) { readsMaps = before }(readsMaps)
 	readsMaps = func() bool { return false }
-	checkHistory(t, 1)
+	checkHistory(t, 1, false)
 }
 
-func checkHistory(t *testing.T, seed uint64) {
+func TestHistoriesThatKeepTheNumbers(t *testing.T) {
+	for seed := range seeds.Range(1, 3) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { checkHistory(t, seed, true) })
+	}
+}
+
+func checkHistory(t *testing.T, seed uint64, keepsNumbers bool) {
 	const steps = 600
 	type state struct{ A, B historyWorld }
 	setBlockBytes(t, []int{16, 256, 700}[seed%3])
@@ -307,9 +316,13 @@ func checkHistory(t *testing.T, seed uint64) {
 	s.store()
 	h := history{Rand: rand.New(rand.NewPCG(seed, 0))}
 	want, patched := s.encodeAll(), 0
+	mostChanges, leastPatched := 5, steps/2
+	if keepsNumbers { // one change of a reference hides all other changes
+		mostChanges, leastPatched = 1, steps/8
+	}
 	for step := range steps {
 		var chosen []int
-		for range 1 + h.IntN(5) {
+		for range 1 + h.IntN(mostChanges) {
 			h.historyWorld, h.other = &s.state.A, &s.state.B
 			if h.IntN(5) == 0 {
 				h.historyWorld, h.other = h.other, h.historyWorld
@@ -325,6 +338,7 @@ func checkHistory(t *testing.T, seed uint64) {
 		default:
 			want = s.encodeAll()
 		}
+		s.Tracker.KeepsNumbers = keepsNumbers
 		s.store()
 		patched += min(s.patched, 1)
 		if err := s.check(want); err != nil {
@@ -335,7 +349,7 @@ func checkHistory(t *testing.T, seed uint64) {
 			t.Fatalf("step %d with the changes %v: a further step without a change stores %d patches and %d units", step, chosen, s.patched, s.whole)
 		}
 	}
-	if patched < steps/2 {
+	if patched < leastPatched {
 		t.Errorf("only %d of %d steps have stored a patch", patched, steps)
 	}
 }

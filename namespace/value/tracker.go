@@ -18,6 +18,8 @@ import (
 type Tracker struct {
 	// Notes gets the large variables that Encode has encoded as a whole.
 	Notes changes.Notes
+	// KeepsNumbers makes Encode refuse a patch that would number the objects or types unlike a complete encoding.
+	KeepsNumbers bool
 
 	// Deprecated: the tracker finds the writes to maps by itself, and ignores this field.
 	Journal *changes.Journal
@@ -62,7 +64,7 @@ func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) 
 	if err != nil {
 		return err
 	}
-	reshaped := map[string]bool{}
+	reshaped := map[string]changes.Cause{}
 	list, err := t.addOthers(c, roots, t.updateOutlines(c, roots, reshaped), reshaped)
 	if err != nil {
 		for _, r := range roots {
@@ -88,16 +90,14 @@ func (t *Tracker) Encode(c Codec, roots []Root, store func(Unit, changes.Patch) 
 }
 
 // noteWhole tells Notes why all of a revision or of its maps was encoded. It must precede keep.
-func (t *Tracker) noteWhole(r revision, reshaped bool) {
+func (t *Tracker) noteWhole(r revision, reshaped changes.Cause) {
 	switch name := r.Names[0]; {
 	case r.outline == nil:
 		t.Notes.Encoded(name, len(r.Data), changes.Untracked)
 	case r.outline == t.outlines[name]:
 		t.Notes.Encoded(name, r.wholeMaps, changes.UntrackedMap)
-	case reshaped:
-		t.Notes.Encoded(name, len(r.Data), changes.Reshaped)
 	default:
-		t.Notes.Encoded(name, len(r.Data), changes.Fresh)
+		t.Notes.Encoded(name, len(r.Data), cmp.Or(reshaped, changes.Fresh))
 	}
 }
 
@@ -120,7 +120,7 @@ func (t *Tracker) Unchanged(c Codec, roots []Root) (names []string) {
 	if err != nil {
 		return nil
 	}
-	for _, r := range t.updateOutlines(c, roots, map[string]bool{}) {
+	for _, r := range t.updateOutlines(c, roots, map[string]changes.Cause{}) {
 		if len(r.patch) > 0 || len(r.added) > 0 { // a new object with the old bytes can belong to another variable
 			t.Forget(r.Names[0])
 			continue
@@ -155,9 +155,9 @@ func (t *Tracker) keep(o *outline) {
 	}
 }
 
-// updateOutlines returns the revisions of the sorted roots whose outlines still fit, and forgets the other roots. It adds
-// the first name of a unit to reshaped if no patch can describe its change.
-func (t *Tracker) updateOutlines(c Codec, roots []Root, reshaped map[string]bool) (list []revision) {
+// updateOutlines returns the revisions of the sorted roots whose outlines still fit, and forgets the other roots. If no patch
+// can describe the change of a unit, it adds the cause to reshaped, under the first name of the unit.
+func (t *Tracker) updateOutlines(c Codec, roots []Root, reshaped map[string]changes.Cause) (list []revision) {
 	updated := map[*outline]bool{}
 	for _, root := range roots {
 		o := t.outlines[root.Name]
@@ -167,14 +167,19 @@ func (t *Tracker) updateOutlines(c Codec, roots []Root, reshaped map[string]bool
 		updated[o] = true
 		r, err := revision{}, errMostlyNew
 		if len(o.rootsAmong(roots)) == len(o.Names) {
-			r, err = o.update(c)
+			r, err = o.update(c, t.KeepsNumbers)
 		}
 		if err == nil {
 			list = append(list, r)
 			continue
 		}
 		t.Forget(root.Name)
-		reshaped[o.Names[0]] = !errors.Is(err, errMostlyNew)
+		switch {
+		case errors.Is(err, errRenumbers):
+			reshaped[o.Names[0]] = changes.EarlierRelease
+		case !errors.Is(err, errMostlyNew):
+			reshaped[o.Names[0]] = changes.Reshaped
+		}
 	}
 	return list
 }
@@ -192,13 +197,13 @@ func (o *outline) rootsAmong(roots []Root) (own []Root) {
 
 // addOthers encodes the roots that have no outline, and adds their revisions to the list. Outlines that have
 // begun to share memory with other variables are forgotten, and their roots join the others.
-func (t *Tracker) addOthers(c Codec, roots []Root, list []revision, reshaped map[string]bool) ([]revision, error) {
+func (t *Tracker) addOthers(c Codec, roots []Root, list []revision, reshaped map[string]changes.Cause) ([]revision, error) {
 	keepApart := func(objects []object, owner *outline) {
 		list = slices.DeleteFunc(list, func(r revision) bool {
 			shares := r.outline != owner && r.outline.overlaps(objects)
 			if shares {
 				t.Forget(r.Names[0])
-				reshaped[r.Names[0]] = true
+				reshaped[r.Names[0]] = changes.Reshaped
 			}
 			return shares
 		})

@@ -72,6 +72,7 @@ type Roster struct {
 	patience    patience
 	pace        farmPace
 	speculation speculation
+	early       earlyWorkers // nil before the first session of a leadership
 
 	times        Times
 	leading      bool
@@ -111,6 +112,7 @@ func (r *Roster) Lead(leads bool, now time.Time) {
 	}
 	r.leading, r.leadingSince, r.sessions = leads, now, map[string]*Session{}
 	r.patience, r.pace, r.speculation = patience{}, farmPace{}, speculation{}
+	r.early = nil
 }
 
 // SendEffects sends workers the instructions that follow from the effects of a log entry.
@@ -247,6 +249,8 @@ func (r *Roster) Open(s *scheduler.State, h *api.Hello, link Link, now time.Time
 	x := &Session{link: link, worker: h.Worker, incarnation: h.Incarnation, lastMessage: now, traceOf: r.TraceOf, pinned: r.Pinned,
 		versions: map[string]uint64{}, knownJobs: map[string]bool{}, assigned: map[string]uint32{}, began: map[string]uint32{},
 		formerCopies: map[string]time.Time{}}
+	r.noteEarly(s, w)
+	x.early = r.early
 	r.welcome(s, x, h)
 	x.hasHandlers = kinds.Hosted(h.Has)
 	x.sessionPatience = r.newPatience(s, h, now)
@@ -299,6 +303,8 @@ type Session struct {
 
 	offer *sessionOffer // nil if the state is known to have it
 	host  uint64        // see api.Hello.Host
+
+	early earlyWorkers // shared with the Roster
 
 	formerCopies map[string]time.Time // when other workers got the large namespaces among versions
 
@@ -527,6 +533,7 @@ func (x *Session) assign(s *scheduler.State, t *scheduler.TaskRecord) {
 		a.Holds = t.Places()
 	}
 	a.MayCheckpoint, a.HasCheckpoint = s.Level >= scheduler.Checkpoints, s.HasCheckpoint(t.ID)
+	a.MayRenumber = (t.Namespace != "" || t.IsTransaction()) && x.early.mayRenumber(s)
 	a.MayBlameWorker = s.Level >= scheduler.SickWorkers
 	a.MayAttachArguments = s.Level >= scheduler.LargeMessages
 	a.MayCheckpointFiles = s.Level >= scheduler.CheckpointFiles && isProgram(t)

@@ -58,6 +58,7 @@ var gateChoices = map[string]choice{
 		"TestMixedMajorityOutlastsALongSnapshot", "TestSeriesRulesWaitForTheUpgrade",
 		"TestChangedTypesInAMixedFarm", "TestExactTimersAndReplies", "TestGoValues",
 		"TestAllocationsAcrossAnUpgrade", "TestReleaseReadsPatchedVariables", "TestSlowStepsDuringAnUpgrade",
+		"TestReleaseSeesNoChangeInGrownVariables",
 		"TestSmallerNamespacesStayAfterAnUpgrade", "TestReleasedMethodKeepsItsMemoryLimit", "TestSharedAllocationWaitsForTheUpgrade",
 	}},
 	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestRightsOfTheToken"}},

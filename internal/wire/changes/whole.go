@@ -19,11 +19,12 @@ type Cause string
 
 // The causes that the process of a task knows.
 const (
-	Decoded      Cause = "discarded"  // the process lacked the value; its worker may know why
-	Fresh        Cause = "new"        // the variable is new, or much of its memory is
-	Reshaped     Cause = "references" // no patch can describe its new references
-	UntrackedMap Cause = "map"        // any entry of a map in it could have changed
-	Untracked    Cause = "untracked"  // it can have no outline
+	Decoded        Cause = "discarded"  // the process lacked the value; its worker may know why
+	Fresh          Cause = "new"        // the variable is new, or much of its memory is
+	Reshaped       Cause = "references" // no patch can describe its new references
+	UntrackedMap   Cause = "map"        // any entry of a map in it could have changed
+	Untracked      Cause = "untracked"  // it can have no outline
+	EarlierRelease Cause = "release"    // its references have changed, and a worker of an earlier release can get it
 )
 
 // Whole records that a task has loaded or encoded all of a large variable.

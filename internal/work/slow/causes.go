@@ -52,6 +52,8 @@ var explanations = map[changes.Cause]explanation{
 		"use numbers or strings as keys, and keep copies instead of pointers into other variables"},
 	changes.UntrackedMap: {encoded, "farm cannot tell which entries of its map have changed",
 		"use integers, strings or structs of them as keys, and build programs with a Go version that this farm supports"},
+	changes.EarlierRelease: {encoded, "its pointers, slices or maps have changed in a farm with a lower feature level or with workers of an earlier release",
+		"upgrade all nodes and workers"},
 	changes.Untracked: {encoded, "the engine yaegi cannot track the changes of interfaces",
 		"use the engine vm, or a type without interfaces"},
 }

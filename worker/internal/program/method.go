@@ -79,6 +79,7 @@ func (x *execution) beginMethod(ns *attempts.CachedNamespace) {
 	x.identity.namespace, x.identity.receiver = ns.Name, kinds.ReceiverOf(x.request.Call)
 	x.identity.deployment = x.attempt.Assign.Deployment
 	x.request.Method = &protocol.Method{Namespace: ns.Name, ValueBytes: x.cfg.Limits.ValueBytes, MayRemove: x.attempt.Assign.MayRemove}
+	x.request.Method.MayRenumber = x.attempt.Assign.MayRenumber
 	if work := x.attempt.Work; work.IsMessage {
 		x.request.Method.Exact, x.request.Method.Arguments, x.request.Inputs = true, work.Encoded, nil
 		x.method.arguments, x.attached.Input = x.attached.Input, nil

@@ -62,6 +62,7 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 		resp.Type = protocol.NoValue
 	}
 	object := s.objects.last
+	object.Tracker.KeepsNumbers = !req.Method.MayRenumber
 	object.gauge.BeforeRunning()
 	task := &Task{Request: req}
 	current.Store(task)

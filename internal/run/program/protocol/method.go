@@ -28,6 +28,8 @@ type Method struct {
 	Object    uint64
 	Forget    []uint64 // objects that the worker will not name again
 	MayRemove bool     // the worker and the farm know FrameRemove
+
+	MayRenumber bool // as in api.Assign
 }
 
 // methodMark begins the method of a request. A request without a method has no bytes for it.
@@ -55,10 +57,14 @@ func readMethod(in *wire.Reader) *Method {
 const objectMark = 3
 
 func (m *Method) appendObject(b []byte) []byte {
-	if m == nil || m.Object == 0 && !m.MayRemove {
+	if m == nil {
+		return b
+	}
+	if m.Object == 0 && !m.MayRemove && !m.MayRenumber {
 		return b
 	}
 	b = wire.AppendBool(wire.AppendUint(append(b, objectMark), m.Object), m.MayRemove)
+	b = wire.AppendBool(b, m.MayRenumber)
 	b = wire.AppendUint(b, uint64(len(m.Forget)))
 	for _, object := range m.Forget {
 		b = wire.AppendUint(b, object)
@@ -70,7 +76,7 @@ func (m *Method) readObject(in *wire.Reader) {
 	if m == nil || !skipMark(in, objectMark) {
 		return
 	}
-	m.Object, m.MayRemove = in.Uint(), in.Bool()
+	m.Object, m.MayRemove, m.MayRenumber = in.Uint(), in.Bool(), in.Bool()
 	for range in.Count() {
 		m.Forget = append(m.Forget, in.Uint())
 	}
