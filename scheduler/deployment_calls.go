@@ -211,9 +211,9 @@ func (s *State) callsIn(pattern string) []*TaskRecord {
 
 // findCaller names one of the calls, or a schedule in the namespaces of the pattern, whose method is wanted. It returns ""
 // if there is none.
-func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(method string) bool) (caller, method string) {
+func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(method string) bool) (caller, called string) {
 	for _, t := range calls {
-		if method = kinds.CallIn(t.ReadBody()); wanted(method) {
+		if method := kinds.CallIn(t.ReadBody()); wanted(method) {
 			return "the waiting task " + t.ID, method
 		}
 	}
@@ -221,7 +221,7 @@ func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(meth
 		if !x.Task.callsMethod() || !matches(pattern, x.Task.Namespace) {
 			continue
 		}
-		if method = kinds.CallIn(x.Task.Body); wanted(method) {
+		if method := kinds.CallIn(x.Task.Body); wanted(method) {
 			return "schedule " + x.Name, method
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // deployingTraffic adds deployments and calls of methods to a traffic.
 type deployingTraffic struct {
 	*traffic
-	began map[AttemptRef]*Deployment // version with which each attempt was assigned
+	began map[uint64]*Deployment // version with which each attempt was assigned, by the number of the assignment
 }
 
 func (g *deployingTraffic) program() string { return string(partPool[g.rnd.IntN(3)].Bytes) }
@@ -96,18 +96,18 @@ func (g *deployingTraffic) adaptReport(c *Complete, t *TaskRecord) {
 func (g *deployingTraffic) check() error {
 	s, messages := g.s, 0
 	for _, t := range s.live.where((*TaskRecord).callsMethod) {
-		d, attempt := s.DeploymentOf(t.Namespace), AttemptRef{t.ID, t.Attempt}
+		d := s.DeploymentOf(t.Namespace)
 		if t.Deployment() != d {
 			return fmt.Errorf("task %s has another version than its namespace", t.ID)
 		}
 		if d == nil && !t.Options.hasProgram() {
 			return fmt.Errorf("task %s has no code", t.ID)
 		}
-		if began, known := g.began[attempt]; t.State == Running && known && began != d {
-			return fmt.Errorf("attempt %v runs on with an earlier version", attempt)
+		if began, known := g.began[t.seq]; t.State == Running && known && began != d {
+			return fmt.Errorf("task %s runs on with an earlier version", t.ID)
 		}
 		if t.State == Running {
-			g.began[attempt] = d
+			g.began[t.seq] = d
 		}
 		if t.Parent != "" {
 			messages++
@@ -130,7 +130,7 @@ func TestInvariantsWithDeployments(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := mustLoad(plainRecords{})
 		s.Step(&RaiseLevel{Deployments})
-		g := &deployingTraffic{traffic: newTraffic(rapid.Uint64().Draw(t, "seed"), s), began: map[AttemptRef]*Deployment{}}
+		g := &deployingTraffic{traffic: newTraffic(rapid.Uint64().Draw(t, "seed"), s), began: map[uint64]*Deployment{}}
 		if rapid.Bool().Draw(t, "sharing") {
 			g.share()
 		}

@@ -128,7 +128,8 @@ func (h *workerHealth) avoided(t *TaskRecord) []placement.Avoid {
 // A transaction without a worker would lose its place in its lines. So it does not wait for a silent worker, and with
 // a duration it avoids none, because the others may end too soon.
 func (h *workerHealth) rules(t *TaskRecord, hold hold) (rules []placement.Avoid) {
-	if hold == notHeld && len(h.asideWorks) == 0 || t.IsTransaction() && t.Requirements().request().Duration > 0 {
+	nothingToAvoid := hold == notHeld && len(h.asideWorks) == 0
+	if nothingToAvoid || (t.IsTransaction() && t.Requirements().request().Duration > 0) {
 		return nil
 	}
 	work := t.work()

@@ -14,7 +14,8 @@ import (
 func avoids(s *State, w *Worker, t *TaskRecord) bool {
 	left := slices.DeleteFunc(slices.Clone(s.workers.list), func(o *Worker) bool {
 		lacks := slices.ContainsFunc(s.access.tokens.needsOf(t), func(need string) bool { return !slices.Contains(o.place.Has, need) })
-		return lacks || !fitting(o, t) || o.Drain || o.Slots == 0 && !o.Silent() || !o.Offer.Covers(t.Requirements().request().Amounts)
+		suits := !lacks && fitting(o, t) && o.Offer.Covers(t.Requirements().request().Amounts)
+		return !suits || o.Drain || (o.Slots == 0 && !o.Silent())
 	})
 	for _, rule := range s.health.avoided(t) {
 		excluded := func(o *Worker) bool {
