@@ -15,6 +15,8 @@ import (
 
 var mostElements = flag.Int("elements", 1_000_000, "greatest `number` of elements in BenchmarkShapes, BenchmarkSweep and BenchmarkMoves")
 
+var shapeMemory = flag.Int64("memory", 0, "`MiB` of memory for each task of BenchmarkShapes and BenchmarkSweep, instead of the default")
+
 // shapes has the types of testdata/shapes, with their sizes in BenchmarkShapes.
 var shapes = []struct {
 	name  string
@@ -150,7 +152,7 @@ func (f *shapeFarm) runShape(b *testing.B, shape string, sizes []int) {
 func (f *shapeFarm) measure(b *testing.B, steps shapeTasks) {
 	namespace := f.client.Namespace("n" + tasks.NewID())
 	run := func(t tasks.Task) (*tasks.Info, float64) {
-		t.Namespace = namespace.Name()
+		t.Namespace, t.Memory = namespace.Name(), *shapeMemory<<20
 		return timeTask(b, f.client, t)
 	}
 	run(steps.fill)
