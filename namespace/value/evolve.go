@@ -62,7 +62,8 @@ func (p part) comparePlaces(places []place, to *plan) (paired, agree bool) {
 		if !agree || (at.path != nil && !x.isVersionOf(to.fieldAt(at.path))) {
 			return false, false
 		}
-		paired = paired || innerPaired || at.path != nil
+		hasPlace := at.path != nil || to.discards(p.desc().fields[i].name) // after several edits, only that name may be left
+		paired = paired || innerPaired || hasPlace
 	}
 	return paired, true
 }

@@ -323,12 +323,17 @@ func typeText(descs []typeDesc, i int) string {
 
 // typeWriter writes types as Go source. It writes "..." in place of text after maxTypeID bytes.
 type typeWriter struct {
+	known []*plan // the types whose numbers precede the numbers of descs
 	descs []typeDesc
 	b     strings.Builder
 }
 
 func (w *typeWriter) write(i int) {
-	d := &w.descs[i]
+	if i < len(w.known) {
+		w.b.WriteString(shortID(w.known[i]))
+		return
+	}
+	d := &w.descs[i-len(w.known)]
 	switch {
 	case w.b.Len() > maxTypeID:
 		w.b.WriteString("...")

@@ -81,7 +81,7 @@ func (e *oldTypePlanner) plan(i int, now *plan) *plan {
 	}
 	if d.kind != now.kind || d.kind == kArray && d.len != now.len {
 		if d.pkg == declaredPath {
-			w := typeWriter{descs: e.descs}
+			w := typeWriter{known: e.known, descs: e.descs}
 			w.unnamed(d)
 			panic(&ChangedError{declaredName(now.id), "it was " + declaredName(w.b.String())})
 		}
@@ -124,7 +124,9 @@ func (e *oldTypePlanner) matchFields(p *plan, d *typeDesc, now *plan) {
 		taken[at] = true
 		pl := e.plan(f.typ, now.fields[at].plan)
 		if pl == nil {
-			was := declaredName(typeText(e.descs, f.typ-len(e.known)))
+			w := typeWriter{known: e.known, descs: e.descs}
+			w.write(f.typ)
+			was := declaredName(w.b.String())
 			panic(&ChangedError{declaredName(now.id), "field " + f.name + " was " + was + " and is " + declaredName(now.fields[at].plan.id)})
 		}
 		p.fields = append(p.fields, field{f.name, f.tag, f.embedded, now.fields[at].offset, pl})

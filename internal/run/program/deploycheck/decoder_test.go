@@ -1,0 +1,50 @@
+package deploycheck
+
+import (
+	"reflect"
+	"testing"
+
+	"farm/namespace/value"
+)
+
+// convert stores a receiver, and loads it into another one. The samples have the types in their interfaces.
+func convert[Now, Old any](t *testing.T, old Old, oldSample, sample any) Now {
+	t.Helper()
+	newReceiver := func(rt reflect.Type, sample any) *value.Receiver {
+		return succeeds(value.NewReceiver(rt, []reflect.Type{reflect.TypeOf(sample)}, nil, value.CodecLimits{}))(t)
+	}
+	from, to := newReceiver(reflect.TypeFor[Old](), oldSample), newReceiver(reflect.TypeFor[Now](), sample)
+	from.Pointer.Elem().Set(reflect.ValueOf(old))
+	for _, u := range succeeds(from.Codec.Encode(from.Roots))(t) {
+		if err := to.Decode(u, false); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return to.Pointer.Elem().Interface().(Now)
+}
+
+// Three allowed edits have added a field, removed the only old one, and renamed the type.
+func TestOnlyARemovedFieldRelatesTwoVersions(t *testing.T) {
+	type first struct{ Fax string }
+	type fourth struct {
+		Fax  struct{} `farm:"-"`
+		Mail string
+	}
+	got := convert[struct{ Contacts []fourth }](t, struct{ Contacts []first }{[]first{{"123"}}}, first{}, fourth{})
+	if len(got.Contacts) != 1 {
+		t.Errorf("the contacts are %v, want one", got.Contacts)
+	}
+}
+
+func TestWiderFieldOfATypeInAnInterface(t *testing.T) {
+	type drawing struct{ Shape any }
+	old := func() any {
+		type polygon struct{ Sides []int32 }
+		return polygon{[]int32{3, 4}}
+	}()
+	type polygon struct{ Sides []int64 }
+	want := polygon{[]int64{3, 4}}
+	if got := convert[drawing](t, drawing{old}, old, want); !reflect.DeepEqual(got.Shape, want) {
+		t.Errorf("the shape is %#v, want %#v", got.Shape, want)
+	}
+}
