@@ -114,6 +114,7 @@ func (c *Client) deployedProgram(ctx context.Context, d Deployment) (*api.Submit
 func (c *Client) describe(ctx context.Context, program *api.Submit, parcels []*cargo.Parcel) (*schema.Description, error) {
 	msg := proto.CloneOf(program)
 	msg.Id, msg.Work.Call = "deploy-"+NewID(), schema.DescribeCall
+	msg.Needs = kinds.WithLevel(msg.Needs, feature.Deployments.Level()) // only such workers get the calls
 	msg.Keep, msg.Priority = int64(describeKeep), describePriority
 	_, err := c.farm.Cargo.Do(ctx, conn.SubmitCall(ctx, msg), parcels)
 	var info *Info

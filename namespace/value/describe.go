@@ -15,8 +15,8 @@ import (
 // Describe adds the types of the fields to a description, and sets Fields and Declared of a struct. isOwn reports
 // whether a package belongs to the program's module. Afterwards the receiver serves no namespace.
 func (r *Receiver) Describe(to *schema.Description, s *schema.Struct, isOwn func(pkg string) bool) {
-	s.Declared = declaredNames(r.Schema()) // first, because the types in interfaces would join them
-	d := describer{to: to, refs: map[*plan]schema.Ref{}, receiver: r, isOwn: isOwn}
+	s.Declared = declaredNames(r.Schema())
+	d := describer{to: to, refs: map[describedKey]schema.Ref{}, receiver: r, isOwn: isOwn}
 	variables := d.describe(r.plan)
 	for i := range variables.Fields { // each field is a variable, whether it is embedded or not
 		variables.Fields[i].Embedded, variables.Fields[i].Open = false, false
@@ -26,7 +26,7 @@ func (r *Receiver) Describe(to *schema.Description, s *schema.Struct, isOwn func
 
 // DescribeParameters adds the types of parameters to a description, and returns them by their Go types.
 func DescribeParameters(to *schema.Description, list []reflect.Type) map[reflect.Type]schema.Ref {
-	d := describer{to: to, refs: map[*plan]schema.Ref{}}
+	d := describer{to: to, refs: map[describedKey]schema.Ref{}}
 	refs := map[reflect.Type]schema.Ref{}
 	for _, rt := range list {
 		if refs[rt] == 0 {
@@ -51,20 +51,29 @@ func declaredNames(r schema.Receiver) []string {
 
 type describer struct {
 	to       *schema.Description
-	refs     map[*plan]schema.Ref
+	refs     map[describedKey]schema.Ref
 	receiver *Receiver // nil for parameters
 	isOwn    func(pkg string) bool
 }
 
+// describedKey identifies a type. It can have several plans, because their cache forgets.
+type describedKey struct {
+	rt reflect.Type
+	id string
+}
+
 // add describes a plan, which can be nil, unless the description has it.
 func (d *describer) add(p *plan) schema.Ref {
-	if p == nil || d.refs[p] != 0 {
-		return d.refs[p]
+	if p == nil {
+		return 0
 	}
-	d.refs[p] = d.to.Add(schema.Type{}) // its components can mention it
-	t := d.describe(p)
-	d.to.Types[d.refs[p]] = t
-	return d.refs[p]
+	key := describedKey{p.rt, p.id}
+	if d.refs[key] == 0 {
+		d.refs[key] = d.to.Add(schema.Type{}) // its components can mention it
+		t := d.describe(p)
+		d.to.Types[d.refs[key]] = t
+	}
+	return d.refs[key]
 }
 
 func (d *describer) describe(p *plan) schema.Type {
