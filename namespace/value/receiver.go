@@ -19,8 +19,9 @@ type Receiver struct {
 	Codec   Codec         // encodes them as cells do
 	Tracker Tracker       // knows the units that Decode has read
 
-	plan  *plan
-	types *programTypes
+	plan   *plan
+	types  *programTypes
+	schema schema.Receiver // the last result of Schema
 }
 
 // NewReceiver returns a zero struct. The other types have priority over linked types with the same name. importable lists the packages of cells. The
@@ -47,6 +48,7 @@ func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, li
 		r.Roots = append(r.Roots, Root{Name: f.name, Type: compiledType{f.plan}, Value: settable(r.Pointer.Elem().FieldByIndex(kept[i].Index))})
 	}
 	r.Roots, _ = sortRoots(r.Roots) // the names of fields differ
+	r.schema = r.declarations()
 	return r, nil
 }
 
@@ -54,7 +56,7 @@ func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, li
 // types in interfaces extend only the schema of the struct that holds them. The two must not be used concurrently.
 func (r *Receiver) Another() *Receiver {
 	types := *r.types
-	other := &Receiver{Pointer: reflect.New(r.plan.rt), Roots: slices.Clone(r.Roots), Codec: r.Codec, plan: r.plan, types: &types}
+	other := &Receiver{Pointer: reflect.New(r.plan.rt), Roots: slices.Clone(r.Roots), Codec: r.Codec, plan: r.plan, types: &types, schema: r.schema}
 	other.Codec.Engine = other.types
 	for i, root := range r.Roots {
 		offset := root.Value.UnsafeAddr() - r.Pointer.Pointer()
@@ -64,7 +66,15 @@ func (r *Receiver) Another() *Receiver {
 }
 
 // Schema returns the declarations of the fields. Its types grow when the codec finds a further type in an interface.
+// The caller must not change them.
 func (r *Receiver) Schema() schema.Receiver {
+	if len(r.schema.Types) != len(r.types.decls) {
+		r.schema = r.declarations()
+	}
+	return r.schema
+}
+
+func (r *Receiver) declarations() schema.Receiver {
 	s := schema.Receiver{Name: r.plan.name, Types: r.types.decls}
 	for _, f := range r.plan.fields {
 		s.Fields = append(s.Fields, schema.Decl{Name: f.name, Type: r.types.use(f.plan)})

@@ -75,7 +75,7 @@ type connection struct {
 
 	sendMu       sync.Mutex // guards the following fields, and the order of frames
 	out          *os.File
-	buf          []byte
+	buf          []byte // has the frames that wait for the next one
 	lastProgress time.Time
 }
 
@@ -120,16 +120,35 @@ func (c *connection) send(t byte, body func([]byte) []byte) {
 }
 
 func (c *connection) sendLocked(t byte, body func([]byte) []byte) {
-	b, err := frame.End(body(frame.Start(c.buf[:0], t)))
-	c.buf = b
-	if cap(b) > frame.MaxKeptBuffer {
-		c.buf = nil
+	c.add(t, body)
+	c.flush()
+}
+
+// sendSoon is like send, but a small frame shares the system call of the next one.
+func (c *connection) sendSoon(t byte, body func([]byte) []byte) {
+	c.sendMu.Lock()
+	defer c.sendMu.Unlock()
+	c.add(t, body)
+	if len(c.buf) > frame.ReadAhead {
+		c.flush()
 	}
-	if err == nil {
-		_, err = c.out.Write(b)
-	}
-	if err != nil {
+}
+
+func (c *connection) add(t byte, body func([]byte) []byte) {
+	start := len(c.buf)
+	c.buf = body(frame.Start(c.buf, t))
+	if _, err := frame.End(c.buf[start:]); err != nil {
 		lost(err)
+	}
+}
+
+func (c *connection) flush() {
+	if _, err := c.out.Write(c.buf); err != nil {
+		lost(err)
+	}
+	c.buf = c.buf[:0]
+	if cap(c.buf) > frame.MaxKeptBuffer {
+		c.buf = nil
 	}
 }
 

@@ -231,6 +231,6 @@ func (s *state) storeUnit(u value.Unit, patch changes.Patch) []byte {
 		delete(s.units, name)
 	}
 	s.units[u.Names[0]] = u
-	worker.send(protocol.FrameStore, change.Append)
+	worker.sendSoon(protocol.FrameStore, change.Append)
 	return u.Data
 }
