@@ -17,7 +17,7 @@ const (
 	// start of a process.
 	maxSharedBytes = 1 << 20
 	// objectBytes is what an object counts beside its items, for its records in the worker and in the process.
-	objectBytes = 2 << 10
+	objectBytes = 4 << 10
 	// cachePart divides Limits.CacheBytes to give the greatest size of all objects.
 	cachePart = 2
 	// heldPart divides the memory of a call. A process that measures more for its objects loses some, because their stored

@@ -14,7 +14,7 @@ import (
 
 	"farm/embedded"
 	"farm/internal/leaderstream/uplink"
-	"farm/scheduler"
+	"farm/internal/work/feature"
 	"farm/tasks"
 	"farm/worker"
 	"farm/worker/internal/program"
@@ -199,7 +199,7 @@ func onWorker(t *testing.T, cacheBytes int64) user {
 	farm, err := embedded.Open(t.Context(), t.TempDir(), embedded.Options{Slots: 1, Open: true})
 	u.must(err)
 	log := slog.New(slog.DiscardHandler)
-	link := uplink.New(uplink.Config{Worker: "far", Join: farm.Addrs(), Level: scheduler.NewestLevel, Log: log})
+	link := uplink.New(uplink.Config{Worker: "far", Join: farm.Addrs(), Level: feature.Deployments.Level(), Log: log})
 	always := func() bool { return true }
 	w, err := worker.New(worker.Setup{ID: "far", Slots: 3, Dial: link.Dial, Parts: link, LargeResults: always, Messages: always, Logger: log,
 		Allow: worker.Allowance{Kinds: []string{"programs"}, WorkDir: t.TempDir()}, Limits: worker.Limits{CacheBytes: cacheBytes}})

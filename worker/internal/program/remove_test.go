@@ -54,6 +54,20 @@ func TestMethodRemovesItsNamespace(t *testing.T) {
 	u.expectFailure(u.run(tasks.Task{Call: "Remove"}), "call", "farm.RemoveNamespace: only a method")
 }
 
+func TestTimerOfOneObjectCannotActForAnother(t *testing.T) {
+	d := use(t, sample).deploy(tasks.Deployment{})
+	d.must(d.finish(d.task("b", "Session.Use")).Err())
+	for i, removes := range []bool{true, false} {
+		d.must(d.finish(d.task("a", "Session.Arm", removes)).Err())
+		d.must(d.finish(d.task("b", "Session.Fire")).Err())
+		var got [3]int
+		d.must(d.finish(d.task("b", "Session.Use")).Decode(&got))
+		if want := i + 2; got[0] != want {
+			t.Errorf("removal %v: the object has counted %d calls, want %d", removes, got[0], want)
+		}
+	}
+}
+
 func TestRemovalNeedsItsLevel(t *testing.T) {
 	m := startMachine(t, 0)
 	m.adjust = func(a *api.Assign) { a.Namespace, a.Load = "a", &api.Load{} }

@@ -111,6 +111,9 @@ func goroutineID() string {
 	return idIn(string(b[:runtime.Stack(b[:], false)]))
 }
 
+// isTimer reports whether time.AfterFunc has started the calling goroutine.
+func isTimer() bool { return strings.Contains(string(debug.Stack()), "\ncreated by time.goFunc") }
+
 // idIn returns the ID in a stack that begins with "goroutine 7 [running]:".
 func idIn(stack string) string {
 	id, _, _ := strings.Cut(strings.TrimPrefix(stack, "goroutine "), " ")

@@ -90,6 +90,8 @@ func (t *Task) call(frameType byte, data []byte) ([]byte, error) {
 	switch {
 	case current.Load() != t:
 		return nil, errNoTask
+	case t.Method != nil && t.Method.Object != 0 && isTimer(): // it may belong to another namespace
+		return nil, errors.New("the function of a timer cannot act for a method of a deployment: send a message with a delay instead")
 	case t.abandon != nil && len(data) > 0 && goroutineID() != servingGoroutine: // the data may be that of another input
 		t.abandon()
 	case frameType == protocol.FrameSubmit, frameType == protocol.FrameSend:

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"farm"
 	"os"
+	"time"
 )
 
 // Session can remove its namespace.
@@ -28,6 +29,31 @@ func (s *Session) End(fail bool) (int, error) {
 		return 0, errors.New("refused")
 	}
 	return 7, nil
+}
+
+var (
+	timer *time.Timer
+	fired = make(chan bool)
+)
+
+// Arm leaves a timer that removes a namespace or sends a message.
+func (s *Session) Arm(removes bool) {
+	timer = time.AfterFunc(time.Hour, func() {
+		if removes {
+			farm.RemoveNamespace()
+		} else {
+			farm.Send(farm.Namespace(), "Session.Use")
+		}
+		fired <- true
+	})
+}
+
+// Fire lasts until the timer has run, if the process has one.
+func (s *Session) Fire() {
+	if timer != nil {
+		timer.Reset(0)
+		<-fired
+	}
 }
 
 // Remove is no method.
