@@ -62,7 +62,7 @@ func (t *TaskRecord) Requirements() *Requirements {
 	case own == nil:
 		return d.Requires
 	}
-	return &Requirements{Amounts: own.Max(d.Requires.Amounts), Duration: max(own.TotalDuration(), d.Requires.Duration)}
+	return &Requirements{Amounts: resources.Max(own.Amounts, d.Requires.Amounts), Duration: max(own.TotalDuration(), d.Requires.Duration)}
 }
 
 // setInputs adapts the requirements of a task that is not running to a new number of inputs.

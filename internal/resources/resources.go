@@ -58,7 +58,7 @@ func (a Amounts) Equal(b Amounts) bool {
 }
 
 // Max returns the greater one of each amount.
-func (a Amounts) Max(b Amounts) Amounts {
+func Max(a, b Amounts) Amounts {
 	most := Amounts{CPUs: max(a.CPUs, b.CPUs), Memory: max(a.Memory, b.Memory), Counted: maps.Clone(a.Counted)}
 	for name, units := range b.Counted {
 		if most.Counted == nil {
