@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"farm/fsm"
+	"farm/internal/chunk"
 	"farm/internal/base/net/traceparent"
 	"farm/internal/chunk"
 	"farm/scheduler"
@@ -342,4 +343,37 @@ func TestRealRetention(t *testing.T) {
 		o.apply(1, submit(done.Task, "q", atOnce), done)
 	}
 	o.expect(fmt.Sprint(`retention_seconds{class="tasks"} `, tasks-1), `retention_seconds{class="jobs"} 604800`, `retention_seconds{class="failed"} 604800`)
+}
+
+func TestAnswersAreNoFailures(t *testing.T) {
+	var out strings.Builder
+	o := newObserved(t)
+	o.observer.Log = NewTaskLog(slog.New(slog.NewTextHandler(&out, nil)))
+	program := []byte("program")
+	manifest, _ := chunk.Split(program)
+	attached := &scheduler.Attachments{Program: []scheduler.Executable{{Arch: "amd64", Content: manifest}}}
+	o.apply(0, &scheduler.WorkerUp{Worker: "w", Incarnation: 1, Slots: 1, Has: []string{"arch:amd64", "kind:program"}},
+		&scheduler.Upload{Hash: chunk.HashOf(program), Bytes: program},
+		&scheduler.Deploy{Deployment: scheduler.Deployment{Pattern: "a", Needs: []string{"kind:program"}, Attached: attached, Methods: []string{"A.Pay"}}})
+	for id, cause := range map[string]string{"answer": "error: insufficient funds", "bug": "call: panic"} {
+		options := &scheduler.TaskOptions{Work: "program", Needs: []string{"kind:program"}}
+		o.apply(0, &scheduler.Submit{ID: id, Namespace: "a", Kind: scheduler.Run, Retries: 1, Body: []byte("\x12\x05A.Pay"), Options: options})
+		for attempt := range uint32(2) {
+			failure := report(id, attempt+1, scheduler.Failure, cause)
+			failure.Epoch = o.state.Task(id).Epoch
+			o.apply(0, failure)
+			o.apply(3600, &scheduler.Tick{})
+		}
+	}
+	all := o.expect(`tasks_finished_total{queue="default",state="failed"} 2`, `tasks{queue="default",state="parked"} 1`,
+		`failures_total{cause="call",queue="default"} 2`, `failures_total{cause="error",queue="default"} 0`)
+	if strings.Contains(all, `cause=""`) {
+		t.Error("the answers are failures without a cause")
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	o.observer.Log.Run(ctx)
+	if text := out.String(); strings.Contains(text, "task=answer") || !strings.Contains(text, "task=bug") {
+		t.Errorf("the log must have only the bug: %s", text)
+	}
 }

@@ -1,0 +1,77 @@
+package scheduler
+
+import (
+	"fmt"
+	"testing"
+)
+
+const insufficient = "error: insufficient funds"
+
+func TestOnlyTheErrorsOfClientsAreAnswers(t *testing.T) {
+	s := newBank(t)
+	parked := uint64(0)
+	fail := func(id, cause string, isAnswer bool) {
+		t.Helper()
+		s.report(id, Complete{Status: Failure, Cause: cause})
+		s.wantState(id, Failed)
+		if !isAnswer {
+			parked++
+		}
+		if got := s.Task(id).Answered(); got != isAnswer {
+			t.Errorf("task %s: Answered is %v", id, got)
+		}
+		if got := s.retention.parked.byQueue[DefaultQueue]; got != parked {
+			t.Errorf("after task %s, %d tasks are parked, want %d", id, got, parked)
+		}
+	}
+	s.want(OK, s.web, methodCall("refused", "acct-1", "A.Pay", ""))
+	fail("refused", insufficient, true)
+	s.want(OK, s.web, &Retry{ID: "refused"})
+	fail("refused", "call: panic: jammed", false)
+	s.want(OK, s.admin, methodCall("same-code", "acct-1", "A.Pay", "v1"))
+	fail("same-code", insufficient, true)
+	s.want(OK, s.admin, methodCall("undeployed", "other", "A.Pay", "v1"))
+	fail("undeployed", insufficient, false)
+
+	s.want(OK, s.web, methodCall("sender", "acct-1", "A.Pay", ""))
+	s.send("sender", methodCall("message", "acct-2", "A.Pay", ""))
+	fail("message", insufficient, false)
+	for _, id := range []string{RunID("fee", "1"), TickID("monthly.fee", 1800000000*second)} {
+		s.want(OK, s.web, methodCall(id, "acct-1", "A.Tick", ""))
+		fail(id, insufficient, false)
+	}
+}
+
+func TestAnswersDisplaceNoFailure(t *testing.T) {
+	const limit = 10
+	s := newBank(t)
+	s.retention.limits.class.count = limit
+	fail := func(id, cause string) {
+		s.want(OK, s.web, methodCall(id, "acct-1", "A.Pay", ""))
+		x := s.Task(id)
+		s.want(OK, "", &Complete{Task: id, Attempt: x.Attempt, Worker: "n1", Incarnation: 1, Epoch: x.Epoch, Status: Failure, Cause: cause})
+	}
+	fail("bug", "call: panic: jammed")
+	for i := range 5 * limit {
+		fail(fmt.Sprint("refused-", i), insufficient)
+	}
+	if s.Task("bug") == nil {
+		t.Error("the answers have displaced a failure")
+	}
+	if s.Task("refused-0") != nil {
+		t.Error("the answers exceed the limit of finished tasks")
+	}
+}
+
+func TestAnswersBlameNoWorker(t *testing.T) {
+	for cause, isBlamed := range map[string]bool{insufficient: false, "call: panic: jammed": true} {
+		s := newBank(t)
+		call := methodCall("call", "acct-1", "A.Pay", "")
+		call.Retries = 1
+		s.want(OK, s.web, call)
+		s.report("call", Complete{Status: Failure, Cause: cause})
+		if got := len(s.Task("call").setbacks().list) > 0; got != isBlamed {
+			t.Errorf("after %q, the blame of the worker is %v", cause, got)
+		}
+	}
+}
