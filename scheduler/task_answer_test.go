@@ -46,10 +46,12 @@ func TestAnswersDisplaceNoFailure(t *testing.T) {
 	const limit = 10
 	s := newBank(t)
 	s.retention.limits.class.count = limit
-	fail := func(id, cause string) {
-		s.want(OK, s.web, methodCall(id, "acct-1", "A.Pay", ""))
+	fail := func(id, cause string) { // without want, which loads the state again with the usual limits
+		s.Step(methodCall(id, "acct-1", "A.Pay", ""))
+		s.settled()
 		x := s.Task(id)
-		s.want(OK, "", &Complete{Task: id, Attempt: x.Attempt, Worker: "n1", Incarnation: 1, Epoch: x.Epoch, Status: Failure, Cause: cause})
+		s.Step(&Complete{Task: id, Attempt: x.Attempt, Worker: "n1", Incarnation: 1, Epoch: x.Epoch, Status: Failure, Cause: cause})
+		s.wantState(id, Failed)
 	}
 	fail("bug", "call: panic: jammed")
 	for i := range 5 * limit {

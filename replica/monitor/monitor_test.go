@@ -14,7 +14,6 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	"farm/fsm"
-	"farm/internal/chunk"
 	"farm/internal/base/net/traceparent"
 	"farm/internal/chunk"
 	"farm/scheduler"
