@@ -82,7 +82,8 @@ type spanRing struct {
 func (l *attemptLog) add(a *span) {
 	r := &l.quick
 	isLong := a.outcome != returned && a.ended-a.started >= notableTime
-	if a.cause != "" && !a.answered || isLong {
+	hasFailed := a.cause != "" && !a.answered
+	if hasFailed || isLong {
 		r = &l.notable
 	}
 	if len(r.spans) < RecentAttempts {

@@ -4,7 +4,7 @@ package model
 
 import "farm"
 
-// Post sends and receives messages. The build constraint also hides package farm from the plain go command.
+// Post sends and receives messages.
 type Post struct{ Got []int }
 
 // Send sends lists of the given lengths. It fails at a negative length.

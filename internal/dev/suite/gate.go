@@ -47,7 +47,8 @@ var gateChoices = map[string]choice{
 	"farm/chaos/moved":    {only: []string{"TestLostWorkerChangesNothing", "TestTasksSubmitTasks"}},
 	"farm/chaos/sim":      {except: []string{"TestMutations"}},
 	"farm/cmd/farm": {only: []string{
-		"TestBackupOfALocalFarm", "TestCommandsOnARealFarm", "TestDeploymentsOnARealFarm", "TestDev", "TestFilesOnARealFarm", "TestJobsOnARealFarm",
+		"TestBackupOfALocalFarm", "TestCallsOfDeployedMethods", "TestCommandsOnARealFarm", "TestDeploymentsOnARealFarm", "TestDev",
+		"TestFilesOnARealFarm", "TestJobsOnARealFarm",
 		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestValuesOnARealFarm", "TestWorkerMachine",
 	}},
 	"farm/compat": {only: []string{

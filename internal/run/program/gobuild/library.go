@@ -66,7 +66,8 @@ func (p *Package) findAfterClash(ctx context.Context) (list []listed, err error)
 
 // isLibrary reports whether a package is the root of farm's module, in any version.
 func isLibrary(l listed) bool {
-	if l.Module == nil || l.ImportPath != runtimePath && l.ImportPath != libraryPath {
+	hasItsPath := l.ImportPath == runtimePath || l.ImportPath == libraryPath
+	if l.Module == nil || !hasItsPath {
 		return false
 	}
 	_, err := os.Stat(filepath.Join(l.Dir, "internal", "run", "program", "host"))
