@@ -104,7 +104,7 @@ func TestCallsOfDeployedMethods(t *testing.T) {
 		{"command", tillShop.command}, {"library", tillShop.library}, {"repetitions", tillShop.repetitions}, {"schedules", tillShop.schedules},
 		{"handlers", tillShop.handlers}, {"HTTP", tillShop.overHTTP}, {"cells", tillShop.cells}, {"programs", tillShop.programs},
 	} {
-		t.Run(part.name, func(t *testing.T) { part.run(tillShop{t, s.dir, s.nodes, s.client}) })
+		t.Run(part.name, func(t *testing.T) { part.run(tillShop{T: t, dir: s.dir, nodes: s.nodes, client: s.client}) })
 	}
 }
 

@@ -77,7 +77,7 @@ var routes = []route{
 	{http.MethodGet, "jobs/{id}", []string{"wait"}, showJob, 0, noBody},
 	{http.MethodGet, "jobs/{id}/results", []string{"limit", "cursor"}, listResults, 0, noBody},
 	{http.MethodPost, "namespaces/{namespace}/exec", []string{"wait"}, execute, time.Minute, wholeBody},
-	{http.MethodPost, "namespaces/{namespace}/call/{method}", []string{"wait"}, callMethod, time.Minute, wholeBody},
+	{method: http.MethodPost, path: "namespaces/{namespace}/call/{method}", parameters: []string{"wait"}, serve: callMethod, wait: time.Minute, body: wholeBody},
 	{http.MethodPut, "namespaces/{namespace}/variables/{key}", nil, setVariable, 0, wholeBody},
 	{http.MethodGet, "namespaces/{namespace}/variables/{key}", nil, getVariable, 0, noBody},
 }

@@ -67,9 +67,10 @@ func TaskEnd(streams *console.Streams, src Source, info *tasks.Info, err error, 
 func PrintFailure(streams *console.Streams, src Source, err *tasks.TaskError, prefix string) {
 	msg := src.addName(err.Message)
 	isAnswer := err.Kind == kinds.ReturnedError && src.Name == string(kinds.Program)
+	isAboutSource := err.Kind == "compile" || err.Kind == "not-allowed"
 	if isAnswer {
 		msg = err.Message
-	} else if err.Kind != "compile" && err.Kind != "not-allowed" || msg == "" {
+	} else if !isAboutSource || msg == "" {
 		msg = wording.SinglePanic(wording.Failure(err.Kind, msg))
 	}
 	var b strings.Builder

@@ -144,12 +144,14 @@ func (o *TaskOptions) Validate(verb string) error {
 	if err := o.checkKind(verb); err != nil {
 		return err
 	}
+	lacksWork := !hasCode && len(t.Command) == 0 && t.Call == ""
+	hasCodeTwice := o.HasCode && o.File != ""
 	switch {
 	case t.Handler == "" && t.Call == "" && o.input != "":
 		return cmdline.UsageErrorf("%s: --json-input needs --handler or --call; code receives data through --arg and --file", verb)
 	case o.callsDeployment() && len(o.files)+len(o.build.Tags)+len(o.build.Archs) > 0:
 		return cmdline.UsageErrorf("%s: a deployed method has the code and the files of its deployment: give --file, --tags and --arch to \"farm deploy\"", verb)
-	case t.Handler == "" && (!hasCode && len(t.Command)+len(t.Call) == 0 || o.HasCode && o.File != ""):
+	case t.Handler == "" && (lacksWork || hasCodeTwice):
 		return cmdline.UsageErrorf("%s: give one of FILE.go, FOLDER, -c CODE and - (standard input), or --handler NAME", verb)
 	case t.Handler != "" && hasCode:
 		return cmdline.UsageErrorf("%s: give code or --handler, not both", verb)
