@@ -99,6 +99,7 @@ func TestProlog(t *testing.T) {
 		{"LOCAL=/chosen SLURM_STEP_GPUS=7", "/chosen\n", false},
 		{"LOCAL=/chosen SLURM_STEP_GPUS=5,6", "/chosen\n", true},
 		{"LOCAL=/it's/8 SLURM_STEP_GPUS=6 SLURM_JOB_ID=8", "/it's/8\n", false},
+		{"LOCAL=/it's/7 SLURM_JOB_ID=8", "/it's/7\n", false}, // some sites give all jobs the same path
 	} {
 		dir := t.TempDir()
 		p := Prolog{Paths: map[string]string{"LOCAL": "/own $x"}, Share: Share{GPUs: []int{1, 3}}, Alarm: dir + "/alarm", Next: "env"}

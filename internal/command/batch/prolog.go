@@ -35,8 +35,8 @@ func (a *Allocation) PrologVariables(p Prolog) []string {
 		}
 	}
 	if own := a.gpusOf(p.Share); len(own) > 0 && len(own) < len(a.gpus) {
-		lines = append(lines, fmt.Sprintf(`[ "$SLURM_JOB_ID" != %s ] || (IFS=,; for gpu in $SLURM_STEP_GPUS; do case %s in *,$gpu,*) ;; *) true >%s;; esac; done)`,
-			quote(a.ID()), quote(","+strings.Join(own, ",")+","), quote(p.Alarm)))
+		lines = append(lines, fmt.Sprintf(`(IFS=,; for gpu in $SLURM_STEP_GPUS; do case %s in *,$gpu,*) ;; *) true >%s;; esac; done)`,
+			quote(","+strings.Join(own, ",")+","), quote(p.Alarm)))
 	}
 	if len(lines) == 0 {
 		return nil
@@ -45,7 +45,9 @@ func (a *Allocation) PrologVariables(p Prolog) []string {
 	if p.Next != "" {
 		last = "exec " + quote(p.Next)
 	}
-	return []string{PrologVariable + "=" + p.Program, "SLURM_FARM_PROLOG=" + strings.Join(append(lines, last), "; ")}
+	// A job that the script submits has its own folders and GPUs.
+	script := fmt.Sprintf(`[ "$SLURM_JOB_ID" != %s ] || { %s; }; %s`, quote(a.ID()), strings.Join(lines, "; "), last)
+	return []string{PrologVariable + "=" + p.Program, "SLURM_FARM_PROLOG=" + script}
 }
 
 // isNotInName reports whether sh refuses a character in the name of a variable.
