@@ -32,8 +32,8 @@
 // it is the least recently used one of too many. The process learns that with its next request.
 //
 // A process becomes the own one of a namespace that grows large in it, and so does the process of an earlier runtime. Package host
-// keeps one object from changing another. If a process that has served other namespaces crashes or lacks memory, the attempt
-// begins again in a new one.
+// keeps one object from changing another. If a process that has served other namespaces crashes, lacks memory or keeps a
+// goroutine, the attempt begins again in a new one.
 //
 // # Trust
 //

@@ -179,6 +179,8 @@ func TestFailureIsChargedOnlyToItsCall(t *testing.T) {
 	}
 	d.must(d.finish(d.task("bad", "Box.Arm")).Err())
 	d.place("good", "Box.Wait") // the timer crashes its first process
+	d.must(d.finish(d.task("bad", "Box.ArmEndless")).Err())
+	d.place("good", "Box.Wait") // the timer's goroutine outlasts the call in its first process
 }
 
 // The caches of all objects together need twice the memory of a call.

@@ -36,6 +36,9 @@ func (x *execution) mayBlame(r remains, f *outcome.Failure, err error) bool {
 		_, tooLarge := errors.AsType[*workdir.TaskError](*exceeded)
 		return tooLarge && r.files
 	}
+	if x.method != nil && x.process.lingering { // a timer of another object can have started the goroutine
+		return r.otherObjects
+	}
 	if f == nil || err != nil {
 		return false
 	}

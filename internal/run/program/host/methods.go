@@ -75,6 +75,7 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 	}
 	resp.Answer = req.Method.Object != 0 && (misfit != nil || c.returnedError)
 	quiet := s.goroutines.awaitEnd()
+	resp.Lingering = req.Method.Object != 0 && !quiet
 	switch {
 	case r.Error != "":
 	case !quiet:

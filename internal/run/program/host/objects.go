@@ -56,6 +56,7 @@ func (o *objects) enter(receiver reflect.Type, m *protocol.Method) (*state, erro
 func warnOfAlteration(field string) {
 	const text = "warning: %s has changed between two calls in this namespace, so farm has restored its stored value. " +
 		"Probably a package-level variable points into it, and a method of another namespace has written there: " +
-		"keep a copy in that variable, or send a message\n"
+		"keep a copy in that variable, or send a message. " +
+		"Or a MarshalBinary method returns other bytes for the same value, as gob does for a map: write the keys in order\n"
 	fmt.Fprintf(os.Stderr, text, field)
 }

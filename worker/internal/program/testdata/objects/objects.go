@@ -142,7 +142,15 @@ func (b *Box) Arm() {
 	fuse = time.AfterFunc(time.Hour, func() { panic("the timer of another object") })
 }
 
-// Wait lasts until the timer of Arm has run, if the process has one.
+// ArmEndless leaves a timer whose function never returns.
+func (b *Box) ArmEndless() {
+	fuse = time.AfterFunc(time.Hour, func() {
+		burnt <- true
+		time.Sleep(time.Hour)
+	})
+}
+
+// Wait lasts until the timer of Arm or ArmEndless has fired, if the process has one.
 func (b *Box) Wait() Place {
 	if fuse != nil {
 		fuse.Reset(0)
