@@ -17,11 +17,12 @@ func TestEveryBundleCanBeAttached(t *testing.T) {
 
 func TestMistakesInProgramsAndCommands(t *testing.T) {
 	value, two := &api.Manifest{Size: 1, Hashes: make([]byte, 32)}, [][]byte{{'1'}, {'2'}}
+	program := &api.Attachments{Program: []*api.Executable{{Arch: "amd64", Content: value}}}
 	for want, s := range map[string]*api.Submit{
 		"cell cannot have attached files":           {Work: &api.Work{Source: "1"}, Attached: &api.Attachments{Shared: value}},
 		"cell cannot have grants":                   {Work: &api.Work{Source: "1"}, Needs: []string{"grant:network"}},
 		"handler cannot have output files":          {Work: &api.Work{Handler: "h", KeepFiles: true}},
-		"calls a method must need level:6":          {Kind: "program", Namespace: "n", Work: &api.Work{Call: "T.M"}},
+		"calls a method must need level:6":          {Kind: "program", Namespace: "n", Work: &api.Work{Call: "T.M"}, Attached: program},
 		"cannot belong to a job":                    {Kind: "program", Namespace: "n", Job: "j", Work: &api.Work{Call: "T.M"}},
 		"calls its method once":                     {Kind: "program", Namespace: "n", Work: &api.Work{Call: "T.M", Inputs: make([][]byte, 2)}},
 		"only if it calls a method":                 {Kind: "program", Namespace: "n", Work: &api.Work{}},

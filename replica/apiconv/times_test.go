@@ -16,7 +16,7 @@ var shifted = []string{
 	"Namespace.created", "Namespace.changed", "Version.made",
 	"Overview.time", "Overview.start", "QueueActivity.oldest", "FailureGroup.newest", "WaitingGroup.oldest",
 	"AttemptSpans.time", "AttemptSpans.complete", "AttemptSpan.assigned", "AttemptSpan.started", "AttemptSpan.ended",
-	"Task.checkpoint_saved", "WorkerInfo.ends", "SetAside.until",
+	"Task.checkpoint_saved", "WorkerInfo.ends", "SetAside.until", "Deployment.created",
 }
 
 // notShifted lists all other signed numbers in answers: durations, counts and calendar times.
@@ -72,6 +72,7 @@ func fill(m protoreflect.Message, only protoreflect.FieldDescriptor, value int64
 		switch o := f.ContainingOneof(); {
 		case o != nil && !o.IsSynthetic() && f != only:
 		case f.IsMap():
+		case f.Message() == m.Descriptor(): // Deployment.earlier would never end
 		case f.Kind() == protoreflect.MessageKind && f.IsList():
 			fill(m.Mutable(f).List().AppendMutable().Message(), nil, value)
 		case f.Kind() == protoreflect.MessageKind:
