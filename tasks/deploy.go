@@ -16,6 +16,7 @@ import (
 	"farm/internal/run/program/deploycheck"
 	"farm/internal/work/feature"
 	"farm/internal/work/kinds"
+	"farm/internal/work/names"
 	"farm/tasks/internal/cargo"
 	"farm/tasks/internal/conn"
 )
@@ -72,14 +73,16 @@ func (c *Client) Deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 }
 
 func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, error) {
-	if d.Pattern == "" || d.Program == nil {
-		return nil, fmt.Errorf("%w: a deployment needs a Pattern and a Program", ErrInvalid)
+	if !names.Name.Valid(strings.ReplaceAll(d.Pattern, "*", "x")) {
+		return nil, fmt.Errorf("%w: the pattern must be the name of a namespace, in which '*' stands for any text", ErrInvalid)
+	}
+	if d.Program == nil {
+		return nil, fmt.Errorf("%w: a deployment needs a Program", ErrInvalid)
 	}
 	if err := d.Program.cargo().CheckMethods(); err != nil {
 		return nil, err
 	}
-	// The farm refuses a wrong pattern or token here, before the upload.
-	if _, err := c.deploymentIfAny(ctx, d.Pattern); err != nil {
+	if err := c.conn.Require(ctx, feature.Deployments); err != nil {
 		return nil, err
 	}
 	program, parcels, err := c.deployedProgram(ctx, d)
@@ -230,7 +233,7 @@ func (c *Client) replace(ctx context.Context, present *api.Deployment, next vers
 	call := &api.Call{Op: &api.Call_Deploy{Deploy: msg}}
 	r, err := c.farm.Cargo.Do(ctx, call, next.parcels)
 	if force && errors.Is(err, ErrConflict) { // the first request has only asked what force overrides
-		v.Refusals, msg.Force = append(v.Refusals, strings.TrimPrefix(err.Error(), ErrConflict.Error()+": ")), true
+		v.Refusals, msg.Force = append(v.Refusals, err.Error()), true
 		r, err = c.farm.Cargo.Do(ctx, call, next.parcels)
 	}
 	if err != nil {

@@ -86,6 +86,7 @@ func TestDeploymentsOnARealFarm(t *testing.T) {
 	f.expect("deploy --ns acct-* --arg fee=1 --file motto bank", 0, "acct-* runs version 1\n",
 		"Parser cannot be a receiver", "Parser.words is a channel", "such as acct-0 exist already")
 	f.expect("deploy --ns acct-* --arg fee=1 --file motto bank", 0, "nothing has changed", "version 1\n")
+	f.expect("deploy --ns acct-? bank", exitUsage, "'*' stands for any text")
 	f.expect("deploy --ns acct-1* bank", exitRefused, "both acct-1* and the deployment acct-*")
 	f.expect("submit --ns acct-1 --call Account.Deposit --json-input 100", 0, "100\n")
 	f.expect("submit --ns acct-1 --call Account.Settings", 0, `"one 1!"`)
@@ -107,7 +108,7 @@ func TestDeploymentsOnARealFarm(t *testing.T) {
 	f.expect("deployment rollback acct-*", exitRefused, "Account.Log[].Note: the field is gone")
 	f.expect("deployment rollback --to 9 acct-*", exitFailed, "not found")
 	f.expect("deployment rollback --force acct-*", 0, "version 3 (rollback to 1)\n",
-		"overridden: Account.Log[].Note", "overridden: the waiting task last")
+		"overridden: Account.Log[].Note", "overridden: conflict: the waiting task last")
 	f.expect("deployment show acct-*", 0, "fee=1", "Account.Settings", "version 2, ")
 	f.checkRestored()
 

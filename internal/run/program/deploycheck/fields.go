@@ -138,6 +138,10 @@ func (m *matching) discard(r route, target *schema.Field) {
 	if m.inKey && !r.field().Removed {
 		m.refuse(m.path+r.String(), "keys of the map could become equal without this field: keep the map, add a map with the new keys, and move the entries")
 	}
+	// The variable would stay. It could share memory with the other fields, or return with old data after a rollback.
+	if m.isReceiver && target == nil {
+		m.refuse(m.path+r.String(), "a stored field of the receiver cannot become a cache: give the cache another name, and add the line %s", tombstone(r.field()))
+	}
 	if !r.field().Removed || target == nil {
 		m.remember(r)
 	}

@@ -72,10 +72,11 @@ func (h *histories) generate(seed uint64) {
 	at := h.add(fmt.Sprintf("seed %d", seed), -1, "pass", lineage[0])
 	for step := range edits {
 		p := lineage[len(lineage)-1].clone()
-		edit, want := "rollback", ""
+		edit, want := g.edit(p)
 		if g.IntN(10) == 0 {
-			p = pick(g, lineage)
-		} else if edit, want = g.edit(p); edit == "" {
+			p, edit, want = pick(g, lineage), "rollback", ""
+		}
+		if edit == "" {
 			continue
 		}
 		added := h.add(fmt.Sprintf("seed %d step %d %s", seed, step, edit), at, want, p)
@@ -234,7 +235,7 @@ func (g *generator) allowedEdit(p program, role, i int) (name, want string) {
 		return "widen", "pass"
 	case role == key:
 	case role == baseOfNested && !slices.ContainsFunc(s.fields, isOtherData): // the decoder takes an empty struct for an ordinary field
-	case choice == 4:
+	case choice == 4 && role != receiver:
 		f.isTagged = true
 		return "make a cache", "pass"
 	case choice > 5 && (role == nested || role == baseOfNested):

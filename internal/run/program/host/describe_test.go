@@ -23,19 +23,19 @@ type (
 	wordIndex struct{ Words []string }
 	terms     interface{ Fee() int }
 	flatFee   struct{ Cents int }
-	order   struct{ Amount int }
+	order     struct{ Amount int }
 	overdrawn struct{ By int }
 	parser    struct{ Words chan string }
 )
 
 func (b *Bank) Book(context.Context, order, ...int) { b.index, b.copies = nil, nil }
-func (*Client) Pay()                                  {}
-func (*posting) Negate()                              {}
-func (*wordIndex) Find()                              {}
-func (*flatFee) Fee() int                             { return 0 }
+func (*Client) Pay()                                {}
+func (*posting) Negate()                            {}
+func (*wordIndex) Find()                            {}
+func (*flatFee) Fee() int                           { return 0 }
 func (order) Validate()                             {}
-func (*overdrawn) Error() string                      { return "" }
-func (*parser) Next()                                 {}
+func (*overdrawn) Error() string                    { return "" }
+func (*parser) Next()                               {}
 
 func TestDescribe(t *testing.T) {
 	methodsBefore, typesBefore := methods, ownTypes
