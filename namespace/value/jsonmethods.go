@@ -300,8 +300,11 @@ func reflectShape(t reflect.Type) structShape[reflect.Type] {
 	case reflect.Pointer:
 		s.elem = t.Elem()
 	case reflect.Struct:
+		// The paths of fields are indexes for package reflect, so a field that is not stored keeps its place.
+		blank := structField[reflect.Type]{name: "_", typ: reflect.TypeFor[struct{}]()}
+		s.fields = slices.Repeat([]structField[reflect.Type]{blank}, t.NumField())
 		for _, f := range storedFields(t) {
-			s.fields = append(s.fields, structField[reflect.Type]{f.Name, string(f.Tag), f.Anonymous, f.Type})
+			s.fields[f.Index[0]] = structField[reflect.Type]{f.Name, string(f.Tag), f.Anonymous, f.Type}
 		}
 	}
 	return s
