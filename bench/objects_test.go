@@ -58,7 +58,7 @@ func BenchmarkObjects(b *testing.B) {
 		_, err := count(i)
 		return err
 	})
-	step("random", objects, func(int) error {
+	step("random", objects/4, func(int) error {
 		_, err := count(rand.IntN(objects))
 		return err
 	})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"farm/internal/run/agent/attempts"
+	"farm/internal/work/slow"
 )
 
 // This file lets the small namespaces of a deployment share processes. An object is the receiver of one namespace in such a
@@ -163,6 +164,7 @@ func (x *execution) takeShared() (p *process) {
 		return nil
 	default:
 		p, r = x.takeIdle(id), x.newReceiver()
+		x.attempt.Namespace.Unload(slow.NewProcess)
 	}
 	if p != nil {
 		p.receiver = r
