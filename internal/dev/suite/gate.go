@@ -59,7 +59,7 @@ var gateChoices = map[string]choice{
 		"TestMixedMajorityOutlastsALongSnapshot", "TestSeriesRulesWaitForTheUpgrade",
 		"TestChangedTypesInAMixedFarm", "TestExactTimersAndReplies", "TestGoValues",
 		"TestAllocationsAcrossAnUpgrade", "TestReleaseReadsPatchedVariables", "TestSlowStepsDuringAnUpgrade",
-		"TestReleaseSeesNoChangeInGrownVariables",
+		"TestReleaseSeesNoChangeInGrownVariables", "TestDeploymentWaitsForTheUpgrade",
 		"TestSmallerNamespacesStayAfterAnUpgrade", "TestReleasedMethodKeepsItsMemoryLimit", "TestSharedAllocationWaitsForTheUpgrade",
 	}},
 	"farm/dashboard":      {only: []string{"TestFromTheOverviewToTheCause", "TestLinkWorksOnce", "TestRightsOfTheToken"}},
@@ -67,11 +67,13 @@ var gateChoices = map[string]choice{
 	"farm/examples": {except: []string{
 		"TestExamples", "TestExamplesSurviveTheirLeader", "TestFoldsOfFolders", "TestOperatePages", "TestPagesOnAFarm", "TestStart",
 	}},
-	"farm/examples/accounts":            {except: []string{"TestTenThousandAccounts"}},
-	"farm/examples/billing":             {except: []string{"TestProduction"}},
-	"farm/internal/front/httpapi":       {only: []string{"TestInterfacesAgree", "TestRoutes"}},
-	"farm/internal/front/jupyter":       {only: []string{"TestInterrupt", "TestMap", "TestOutputAndErrors"}},
-	"farm/internal/run/program/gobuild": {only: []string{"TestCheckCall", "TestErrorsNameTheUsersCode", "TestSameSourceGivesSameBytes"}},
+	"farm/examples/accounts":      {except: []string{"TestTenThousandAccounts"}},
+	"farm/examples/billing":       {except: []string{"TestProduction"}},
+	"farm/internal/front/httpapi": {only: []string{"TestInterfacesAgree", "TestRoutes"}},
+	"farm/internal/front/jupyter": {only: []string{"TestInterrupt", "TestMap", "TestOutputAndErrors"}},
+	"farm/internal/run/program/gobuild": {only: []string{
+		"TestCheckCall", "TestErrorsNameTheUsersCode", "TestProgramsGetTheRuntimeInsteadOfTheLibrary", "TestSameSourceGivesSameBytes",
+	}},
 	"farm/internal/run/sandbox": {except: []string{
 		"TestKernelOfRHEL9", "TestOldestKernel", "TestOldKernelWithoutTheSandbox", "TestRulesHoldInThePackagedService",
 	}},
