@@ -107,7 +107,9 @@ func (w *Worker) addBusy(t *TaskRecord) {
 	}
 }
 
-func (t *TaskRecord) hasCounted() bool { return t.Requirements() != nil && len(t.Requirements().Counted) > 0 }
+func (t *TaskRecord) hasCounted() bool {
+	return t.Requirements() != nil && len(t.Requirements().Counted) > 0
+}
 
 // removeBusy follows the removal of a task. That is rarely the one which was expected to end last.
 func (w *Worker) removeBusy(t *TaskRecord) {
