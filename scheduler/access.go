@@ -83,5 +83,8 @@ func (s *State) outdatedTokens() []*Token {
 	for _, x := range s.Schedules() {
 		needed[x.By] = true
 	}
+	for _, d := range s.Deployments() {
+		needed[s.access.tokens.ownerOf(d.By)] = true
+	}
 	return slices.DeleteFunc(list, func(t *Token) bool { return needed[t.ID] })
 }

@@ -21,8 +21,8 @@ import (
 // ones that have no unfinished work.
 const MaxPredecessors = 1000
 
-// HandOverToken revokes the token From if it still exists, and gives its tasks, jobs and schedules to the token To.
-// It needs the level InheritedWork.
+// HandOverToken revokes the token From if it still exists, and gives its tasks, jobs, schedules and deployments to the
+// token To. It needs the level InheritedWork.
 type HandOverToken struct{ From, To string }
 
 // AppendTo implements Command.
@@ -146,10 +146,18 @@ func (a *accessControl) handOverAllowed(c *HandOverToken, at moment) Result {
 	return Result{Code: OK}
 }
 
-// couldSubmitWorkOf checks that a token has the rights for the schedules, open jobs and live tasks of the token from.
+// couldSubmitWorkOf checks that a token has the rights for the deployments, schedules, open jobs and live tasks of the token from.
 func (s *State) couldSubmitWorkOf(heir *Token, from string) Result {
 	lacks := func(kind, name string, r Result) Result {
 		return refuse(Conflict, "the new token could not submit %s %s: %s", kind, name, r.Detail)
+	}
+	for _, d := range s.Deployments() {
+		if s.access.tokens.ownerOf(d.By) != from {
+			continue
+		}
+		if r := s.permits(heir, &Deploy{Deployment: *d}); r.Code != OK {
+			return lacks("deployment", d.Pattern, r)
+		}
 	}
 	for _, x := range s.Schedules() {
 		if x.By != from {
@@ -179,16 +187,19 @@ func (s *State) couldSubmitWorkOf(heir *Token, from string) Result {
 	return Result{Code: OK}
 }
 
-// couldSubmit checks the allowances and the patterns of a token against a task.
+// couldSubmit checks the allowances and the patterns of a token against a task. A deployed call needs no allowance.
 func (s *State) couldSubmit(t *Token, kind Kind, namespace string, o *TaskOptions) Result {
-	r := s.access.mayStartKind(t, o, s.Level)
+	r := Result{Code: OK}
+	if !s.runsNoOwnCode(namespace, "", o) {
+		r = s.access.mayStartKind(t, o, s.Level)
+	}
 	if r.Code != OK || t.Unrestricted() {
 		return r
 	}
 	return t.coversWork(kind, namespace, o)
 }
 
-// tokensWithWork returns the tokens that have requested a live task or an open job.
+// tokensWithWork returns the tokens that have requested a live task, an open job or a deployment.
 func (s *State) tokensWithWork() map[string]bool {
 	busy := map[string]bool{}
 	for _, e := range s.live.entries {
@@ -198,6 +209,9 @@ func (s *State) tokensWithWork() map[string]bool {
 	}
 	for _, j := range s.OpenJobs() {
 		busy[j.By] = true
+	}
+	for _, d := range s.Deployments() {
+		busy[d.By] = true
 	}
 	return busy
 }

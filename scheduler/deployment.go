@@ -43,6 +43,8 @@ type Deployment struct {
 	Methods  []string     // sorted
 	// Description is for clients, which compare the fields of two versions. Only State.Versions returns it.
 	Description []byte
+
+	head string // of a present version: the pattern up to its first star
 }
 
 // Deploy makes a new version the present one. Step sets its Version, Created and By. It needs the level Deployments.
@@ -155,6 +157,7 @@ func (l *deploymentList) position(pattern string) (int, bool) {
 // makePresent keeps a version in memory, without the record or log entry from which it comes.
 func (l *deploymentList) makePresent(d Deployment) *Deployment {
 	d.Body, d.Description = bytes.Clone(d.Body), nil
+	d.head, _, _ = strings.Cut(d.Pattern, "*")
 	i, found := l.position(d.Pattern)
 	if !found {
 		l.present = slices.Insert(l.present, i, nil)
@@ -191,7 +194,7 @@ func (s *State) Versions(pattern string) []*Deployment {
 // DeploymentOf returns the present version for a namespace, or nil.
 func (s *State) DeploymentOf(namespace string) *Deployment {
 	for _, d := range s.deployments.present {
-		if matches(d.Pattern, namespace) {
+		if strings.HasPrefix(namespace, d.head) && matches(d.Pattern, namespace) { // each call asks several times, and the head is quicker
 			return d
 		}
 	}

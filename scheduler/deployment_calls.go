@@ -190,18 +190,24 @@ func (t *TaskRecord) subtaskToken() string {
 	return t.By
 }
 
-// permitsSubtask checks the token of a subtask. The calls within a deployment need none, so its messages and timers
-// outlive the token that has deployed it.
+// permitsSubtask checks the token of a subtask.
 func (s *State) permitsSubtask(parent *TaskRecord, c *Submit) Result {
-	d := parent.Deployment()
-	if d != nil && d == s.deploymentFor(c) {
-		return Result{Code: OK}
+	r, d := s.permitsWork(parent.subtaskToken(), c), parent.Deployment()
+	if r.Code == OK || d == nil {
+		return r
 	}
-	r := s.permitsWork(parent.subtaskToken(), c)
-	if d != nil && r.Code != OK {
+	if _, lasts := s.access.tokenOfWork(d.By, s.Clock, s.Level); lasts.Code != OK && d == s.deploymentFor(c) {
+		r = s.coversSubmit(d.remainingRights(), c)
+	}
+	if r.Code != OK {
 		r.Detail += "; a deployed method has the rights of the token that has deployed it"
 	}
 	return r
+}
+
+// remainingRights stands for the deploying token after its revocation, so that the messages and timers within the pattern go on.
+func (d *Deployment) remainingRights() *Token {
+	return &Token{ID: d.By, Grant: Grant{Role: RoleRun, Namespaces: []string{d.Pattern}, Queues: []string{"*"}}}
 }
 
 // callsIn returns the live calls in the namespaces of a pattern, by their Order.

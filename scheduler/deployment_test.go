@@ -49,6 +49,12 @@ func newBank(t *testing.T) *bank {
 	return s
 }
 
+// deployer creates a token like ci for one queue.
+func (s *bank) deployer(name string, lifetime int64, queue string) string {
+	s.t.Helper()
+	return s.create(Grant{Name: name, Role: RoleRun, Namespaces: []string{"acct-*", "log"}, Queues: []string{queue}, Allow: []string{"program"}}, lifetime)
+}
+
 // report ends the running attempt of a task, in a state that has just been loaded. It returns the code with which the task
 // has failed, or OK.
 func (s *bank) report(id string, c Complete) Code {
@@ -144,6 +150,95 @@ func TestMessagesOutliveTheDeployingToken(t *testing.T) {
 	}
 	if code := s.send("in", methodCall("out", "log", "A.Pay", "")); code != Denied {
 		t.Errorf("a message to another namespace: %v, want %v", code, Denied)
+	}
+}
+
+// Within its pattern a deployment can reach no task, key or queue that its token cannot, also after a revocation.
+func TestMessagesGiveTheDeployingTokenNoRights(t *testing.T) {
+	changes := map[string]func(*Submit){
+		"dependency": func(c *Submit) { c.Options.After, c.Options.AfterWhen = []string{"wages"}, AllFinished },
+		"unique key": func(c *Submit) { c.Options.Unique = &UniqueKey{Key: "wages", While: WhileRunning} },
+		"queue":      func(c *Submit) { c.Options.Queue = "gpu" },
+	}
+	for name, change := range changes {
+		for _, revoked := range []bool{false, true} {
+			if revoked && name == "queue" { // the farm forgets the queues of a revoked token
+				continue
+			}
+			s := newBank(t)
+			options := &TaskOptions{Unique: &UniqueKey{Key: "wages", While: WhileRunning}}
+			s.want(OK, s.admin, &Submit{ID: "wages", Namespace: "payroll", Kind: Run, Options: options})
+			narrow := s.deployer("narrow", 0, DefaultQueue)
+			s.want(OK, narrow, deployCommand("acct-*", "v2", 1, "A.Pay"))
+			if revoked {
+				s.want(OK, s.admin, &RemoveToken{narrow})
+			}
+			s.want(OK, s.web, methodCall("pay", "acct-1", "A.Pay", ""))
+			message := methodCall("in", "acct-2", "A.Pay", "")
+			change(message)
+			if code := s.send("pay", message); code != Denied {
+				t.Errorf("a message with a foreign %s (revoked: %v): %v, want %v", name, revoked, code, Denied)
+			}
+		}
+	}
+}
+
+// wantMessageToLog checks that a new call can use the namespace log, which only the deploying token covers.
+func (s *bank) wantMessageToLog() {
+	s.t.Helper()
+	s.want(OK, s.web, methodCall("pay", "acct-1", "A.Pay", ""))
+	if code := s.send("pay", methodCall("out", "log", "A.Pay", "")); code != OK {
+		s.t.Errorf("the deployment has lost the rights of its token: %v", code)
+	}
+}
+
+func TestDeploymentKeepsItsExpiredToken(t *testing.T) {
+	s := newBank(t)
+	s.want(OK, s.deployer("brief", second, "*"), deployCommand("acct-*", "v2", 1, "A.Pay"))
+	s.Advance(s.Clock + 2*ExpiredTokenRetention)
+	s.deployer("next", 0, "*") // a new token removes the outdated ones
+	s.wantMessageToLog()
+}
+
+func TestHandOverOfTheDeployingToken(t *testing.T) {
+	s := newBank(t)
+	narrow := s.create(Grant{Name: "narrow", Role: RoleRun, Namespaces: []string{"acct-1"}, Queues: allNames, Allow: []string{"program"}}, 0)
+	for _, unfit := range []string{narrow, s.runner("caller", 0, "*"), s.deployer("gpu", 0, "gpu")} {
+		s.want(Conflict, s.admin, &HandOverToken{s.ci, unfit})
+	}
+	heir, last := s.deployer("heir", 0, "*"), s.deployer("last", 0, "*")
+	s.want(OK, s.admin, &HandOverToken{s.ci, heir})
+	s.want(OK, s.admin, &RemoveToken{heir})
+	s.want(OK, s.admin, &HandOverToken{s.runner("a", 0, "a"), s.runner("b", 0, "a")}) // it forgets the revoked heirs without work
+	s.want(OK, s.admin, &HandOverToken{heir, last})
+	s.wantMessageToLog()
+}
+
+func TestHandOverOfACallingToken(t *testing.T) {
+	s := newBank(t)
+	s.want(OK, s.web, timer("timer", "acct-1"))
+	s.want(OK, s.web, &PutSchedule{Name: "fee", CatchUp: CatchUpNone, Next: second, Task: methodCall("", "acct-1", "A.Tick", "")})
+	s.want(Conflict, s.admin, &HandOverToken{s.web, s.runner("other", 0, "acct-2")})
+	s.want(OK, s.admin, &HandOverToken{s.web, s.runner("heir", 0, "acct-1")})
+}
+
+func TestOnlyTheErrorOfAnImmediateCallIsAnAnswer(t *testing.T) {
+	s := newBank(t)
+	dated := methodCall("dated", "acct-3", "A.Tick", "")
+	dated.Options.At = s.Today() + 3600*second
+	s.want(OK, s.admin, methodCall("sender", "acct-1", "A.Pay", ""))
+	s.send("sender", methodCall("message", "acct-1", "A.Pay", ""))
+	s.want(OK, s.admin, timer("delayed", "acct-2"))
+	s.want(OK, s.admin, dated)
+	s.want(OK, s.admin, methodCall("immediate", "acct-4", "A.Pay", ""))
+	s.want(OK, s.admin, &PutSchedule{Name: "fee", CatchUp: CatchUpNone, Next: second, Task: methodCall("", "acct-5", "A.Tick", "")})
+	s.want(OK, s.admin, &ChangeSchedule{Name: "fee", Change: RunNow, ID: "1"})
+	s.Advance(s.Clock + 3600*second)
+	for _, id := range []string{"message", "delayed", "dated", "immediate", RunID("fee", "1")} {
+		s.report(id, Complete{Status: Failure, Cause: kinds.ReturnedError + ": no money"})
+		if parked := s.Task(id).parked(); parked != (id != "immediate") {
+			t.Errorf("task %s is parked: %v", id, parked)
+		}
 	}
 }
 
@@ -270,4 +365,50 @@ func TestOverlapOfPatterns(t *testing.T) {
 			t.Errorf("a token for %s could deploy to %s", a, b)
 		}
 	}
+}
+
+// BenchmarkDeployOverTimers measures how long a farm at its limits waits for a new version, and for the loading of its state.
+func BenchmarkDeployOverTimers(b *testing.B) {
+	s := mustLoad(plainRecords{})
+	step := func(c Command) {
+		if r := s.Step(c); r.Code != OK {
+			b.Fatalf("%T: %s", c, r.Detail)
+		}
+	}
+	step(&RaiseLevel{Deployments})
+	step(uploadOf("v0"))
+	step(uploadOf("v1"))
+	var methods []string
+	for i := range maxDeployedMethods - 1 {
+		methods = append(methods, fmt.Sprintf("A.M%03d", i))
+	}
+	methods = append(methods, "A.Tick")
+	step(deployCommand("user-*", "v0", 0, methods...))
+	step(deployCommand("service0-*", "v1", 0, methods...))
+	for i := 1; i < maxDeployments-1; i++ {
+		step(deployCommand(fmt.Sprintf("service%d-*", i), "v0", 0, methods...))
+	}
+	for i := range MaxLive - 1 {
+		step(timer(fmt.Sprint("t", i), fmt.Sprint("user-", i/10)))
+	}
+	s.Settle()
+	deploy := func(label string) func(*testing.B) {
+		return func(b *testing.B) {
+			for b.Loop() {
+				version := s.DeploymentOf("user-1").Version
+				c := deployCommand("user-*", fmt.Sprint("v", version%2), version, methods...)
+				if label != "" {
+					c.Deployment.Needs = append(c.Deployment.Needs, fmt.Sprint(label, version))
+				}
+				step(c)
+			}
+		}
+	}
+	b.Run("code", deploy(""))
+	b.Run("labels", deploy("label:version="))
+	b.Run("load", func(b *testing.B) {
+		for b.Loop() {
+			mustLoad(s.rec)
+		}
+	})
 }

@@ -7,8 +7,22 @@ import (
 )
 
 // An error that a deployed method returns to a client is the answer to that client. The task fails, but nobody has to repair
-// anything: it is not parked, and its worker is not to blame. Nobody hears the error of a subtask or of a schedule's task,
-// so these errors are ordinary failures.
+// anything: it is not parked, and its worker is not to blame. Nobody hears the error of a subtask, of a schedule's task
+// or of a call with a later start, so these errors are ordinary failures.
+
+// noteLateStart marks a new call of a client if it has a delay or a start time. Backoffs and retries overwrite NotBefore, so that
+// cannot tell it later.
+func (s *State) noteLateStart(t *TaskRecord) {
+	if t.NotBefore > s.Clock && t.isDeployedRequest() {
+		t.Options.startsLate = true
+	}
+}
+
+// isDeployedRequest reports whether a client has called a deployed method. Below the level Deployments, each call has a program.
+func (t *TaskRecord) isDeployedRequest() bool {
+	isDeployed := t.callsMethod() && !t.Options.hasProgram()
+	return isDeployed && t.Parent == "" && !isScheduledID(t.ID)
+}
 
 // Answered reports whether the newest failure of a task is an answer.
 func (t *TaskRecord) Answered() bool {
@@ -19,11 +33,9 @@ func (t *TaskRecord) Answered() bool {
 	return t.isAnswer(cause)
 }
 
-// isAnswer reports whether a cause of an attempt of the task is an answer. Below the level Deployments, each call has a program.
+// isAnswer reports whether a cause of an attempt of the task is an answer.
 func (t *TaskRecord) isAnswer(cause string) bool {
-	isDeployed := t.callsMethod() && !t.Options.hasProgram()
-	isFromClient := t.Parent == "" && !isScheduledID(t.ID)
-	return isDeployed && isFromClient && strings.HasPrefix(cause, kinds.ReturnedError+": ")
+	return t.isDeployedRequest() && !t.Options.startsLate && strings.HasPrefix(cause, kinds.ReturnedError+": ")
 }
 
 // isScheduledID reports whether an ID has the form of a result of TickID or RunID.

@@ -128,6 +128,7 @@ func (s *State) createTask(c *Submit, parent *TaskRecord, by string) *TaskRecord
 		s.noteSender(t, parent)
 	}
 	s.setTimes(t)
+	s.noteLateStart(t)
 	if c.Kind == PatchChunks {
 		s.blobs.chunks.pinBody(t.Body)
 	}

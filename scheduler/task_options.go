@@ -50,6 +50,7 @@ type TaskOptions struct {
 	outsiders    outsiders       // see access_outsiders.go
 	standing     standing        // see transaction_held.go
 	ownMessage   bool            // a method has sent the task to its own namespace, see task_messages.go
+	startsLate   bool            // a client has given the deployed call a delay or a start time, see task_answer.go
 	messageIndex int32           // index in State.messages; not stored
 	files        *chunk.Manifest // see OutputFiles
 	setbacks     *setbacks       // nil unless attempts of the live task have failed
@@ -82,6 +83,7 @@ const (
 	optFingerprint = 180
 	optConfined    = 195
 	optOwnMessage  = 196
+	optStartsLate  = 197
 	optDuplicates  = 210
 	optReuseTerms  = 225
 	optRace        = 240
@@ -179,6 +181,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.ownMessage {
 		w.put(optOwnMessage, nil)
 	}
+	if o.startsLate {
+		w.put(optStartsLate, nil)
+	}
 	if o.duplicates != nil {
 		w.put(optDuplicates, appendStrings(nil, *o.duplicates))
 	}
@@ -236,6 +241,8 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.singledOut = true
 	case optOwnMessage:
 		o.ownMessage = true
+	case optStartsLate:
+		o.startsLate = true
 	case optReleased:
 		o.released = true
 	case optFiles:
@@ -261,7 +268,7 @@ func (o *TaskOptions) None() bool {
 		return false
 	case o.FailAfterLosses != 0: // only such a task can be singled out
 		return false
-	case o.duplicates != nil, o.race != nil, o.confined != nil, o.ownMessage:
+	case o.duplicates != nil, o.race != nil, o.confined != nil, o.ownMessage, o.startsLate:
 		return false
 	}
 	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none() &&
