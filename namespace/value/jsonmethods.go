@@ -304,7 +304,7 @@ func reflectShape(t reflect.Type) structShape[reflect.Type] {
 		blank := structField[reflect.Type]{name: "_", typ: reflect.TypeFor[struct{}]()}
 		s.fields = slices.Repeat([]structField[reflect.Type]{blank}, t.NumField())
 		for _, f := range storedFields(t) {
-			s.fields[f.Index[0]] = structField[reflect.Type]{f.Name, string(f.Tag), f.Anonymous, f.Type}
+			s.fields[f.Index[0]] = structField[reflect.Type]{name: f.Name, tag: string(f.Tag), embedded: f.Anonymous, typ: f.Type}
 		}
 	}
 	return s

@@ -157,15 +157,15 @@ func asDeployedCall(s *api.Submit) *api.Submit {
 }
 
 // CheckArguments returns an error if a new call has another value for an argument than the deployment of its namespace,
-// whose value it would get.
-func CheckArguments(s *scheduler.State, c *scheduler.Submit, asked map[string]string) error {
+// whose value it would get. If the token by cannot read the deployment, any value counts as another, so that it cannot try guesses.
+func CheckArguments(s *scheduler.State, c *scheduler.Submit, asked map[string]string, by string) error {
 	d := s.DeploymentOf(c.Namespace)
 	if d == nil || kindOf(c.Options).Name != kinds.Program || s.Task(c.ID) != nil {
 		return nil
 	}
-	fixed := workOf(d).GetArgs()
+	fixed, isSecret := workOf(d).GetArgs(), !seesDeployment(s, by, d.Pattern)
 	for _, name := range slices.Sorted(maps.Keys(asked)) {
-		if value, isFixed := fixed[name]; isFixed && value != asked[name] {
+		if value, isFixed := fixed[name]; isFixed && (isSecret || value != asked[name]) {
 			return fmt.Errorf(`the deployment %s sets the argument %.100q, so a call cannot: leave it out, or change it with "farm deploy"`, d.Pattern, name)
 		}
 	}

@@ -6,7 +6,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/chunk"
 	"farm/internal/work/kinds"
+	"farm/scheduler"
 )
 
 // The scheduler finds the method in the bytes of a call, whichever other field its work has.
@@ -36,5 +38,44 @@ func TestNamesAloneCallADeployedMethod(t *testing.T) {
 	twice := &api.Work{Call: "Account.Deposit", Inputs: [][]byte{[]byte("1"), []byte("2")}}
 	if _, err := Submit(&api.Submit{Id: "t", Namespace: "a", Work: twice}); err == nil {
 		t.Error("a call with two inputs was accepted, although the method would run once")
+	}
+}
+
+func TestCallCannotChangeOrGuessAnArgument(t *testing.T) {
+	s, err := scheduler.Load(memoryRecords{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	code := []byte("code")
+	hash := chunk.HashOf(code)
+	program := &api.Submit{
+		Work:     &api.Work{Args: map[string]string{"password": "right"}},
+		Attached: &api.Attachments{Program: []*api.Executable{{Arch: "amd64", Content: &api.Manifest{Size: 4, Hashes: hash[:]}}}},
+	}
+	command, err := deploy(&api.Deploy{Deployment: &api.Deployment{Pattern: "a*", Program: program, Methods: []string{"A.Pay"}}}, scheduler.Deployments)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []scheduler.Command{&scheduler.RaiseLevel{Level: scheduler.Deployments}, &scheduler.Upload{Hash: hash, Bytes: code}, command} {
+		if r := s.Step(c); r.Code != scheduler.OK {
+			t.Fatalf("%T: %s", c, r.Detail)
+		}
+	}
+	call, err := Submit(&api.Submit{Id: "t", Namespace: "a1", Work: &api.Work{Call: "A.Pay"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name, value, token string
+		accepted           bool
+	}{
+		{name: "password", value: "right", accepted: true},
+		{name: "password", value: "wrong"},
+		{name: "password", value: "right", token: "stranger"},
+		{name: "other", value: "any", token: "stranger", accepted: true},
+	} {
+		if err := CheckArguments(s, call, map[string]string{c.name: c.value}, c.token); (err == nil) != c.accepted {
+			t.Errorf("%+v: %v", c, err)
+		}
 	}
 }

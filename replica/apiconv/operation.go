@@ -97,7 +97,7 @@ func OperationOf(c *api.Call) *Operation {
 		return &Operation{Reply: listQueues(op.ListQueues.Name)}
 
 	case *api.Call_PutSchedule:
-		return putScheduleOperation(op.PutSchedule)
+		return putScheduleOperation(op.PutSchedule, c.By)
 	case *api.Call_ChangeSchedule:
 		q := op.ChangeSchedule
 		return &Operation{Reply: changedSchedule(q), Removes: changes[q.Change] == scheduler.Remove, Command: func(s *scheduler.State, now int64) (scheduler.Command, error) {

@@ -128,8 +128,8 @@ func RewindSchedule(x *scheduler.Schedule, now int64) (*scheduler.FireSchedule, 
 	return &scheduler.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next}, nil
 }
 
-// putScheduleOperation returns the operation that creates or changes a schedule.
-func putScheduleOperation(q *api.PutSchedule) *Operation {
+// putScheduleOperation returns the operation that creates or changes a schedule for the token by.
+func putScheduleOperation(q *api.PutSchedule, by string) *Operation {
 	name := q.GetSchedule().GetName()
 	o := &Operation{Reply: showSchedule(name)}
 	o.Command = func(s *scheduler.State, now int64) (scheduler.Command, error) {
@@ -142,7 +142,7 @@ func putScheduleOperation(q *api.PutSchedule) *Operation {
 			o.conflict = otherSchedule(old, c)
 			return c, nil
 		}
-		return c, CheckArguments(s, c.Task, q.Schedule.Task.Work.Args)
+		return c, CheckArguments(s, c.Task, q.Schedule.Task.Work.Args, by)
 	}
 	return o
 }

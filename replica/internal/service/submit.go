@@ -28,7 +28,7 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 		})
 	}
 	if err == nil && s.Namespace != "" && len(s.Work.Args) > 0 {
-		n.store.FSM.View(func(state *scheduler.State) { err = apiconv.CheckArguments(state, cmd, s.Work.Args) })
+		n.store.FSM.View(func(state *scheduler.State) { err = apiconv.CheckArguments(state, cmd, s.Work.Args, c.By) })
 	}
 	if err != nil {
 		c.Fail(api.Code_INVALID, "%v", err)
