@@ -99,6 +99,8 @@ func (m MethodCall[Out]) Submit(ctx context.Context, c *Client) (*Submitted, err
 // Call submits the call, waits until it has ended, and returns its result. If the task failed or was cancelled, the error is
 // a *TaskError. It has the kind "error" if the method has returned one, and then its Message is the text of that error.
 //
+// If the result of the deployed version does not fit Out, Call returns an error, although the call has taken effect.
+//
 // If another task holds the unique key, Call waits for that task. It returns that task's result only if both call the same
 // method in the same namespace with the same arguments of at most 128 KiB, and otherwise ErrConflict.
 func (m MethodCall[Out]) Call(ctx context.Context, c *Client) (out Out, err error) {
@@ -117,7 +119,11 @@ func (c *Client) callMethod(ctx context.Context, t Task, out any) error {
 	if _, wantsNothing := out.(*struct{}); err != nil || wantsNothing {
 		return err
 	}
-	return info.Decode(out)
+	// The deployed method can be another version than the one that the compiler has checked.
+	if err := info.Decode(out); err != nil {
+		return fmt.Errorf("%s has succeeded, but this program cannot read its result: %w", t.Call, err)
+	}
+	return nil
 }
 
 // checkCallOfHolder returns ErrConflict unless the task that holds the unique key of t makes the same call.

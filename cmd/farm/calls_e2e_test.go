@@ -103,6 +103,7 @@ func TestCallsOfDeployedMethods(t *testing.T) {
 		{"answers", tillShop.answers}, // first, while the farm has no problem
 		{"command", tillShop.command}, {"library", tillShop.library}, {"repetitions", tillShop.repetitions}, {"schedules", tillShop.schedules},
 		{"handlers", tillShop.handlers}, {"HTTP", tillShop.overHTTP}, {"cells", tillShop.cells}, {"programs", tillShop.programs},
+		{"other version", tillShop.otherVersion},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.run(tillShop{T: t, dir: s.dir, nodes: s.nodes, client: s.client}) })
 	}
@@ -195,6 +196,23 @@ func (s tillShop) library() {
 	s.wantSerial("till-l1", 1<<62+1)
 	_, err = tillAdd("other", 1).Call(ctx, s.client)
 	s.is("call without a deployment", err, tasks.ErrNotFound)
+}
+
+// Till is the till of a caller that was built with another version.
+type Till struct{}
+
+func (*Till) Add(int) string      { return "" }
+func (*Till) Pay(string, int) int { return 0 }
+
+func (s tillShop) otherVersion() {
+	_, addErr := tasks.Method1[Till, int, string]((*Till).Add, tasks.Task{})("till-v1", 5).Call(s.Context(), s.client)
+	_, payErr := tasks.Method2[Till, string, int, int]((*Till).Pay, tasks.Task{})("till-v1", "till-v2", 2).Call(s.Context(), s.client)
+	for what, err := range map[string]error{"a result of another type": addErr, "no result": payErr} {
+		if !strings.Contains(fmt.Sprint(err), "has succeeded") {
+			s.Errorf("%s: the error %v hides that the call has taken effect", what, err)
+		}
+	}
+	s.wantBalance("till-v1", 3)
 }
 
 func (s tillShop) repetitions() {
