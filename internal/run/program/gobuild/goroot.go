@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"farm/internal/run/program/runtimesrc"
@@ -38,12 +39,28 @@ func Command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	}
 	// If a module has that package, a second one would be ambiguous. The command itself reports any other error.
 	const question = "{{if .Error}}clash{{end}}"
-	if out, _ := t.run(ctx, "", rootEnv(root), "list", "-e", "-find", "-f", question, runtimePath); bytes.HasPrefix(out, []byte("clash")) {
+	if out, _ := t.run(ctx, folderOf(args), rootEnv(root), "list", "-e", "-find", "-f", question, runtimePath); bytes.HasPrefix(out, []byte("clash")) {
 		if root, err = c.goroot(t, otherRuntimePath); err != nil {
 			return nil, err
 		}
 	}
 	return t.prepare(ctx, "", rootEnv(root), args...), nil
+}
+
+// folderOf returns the folder that the flag -C of a go command names, or "". The go command accepts it only as the first flag.
+func folderOf(args []string) string {
+	i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") })
+	if i < 0 {
+		return ""
+	}
+	switch name, dir, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "="); {
+	case name != "C":
+		return ""
+	case !hasValue && i+1 < len(args):
+		return args[i+1]
+	default:
+		return dir
+	}
 }
 
 // rootEnv returns the variables that make the go command use a GOROOT, and not switch to another one.

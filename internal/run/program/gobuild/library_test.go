@@ -108,13 +108,15 @@ func TestProgramsGetTheRuntimeInsteadOfTheLibrary(t *testing.T) {
 
 // wantLibraryInCommand checks that "farm go" finds the library without an ambiguity.
 func wantLibraryInCommand(t *testing.T, dir, path string) {
-	t.Chdir(dir)
-	cmd, err := Command(t.Context(), "list", "-deps", "./model")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), path+"/internal/run/program/host\n") {
-		t.Errorf("%v: %s", err, out)
+	for start, args := range map[string][]string{dir: {"list"}, t.TempDir(): {"-C", dir, "list"}, t.TempDir(): {"list", "-C=" + dir}} {
+		t.Chdir(start)
+		cmd, err := Command(t.Context(), append(args, "-deps", "./model")...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), path+"/internal/run/program/host\n") {
+			t.Errorf("go %q: %v: %s", args, err, out)
+		}
 	}
 }
 
