@@ -128,7 +128,8 @@ func fieldsOf(t reflect.Type) []jsonfields.Field[reflect.Type] {
 
 func isLostData(f jsonfields.Field[reflect.Type]) bool {
 	isLeftOut := reflect.StructTag(f.Tag).Get("farm") == "-" || f.Type.PkgPath() == "sync" || f.Type.Size() == 0
-	return f.IsLost() && !isLeftOut
+	isCacheOfMessage := f.Type.PkgPath() == "google.golang.org/protobuf/internal/impl" || f.Name == "sizeCache"
+	return f.IsLost() && !isLeftOut && !isCacheOfMessage
 }
 
 func hasParts(t reflect.Type) bool {
