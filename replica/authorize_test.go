@@ -100,7 +100,9 @@ var permitted = map[string]string{
 	"read run work worker admin node": "Farm/Do Farm/One Health/Check Health/List Health/Watch",
 	"read run work admin": `Farm/Watch ServerReflection/ServerReflectionInfo wait get_task list_tasks get list_namespaces
 		get_namespace get_history get_job list_jobs list_failures status list_queues get_schedule list_schedules
-		read_variables search_tasks get_overview list_attempts get_work list_changes list_map_tasks list_deployments get_deployment`,
+		read_variables search_tasks get_overview list_attempts get_work list_changes list_map_tasks list_deployments`,
+	// The role work applies to no pattern of namespaces here.
+	"read run admin": "get_deployment",
 	// The leader refuses the role worker unless it has a task, see TestMachineGetsOnlyWhatItsTasksNeed.
 	"read run work worker admin": "Parts/Get",
 	"run work worker admin":      "Parts/Offer Parts/Put",
@@ -131,7 +133,11 @@ func TestEachRoleWithEachCall(t *testing.T) {
 		for _, role := range []string{"none", "read", "run", "work", "worker", "node", "admin"} {
 			var token *credential.Token
 			if role != "none" {
-				token = c.token(tasks.TokenOptions{Role: tasks.Role(role)})
+				options := tasks.TokenOptions{Role: tasks.Role(role)}
+				if role == "run" { // the role alone cannot deploy
+					options.Allow = []string{"program"}
+				}
+				token = c.token(options)
 			}
 			ch := c.channel(follower, token)
 			operations := (&api.Call{}).ProtoReflect().Descriptor().Oneofs().ByName("op").Fields()

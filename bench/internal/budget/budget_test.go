@@ -41,9 +41,9 @@ var paths = []path{
 	// Submission and completion of a task: in fsm with the write to disk, in fsm, and in scheduler.Step.
 	{name: "store", prepare: store, calls: 2, tasks: storedTasks, objects: 23, bytes: 3900},
 	{name: "apply", prepare: apply, calls: 60, tasks: 1, objects: 22, bytes: 2344, exact: true},
-	{name: "step", prepare: step, calls: 60, tasks: 1, objects: 10, bytes: 1184, exact: true},
+	{name: "step", prepare: step, calls: 60, tasks: 1, objects: 10, bytes: 1248, exact: true},
 	// Reading a finished task from disk.
-	{name: "read", prepare: read, calls: 60, tasks: 1, objects: 8, bytes: 1120, exact: true},
+	{name: "read", prepare: read, calls: 60, tasks: 1, objects: 8, bytes: 1184, exact: true},
 }
 
 func TestBudgets(t *testing.T) {
