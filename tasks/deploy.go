@@ -221,9 +221,12 @@ func (c *Client) replace(ctx context.Context, present *api.Deployment, next vers
 		return nil, err
 	}
 	if len(v.Refusals) > 0 && !force {
+		remedy := `docs/state.md has these steps under "Change a type"`
+		if next.Restores != 0 {
+			remedy = "instead of a rollback, deploy the earlier source with these changes"
+		}
 		return nil, fmt.Errorf("%w: the program cannot read all state that version %d may have stored:\n  %s\n"+
-			"docs/state.md has these steps under \"Change a type\"; --force, or Force in Go, overrides the check",
-			ErrConflict, present.Version, strings.Join(v.Refusals, "\n  "))
+			"%s; --force, or Force in Go, overrides the check", ErrConflict, present.Version, strings.Join(v.Refusals, "\n  "), remedy)
 	}
 	if present == nil {
 		v.Warnings = append(v.Warnings, c.uncheckedWarning(ctx, next.Pattern)...)
