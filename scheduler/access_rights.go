@@ -154,14 +154,7 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 	case *Cancel:
 		return t.CoversTask(s.Task(c.ID))
 	case *Retry:
-		if x := s.Task(c.ID); x != nil {
-			r := s.mayRunAgain(t, x)
-			if u := x.Options.unique(); u != nil && u.While != WhilePeriod && s.Level >= scopedUniqueKeys {
-				return firstRefusal(r, s.coversUniqueKey(t, u.Key))
-			}
-			return r
-		}
-		return Result{Code: OK}
+		return s.coversRetry(t, s.Task(c.ID))
 	case *PurgeTask:
 		return t.CoversTask(s.Task(c.ID))
 	case *RemoveTask:
@@ -208,6 +201,19 @@ func (s *State) coversCommand(t *Token, c Command) Result {
 		return Result{Code: OK}
 	}
 	return refuse(Denied, "token %s is limited by patterns, so it cannot request this command", t.ID)
+}
+
+// coversRetry checks that the token may run a task again. The task can be nil.
+func (s *State) coversRetry(t *Token, x *TaskRecord) Result {
+	if x == nil {
+		return Result{Code: OK}
+	}
+	r := s.mayRunAgain(t, x)
+	u := x.Options.unique()
+	if u == nil || u.While == WhilePeriod || s.Level < scopedUniqueKeys {
+		return r
+	}
+	return firstRefusal(r, s.coversUniqueKey(t, u.Key))
 }
 
 // owns checks that a token has created a task or schedule. Only then may a token with patterns start

@@ -216,12 +216,8 @@ func (s *State) Step(c Command) Result {
 		r = s.discard(c)
 	case *PurgeTask:
 		r = s.purge(c)
-	case *PutSchedule:
-		r = s.putSchedule(c)
-	case *ChangeSchedule:
-		r = s.changeSchedule(c)
-	case *FireSchedule:
-		r = s.fireSchedule(c)
+	case *PutSchedule, *ChangeSchedule, *FireSchedule:
+		r = s.stepSchedule(c)
 	case *Deploy:
 		r = s.deploy(c)
 	case *RemoveDeployment:
@@ -250,6 +246,19 @@ func (s *State) Step(c Command) Result {
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()
 	s.recountChanged()
+	return r
+}
+
+// stepSchedule applies a command about a schedule.
+func (s *State) stepSchedule(c Command) (r Result) {
+	switch c := c.(type) {
+	case *PutSchedule:
+		r = s.putSchedule(c)
+	case *ChangeSchedule:
+		r = s.changeSchedule(c)
+	case *FireSchedule:
+		r = s.fireSchedule(c)
+	}
 	return r
 }
 

@@ -87,7 +87,7 @@ func (c *customers) change(namespace, path string, method func(*bank.Account) er
 		case refusal == nil && status != http.StatusOK:
 			return fmt.Errorf("%s: status %d, %s", path, status, body)
 		case refusal != nil && body != refusal.Error():
-			return fmt.Errorf("%s: status %d, %s; want the error %q", path, status, body, refusal)
+			return fmt.Errorf("%s: status %d, %s; want the error %q", path, status, body, refusal.Error())
 		}
 	}
 	return nil

@@ -14,86 +14,93 @@ func ShiftTimes(r *api.Reply, shift int64) {
 	if shift == 0 {
 		return
 	}
-	move := func(times ...*int64) {
-		for _, t := range times {
-			if *t != 0 { // 0 means no time
-				*t += shift
-			}
-		}
-	}
-	task := func(t *api.Task) {
-		before := deadlineText(t.Deadline)
-		move(&t.Submitted, &t.Started, &t.Finished, &t.NotBefore, &t.Deadline, &t.CheckpointSaved)
-		if t.Error != nil {
-			t.Error.Message = strings.Replace(t.Error.Message, before, deadlineText(t.Deadline), 1)
-		}
-	}
-	moveWorker := func(w *api.WorkerInfo) {
-		move(&w.Ends)
-		for _, a := range w.SetAside {
-			move(&a.Until)
-		}
-	}
+	by := timeShift(shift)
 	switch x := r.Result.(type) {
 	case *api.Reply_Task:
-		task(x.Task)
+		by.moveTask(x.Task)
 	case *api.Reply_Tasks:
 		for _, t := range x.Tasks.Tasks {
-			task(t)
+			by.moveTask(t)
 		}
 	case *api.Reply_Overview:
-		move(&x.Overview.Time, &x.Overview.Start)
+		by.move(&x.Overview.Time, &x.Overview.Start)
 		for _, q := range x.Overview.Queues {
-			move(&q.Oldest)
+			by.move(&q.Oldest)
 		}
 		for _, g := range slices.Concat(x.Overview.Failures, x.Overview.Retrying) {
-			move(&g.Newest)
+			by.move(&g.Newest)
 		}
 		for _, g := range x.Overview.Waiting {
-			move(&g.Oldest)
+			by.move(&g.Oldest)
 		}
 	case *api.Reply_Status:
 		for _, w := range x.Status.Workers {
-			moveWorker(w)
+			by.moveWorker(w)
 		}
 	case *api.Reply_Worker:
-		moveWorker(x.Worker)
+		by.moveWorker(x.Worker)
 	case *api.Reply_Attempts:
-		move(&x.Attempts.Time, &x.Attempts.Complete)
+		by.move(&x.Attempts.Time, &x.Attempts.Complete)
 		for _, a := range x.Attempts.Spans {
-			move(&a.Assigned, &a.Started, &a.Ended)
+			by.move(&a.Assigned, &a.Started, &a.Ended)
 		}
 	case *api.Reply_Job:
-		move(&x.Job.Created, &x.Job.Finished)
+		by.move(&x.Job.Created, &x.Job.Finished)
 	case *api.Reply_Jobs:
 		for _, j := range x.Jobs.Jobs {
-			move(&j.Created, &j.Finished)
+			by.move(&j.Created, &j.Finished)
 		}
 	case *api.Reply_Schedule:
-		move(&x.Schedule.Created)
+		by.move(&x.Schedule.Created)
 	case *api.Reply_Schedules:
 		for _, s := range x.Schedules.Schedules {
-			move(&s.Created)
+			by.move(&s.Created)
 		}
 	case *api.Reply_Deployment:
-		move(&x.Deployment.Created)
+		by.move(&x.Deployment.Created)
 		for _, d := range x.Deployment.Earlier {
-			move(&d.Created)
+			by.move(&d.Created)
 		}
 	case *api.Reply_Deployments:
 		for _, d := range x.Deployments.Deployments {
-			move(&d.Created)
+			by.move(&d.Created)
 		}
 	case *api.Reply_Namespace:
-		move(&x.Namespace.Created, &x.Namespace.Changed)
+		by.move(&x.Namespace.Created, &x.Namespace.Changed)
 	case *api.Reply_Namespaces:
 		for _, n := range x.Namespaces.Namespaces {
-			move(&n.Created, &n.Changed)
+			by.move(&n.Created, &n.Changed)
 		}
 	case *api.Reply_History:
 		for _, v := range x.History.Versions {
-			move(&v.Made)
+			by.move(&v.Made)
 		}
+	}
+}
+
+// timeShift is the number of nanoseconds from log time to calendar time.
+type timeShift int64
+
+func (by timeShift) move(times ...*int64) {
+	for _, t := range times {
+		if *t != 0 { // 0 means no time
+			*t += int64(by)
+		}
+	}
+}
+
+func (by timeShift) moveTask(t *api.Task) {
+	before := deadlineText(t.Deadline)
+	by.move(&t.Submitted, &t.Started, &t.Finished, &t.NotBefore, &t.Deadline, &t.CheckpointSaved)
+	if t.Error != nil {
+		t.Error.Message = strings.Replace(t.Error.Message, before, deadlineText(t.Deadline), 1)
+	}
+}
+
+func (by timeShift) moveWorker(w *api.WorkerInfo) {
+	by.move(&w.Ends)
+	for _, a := range w.SetAside {
+		by.move(&a.Until)
 	}
 }
 

@@ -55,7 +55,7 @@ var textExceptions = map[string]string{
 	"internal/front/httpapi.warn":     "it tells a repeated message once",
 	"internal/front/remote.tellLoss":  "it tells a repeated message once",
 	"internal/base/text/advice.Split": "it shortens a message by the advice that the error holds",
-	"replica/apiconv.ShiftTimes":      "it replaces a date, with the function that has written it",
+	"replica/apiconv.moveTask":        "it replaces a date, with the function that has written it",
 	"replica/consensus.refuse":        "it logs a repeated message once",
 	"replica/taskindex.addRetrying":   "it groups equal messages",
 

@@ -60,12 +60,9 @@ func submitTask(c *call) error {
 	return c.submit(t)
 }
 
-// submit submits a task, and answers with it.
-func (c *call) submit(t tasks.Task) error {
-	id, err := c.chooseID(t.ID)
+// checkTask returns an error if the fields of a task do not suit each other, or are too large.
+func checkTask(t tasks.Task) error {
 	switch {
-	case err != nil:
-		return err
 	case t.Source == "" && t.Call == "" && t.Handler == "" && len(t.Command) == 0:
 		return badRequest("the task has nothing to run: it needs source, call, handler or command")
 	case len(t.Inputs) > 0 && t.Call == "":
@@ -84,6 +81,18 @@ func (c *call) submit(t tasks.Task) error {
 	// A command with a relative path would travel with the task, from the disk of this node.
 	if len(t.Command) > 0 && strings.Contains(t.Command[0], "/") && !path.IsAbs(t.Command[0]) {
 		return badRequest("the command %s has a relative path, but only a job can have files: start one, or name a program that the workers have", names.Quote(t.Command[0]))
+	}
+	return nil
+}
+
+// submit submits a task, and answers with it.
+func (c *call) submit(t tasks.Task) error {
+	id, err := c.chooseID(t.ID)
+	if err != nil {
+		return err
+	}
+	if err := checkTask(t); err != nil {
+		return err
 	}
 	t.ID = id
 	h, err := c.farm.Submit(c.ctx, t)

@@ -180,7 +180,7 @@ func TestReceivers(t *testing.T) {
 
 	type taken struct {
 		Home                address
-		deploycheck_address int //nolint:revive,unused // the name of that type in the namespace
+		deploycheck_address int //nolint:unused // the name of that type in the namespace
 	}
 	wantTexts(t, "name of a type", deploy(t, first, describe[taken](t)).Refusals, "have a type or an import with the name")
 }
