@@ -50,7 +50,7 @@ func (r *Requirements) request() placement.Request {
 	return placement.Request{Amounts: r.Amounts, Duration: r.TotalDuration()}
 }
 
-// Requirements returns the requirements of a live task together with those of its deployment, or nil.
+// Requirements returns the greater requirements of a live task and its deployment, or nil.
 func (t *TaskRecord) Requirements() *Requirements {
 	if t.Options == nil {
 		return nil

@@ -151,7 +151,7 @@ func (c *Client) describe(ctx context.Context, program *api.Submit, parcels []*c
 }
 
 // RollbackDeployment deploys an earlier version again, under a new number. The version 0 stands for the version before
-// the present one. The check is that of Deploy, so an earlier version that lacks a stored field needs force. Errors
+// the present one. It makes the same check as Deploy, so an earlier version that lacks a stored field needs force. Errors
 // include ErrNotFound if the farm does not keep that version.
 func (c *Client) RollbackDeployment(ctx context.Context, pattern string, version uint64, force bool) (*DeploymentInfo, error) {
 	info, err := c.rollback(ctx, pattern, version, force)

@@ -153,7 +153,7 @@ func TestNoSandbox(t *testing.T) {
 	l := newLab(t)
 	l.startHost(3)
 	dir := l.startFarm()
-	filters := func(flags string) string { // the sandbox adds a filter to those of the host
+	filters := func(flags string) string { // the sandbox adds one filter to the host's filters
 		return l.finish(l.start(dir, "run --label via=ssh --ssh lab3 "+flags+" -- grep Seccomp_filters: /proc/self/status"))
 	}
 	plain := filters("--no-sandbox")

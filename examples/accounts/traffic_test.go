@@ -71,7 +71,7 @@ func (c *customers) send(method, path, key string) (status int, body string) {
 	return answer.StatusCode, strings.TrimSpace(string(text))
 }
 
-// change posts to a path below an account, and compares the answer with that of the model. It sends every tenth request twice.
+// change posts to a path below an account, and compares the answer with the model's answer. It sends every tenth request twice.
 func (c *customers) change(namespace, path string, method func(*bank.Account) error) error {
 	path = "/" + inPath(namespace) + path
 	refusal := c.model.call(namespace, method)

@@ -83,7 +83,7 @@ func GrantOf(capability string) (g Grant, ok bool) {
 	return g, err == nil
 }
 
-// IsGrant reports whether a capability begins like that of a grant.
+// IsGrant reports whether a capability has the prefix of grants.
 func IsGrant(capability string) bool { return strings.HasPrefix(capability, grantPrefix) }
 
 // GrantsIn returns the capabilities of a list for which IsGrant holds.

@@ -17,7 +17,7 @@ import (
 )
 
 // The root of farm's module has package farm for the plain go command. This file calls it the library. A program must
-// have exactly one runtime, that of the farm that builds it. So the go command never sees the files of the library.
+// have exactly one runtime, which the building farm supplies. So the go command never sees the files of the library.
 
 // module is the path of farm's module. It differs from runtimePath after "make module-path".
 const module = "farm"
@@ -132,7 +132,7 @@ func (p *Package) mirrorModuleCache(folder string, files []rootEntry) (err error
 // forwardingFile is the name of the file with the result of forwardingSource.
 const forwardingFile = "farm.go"
 
-// forwardingSource returns a package farm whose functions and types are those of the runtime.
+// forwardingSource returns a package farm that forwards to the runtime's functions and types.
 func forwardingSource(importPath string) ([]byte, error) {
 	files, err := runtimesrc.Files(importPath)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// library returns a small version of farm's module. Its function Attempt differs from that of the runtime, which returns 1.
+// library returns a small version of farm's module. Its function Attempt differs from the runtime's Attempt, which returns 1.
 func library(path string) tree {
 	return tree{
 		"go.mod":                            "module " + path + "\n\ngo 1.26\n",

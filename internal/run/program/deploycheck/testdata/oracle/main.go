@@ -37,7 +37,8 @@ func main() {
 	for i, v := range versions {
 		var present *schema.Description
 		if v.parent >= 0 {
-			if present = deployed[v.parent]; present == nil {
+			present = deployed[v.parent]
+			if present == nil {
 				continue
 			}
 		}
@@ -59,11 +60,12 @@ func main() {
 	}
 }
 
-// judge returns what is wrong with a verdict, or "".
+// judge returns the fault of a verdict, or "".
 func judge(v version, verdict deploycheck.Verdict) string {
 	loss := ""
 	for a := v.parent; a >= 0 && loss == ""; a = versions[a].parent {
-		if loss = lossBetween(versions[a], v); loss != "" {
+		loss = lossBetween(versions[a], v)
+		if loss != "" {
 			loss = "from " + versions[a].name + ": " + loss
 		}
 	}
