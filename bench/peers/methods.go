@@ -86,6 +86,7 @@ def call(actors, method):
     return ray.get([getattr(actor, method).remote() for actor in actors])
 
 steps, medians = json.load(sys.stdin), []
+figures, sys.stdout = sys.stdout, sys.stderr  # Ray prints warnings when it starts many actors
 ray.init(_node_ip_address="127.0.0.1", include_dashboard=False, log_to_driver=False)
 for s in steps:
     actors, method, times = [Actor.remote() for _ in range(s["Contexts"])], s["Method"], []
@@ -97,7 +98,7 @@ for s in steps:
         times.append(1000 * (time.perf_counter() - begun))
     assert set(results[-len(actors):]) == {method["Want"]}, (method, results)
     medians.append(sorted(times)[len(times) // 2])
-print(json.dumps(medians))
+print(json.dumps(medians), file=figures)
 `
 
 // compareMethods measures calls of compiled methods, and of Ray's actors.
