@@ -173,9 +173,11 @@ func (s *site) launch(cmd *exec.Cmd) string {
 	return strings.TrimSpace(line)
 }
 
+// startWorker starts a worker with little patience. A jump of the clock makes each running attempt look a month old, and the
+// farm would then wait five minutes for a killed worker.
 func (s *site) startWorker() {
 	cmd := s.command("worker", s.path("farm"), "worker", "--join", s.addrs(), "--token-file", s.path("worker.token"),
-		"--allow", "programs", "--slots", "2", "--log-level", "error", "--work-dir", s.t.TempDir())
+		"--allow", "programs", "--slots", "2", "--patience", "5s", "--log-level", "error", "--work-dir", s.t.TempDir())
 	s.launch(cmd)
 	s.workers = append(s.workers, cmd)
 }
