@@ -201,10 +201,7 @@ type object struct {
 	plan  *plan
 	form  form
 	count int
-	addr  unsafe.Pointer // address for references to the object
-	// Address at which to store the content; for roots, a copy that replaces the variable at the
-	// end.
-	body unsafe.Pointer
+	addr  unsafe.Pointer
 }
 
 // unit decodes the whole unit and then sets the roots.
@@ -232,15 +229,17 @@ func (d *decoder) unit(roots []Root) {
 	d.off, d.static = len(header), static
 	d.plans = slices.Clip(static.plans)
 	d.dynamicTypes(static)
-	fresh := make([]reflect.Value, len(roots))
+	fresh := make([]reflect.Value, len(roots)) // replace the variables at the end
 	for i, pl := range pls {
 		fresh[i] = reflect.New(pl.rt).Elem()
-		d.objs = append(d.objs, object{plan: pl, count: 1, addr: roots[i].Value.Addr().UnsafePointer(),
-			body: fresh[i].Addr().UnsafePointer()})
+		d.objs = append(d.objs, object{plan: pl, count: 1, addr: roots[i].Value.Addr().UnsafePointer()})
 	}
 	d.objects()
-	for i := range d.objs {
-		d.body(&d.objs[i])
+	for i, o := range d.objs {
+		if i < len(roots) {
+			o.addr = fresh[i].Addr().UnsafePointer()
+		}
+		d.body(&o)
 	}
 	if d.remaining() != 0 {
 		d.fail("%d bytes after the end", d.remaining())
@@ -304,7 +303,6 @@ func (d *decoder) allocate(o *object) {
 	case formMap:
 		o.addr = reflect.MakeMapWithSize(o.plan.rt, o.count).UnsafePointer()
 	}
-	o.body = o.addr
 }
 
 // body decodes the content of an object.
@@ -313,7 +311,7 @@ func (d *decoder) body(o *object) {
 		d.mapEntries(o)
 		return
 	}
-	d.elements(o.plan, o.body, o.count, 0)
+	d.elements(o.plan, o.addr, o.count, 0)
 }
 
 func (d *decoder) mapEntries(o *object) {

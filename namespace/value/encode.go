@@ -163,8 +163,8 @@ func (g *graph) units() ([]Unit, error) {
 // rootGroups returns the groups of roots that share memory, in the order of their first roots.
 func (g *graph) rootGroups() [][]*region {
 	groups := make([][]*region, len(g.roots))
-	for i, r := range g.roots {
-		first := g.groupOf(i)
+	for _, r := range g.roots {
+		first := g.groupOf(r.owner)
 		groups[first] = append(groups[first], r)
 	}
 	return slices.DeleteFunc(groups, func(roots []*region) bool { return roots == nil })
@@ -179,7 +179,7 @@ func (w *writer) namedUnit(roots []*region) (Unit, error) {
 	slices.Sort(w.decls)
 	u := Unit{Data: data, Decls: w.decls}
 	for _, r := range roots {
-		u.Names = append(u.Names, w.g.names[r.root])
+		u.Names = append(u.Names, w.g.names[r.owner])
 	}
 	return u, nil
 }
@@ -219,7 +219,7 @@ func (w *writer) unit(roots []*region) ([]byte, error) {
 	pls := make([]*plan, len(roots))
 	for i, r := range roots {
 		pls[i] = r.plan
-		r.id = i
+		r.id = int32(i)
 	}
 	var header []byte
 	w.static, header = tableOf(pls)
@@ -489,8 +489,8 @@ func (w *writer) objectNumber(r *region) {
 		return
 	}
 	if r.id < 0 {
-		r.id = w.firstNumber + len(w.objs)
-		w.objs = append(w.objs, r)
+		r.id = int32(w.firstNumber + len(w.objs))
+		w.objs = append(roomForOne(w.objs), r)
 		if r.form == formMap {
 			r.count = mapValue(r.plan, r.addr).Len()
 		}
@@ -502,7 +502,7 @@ func (w *writer) objectNumber(r *region) {
 // is the first of n elements of an array. If whole is set, the value or array is the complete
 // object. Otherwise path has the steps from the object's start to the value.
 func (w *writer) findObject(p unsafe.Pointer, target *plan, n int) (r *region, path []int, whole bool, err error) {
-	r = w.g.regionAt(p)
+	r = w.g.regionAt(p, target, n)
 	if r == nil {
 		return nil, nil, false, w.refuse("a reference into memory of unknown type")
 	}

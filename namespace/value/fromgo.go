@@ -60,8 +60,8 @@ func (m Mode) encode(v reflect.Value, adapt func(*plan) *plan) ([]byte, error) {
 	}
 	g := newGraph(Codec{Limits: sentLimits, ClipSlices: true}, nil, nil)
 	g.allowUnfindable, g.adapt = m != Exact, adapt
-	g.roots = []*region{{addr: root.UnsafePointer(), plan: pl, count: 1, id: -1}}
-	g.names, g.groups = []string{""}, []int{0}
+	g.roots = []*region{{addr: root.UnsafePointer(), plan: pl, count: 1, id: -1, isRoot: true}}
+	g.names, g.groups = []string{""}, []int32{0}
 	if err := g.walk(); err != nil {
 		return nil, err
 	}

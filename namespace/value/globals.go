@@ -87,7 +87,7 @@ func (t *programTypes) noteShared(name string, pointer reflect.Value) bool {
 // checkShared warns if the graph's current variable has a pointer that a package-level variable has too.
 func (t *programTypes) checkShared(g *graph, elem *plan, q unsafe.Pointer) {
 	name := t.shared[q]
-	if name == "" || elem.kind == kOpaque || g.current.owner >= len(g.names) {
+	if name == "" || elem.kind == kOpaque || int(g.current.owner) >= len(g.names) {
 		return
 	}
 	t.warn("the field " + g.names[g.current.owner] + " shares a *" + elem.rt.String() + " with the package-level variable " + name +

@@ -11,42 +11,6 @@ import (
 	"unsafe"
 )
 
-// region is a piece of memory that values refer to: a root variable, the target of a pointer, the
-// array behind a slice, or a map.
-type region struct {
-	addr   unsafe.Pointer
-	plan   *plan // type of an element, or of the map
-	form   form
-	count  int     // number of elements: 1 for a single value, the capacity for an array
-	root   int     // index of the root variable, or -1
-	owner  int     // index of a root that refers to the region, directly or not
-	parent *region // region with the first reference to this one, for error messages
-	id     int     // number of the object in its unit; -1 before it is mentioned
-	nodes  int     // for a root: the values that its walk has visited
-
-	keyRefs bool // a map whose keys contain references
-}
-
-// form is the layout of an object. The numbers are part of the format.
-type form uint8
-
-const (
-	formSingle form = 0
-	formArray  form = 1
-	formMap    form = 2
-)
-
-func (r *region) size() uintptr { return r.plan.size * uintptr(r.count) }
-func (r *region) end() uintptr  { return uintptr(r.addr) + r.size() }
-
-// regionKey identifies a region. A pointer to a struct and a pointer to its first field have the
-// same address and different regions, so the key includes the type.
-type regionKey struct {
-	p    unsafe.Pointer // for an array: the address of its last element, see addArray
-	id   string
-	form form
-}
-
 // graph finds the memory that the roots refer to, and the roots that share memory.
 type graph struct {
 	engine          Engine
@@ -58,10 +22,11 @@ type graph struct {
 	adapt           func(*plan) *plan // changes the type of a value in an interface; can be nil
 	roots           []*region
 	names           []string
-	byKey           map[regionKey]*region
-	memory          []*region // all regions except maps
+	byKey           regionSet // all regions except roots
+	memory          []located // all regions except maps; mergeRegions sets their addresses
+	maps            []*region
 	work            []walkItem
-	groups          []int // union-find structure of roots that share memory
+	groups          []int32 // union-find structure of roots that share memory
 	nodes           int
 	current         *region  // region that is being walked
 	known           *outline // if set, the walk stops at its objects, and a writer uses their numbers
@@ -77,13 +42,13 @@ type walkItem struct {
 // newGraph returns a graph of the roots. extended marks the roots whose types may include
 // extendedTypes.
 func newGraph(c Codec, roots []Root, extended []bool) *graph {
-	g := &graph{engine: c.Engine, host: c.Host, clip: c.ClipSlices, extended: extended, lim: c.Limits.withDefaults(), byKey: map[regionKey]*region{}, groups: make([]int, len(roots))}
+	g := &graph{engine: c.Engine, host: c.Host, clip: c.ClipSlices, extended: extended, lim: c.Limits.withDefaults(), groups: make([]int32, len(roots))}
 	for i := range roots {
 		r := &region{addr: roots[i].Value.Addr().UnsafePointer(), plan: planOfStatic(roots[i].Type, roots[i].Value.Type(), extended[i]), count: 1,
-			root: i, owner: i, id: -1}
+			isRoot: true, owner: int32(i), id: -1}
 		g.roots = append(g.roots, r)
 		g.names = append(g.names, roots[i].Name)
-		g.groups[i] = i
+		g.groups[i] = int32(i)
 	}
 	return g
 }
@@ -106,7 +71,6 @@ func (g *graph) plan(t types.Type, rt reflect.Type) *plan {
 // memory.
 func (g *graph) walk() error {
 	for _, r := range g.roots {
-		before := g.nodes
 		g.work = append(g.work[:0], walkItem{r, 0, 1})
 		for len(g.work) > 0 {
 			t := g.work[len(g.work)-1]
@@ -115,9 +79,8 @@ func (g *graph) walk() error {
 				return g.explain(err)
 			}
 		}
-		r.nodes = g.nodes - before
 		if r.plan.size > 0 {
-			g.memory = append(g.memory, r)
+			g.memory = append(g.memory, located{region: r})
 		}
 	}
 	return g.explain(g.mergeRegions())
@@ -264,8 +227,8 @@ func (g *graph) walkPointer(pl *plan, q unsafe.Pointer) error {
 	if pl.elem.kind == kRefused {
 		return g.refuse("%s", "a pointer to "+pl.elem.reason)
 	}
-	k := regionKey{q, pl.elem.id, formSingle}
-	if r := g.byKey[k]; r != nil {
+	k := keyOf(q, pl.elem, 0)
+	if r := g.byKey.find(k); r != nil {
 		g.joinGroups(r.owner, g.current.owner)
 		return nil
 	}
@@ -283,12 +246,17 @@ func (g *graph) walkPointer(pl *plan, q unsafe.Pointer) error {
 
 // addRegion adds a new region, which must then be walked.
 func (g *graph) addRegion(k regionKey, r *region) {
-	r.root, r.owner, r.parent, r.id = -1, g.current.owner, g.current, -1
-	g.byKey[k] = r
-	if r.form != formMap {
-		g.memory = append(g.memory, r)
+	r.owner, r.parent, r.id = g.current.owner, g.current, -1
+	g.byKey.add(k, r)
+	if r.form == formMap {
+		g.maps = append(g.maps, r)
+	} else {
+		g.memory = append(roomForOne(g.memory), located{region: r})
 	}
-	g.work = append(g.work, walkItem{r, 0, r.count})
+	isCounted := g.known != nil // by a growthWalk
+	if r.plan.refs || isCounted {
+		g.work = append(roomForOne(g.work), walkItem{r, 0, r.count})
+	}
 }
 
 // addArray adds the array behind a slice. Slices of one array usually have the same end, so
@@ -302,10 +270,8 @@ func (g *graph) addArray(p unsafe.Pointer, elem *plan, n int) error {
 	if g.known.contains(p, uintptr(n)*elem.size) {
 		return nil
 	}
-	// The address after the last element could belong to the next object in memory.
-	last := unsafe.Add(p, uintptr(n-1)*elem.size)
-	k := regionKey{last, elem.id, formArray}
-	r := g.byKey[k]
+	k := keyOf(p, elem, n)
+	r := g.byKey.find(k)
 	if r == nil {
 		g.addRegion(k, &region{addr: p, plan: elem, form: formArray, count: n})
 		return nil
@@ -319,8 +285,8 @@ func (g *graph) addArray(p unsafe.Pointer, elem *plan, n int) error {
 }
 
 func (g *graph) addMap(m unsafe.Pointer, pl *plan) {
-	k := regionKey{m, "", formMap}
-	if r := g.byKey[k]; r != nil {
+	k := keyOfMap(m)
+	if r := g.byKey.find(k); r != nil {
 		g.joinGroups(r.owner, g.current.owner)
 		return
 	}
@@ -331,7 +297,7 @@ func (g *graph) addMap(m unsafe.Pointer, pl *plan) {
 
 // mapAt returns the region of the map at address m, or nil.
 func (g *graph) mapAt(m unsafe.Pointer, pl *plan) *region {
-	found := g.byKey[regionKey{m, "", formMap}]
+	found := g.byKey.find(keyOfMap(m))
 	if g.known == nil {
 		return found
 	}
@@ -536,7 +502,7 @@ func (g *graph) interfaceContent(pl *plan, p unsafe.Pointer) (content, error) {
 }
 
 // groupOf returns the representative of a root's group.
-func (g *graph) groupOf(i int) int {
+func (g *graph) groupOf(i int32) int32 {
 	for g.groups[i] != i {
 		g.groups[i] = g.groups[g.groups[i]]
 		i = g.groups[i]
@@ -545,153 +511,11 @@ func (g *graph) groupOf(i int) int {
 }
 
 // joinGroups joins the groups of two roots.
-func (g *graph) joinGroups(a, b int) {
+func (g *graph) joinGroups(a, b int32) {
 	a, b = g.groupOf(a), g.groupOf(b)
 	if a != b {
 		g.groups[max(a, b)] = min(a, b)
 	}
-}
-
-// mergeRegions sorts the regions by address and keeps only those that no other region contains.
-// It joins the groups of roots that share a region.
-func (g *graph) mergeRegions() error {
-	if len(g.memory) < 2 {
-		return nil
-	}
-	slices.SortFunc(g.memory, outerFirst)
-	out := g.memory[:1]
-	for _, r := range g.memory[1:] {
-		l := out[len(out)-1]
-		if uintptr(r.addr) >= l.end() {
-			out = append(out, r)
-			continue
-		}
-		g.current = r
-		if r.root >= 0 || r.end() > l.end() && !extendArray(l, r) {
-			return g.refuse("in the same memory as another variable or value of type %s", l.plan.id)
-		}
-		g.joinGroups(l.owner, r.owner)
-	}
-	g.memory = out
-	return nil
-}
-
-// outerFirst orders regions by address. A region comes before the regions that it contains.
-func outerFirst(a, b *region) int {
-	if a.addr != b.addr {
-		return cmp.Compare(uintptr(a.addr), uintptr(b.addr))
-	}
-	return cmp.Or(
-		cmp.Compare(b.size(), a.size()),
-		cmp.Compare(b.root, a.root), // roots have numbers from 0, other regions have -1
-		cmp.Compare(b.nesting(), a.nesting()),
-		cmp.Compare(a.form, b.form),
-		cmp.Compare(a.plan.id, b.plan.id),
-	)
-}
-
-// nesting returns the levels of arrays and structs in a region.
-func (r *region) nesting() int { return r.plan.depth + int(r.form) }
-
-// extendArray extends l to the end of r if both belong to one array. Otherwise it reports false.
-func extendArray(l, r *region) bool {
-	if l.root >= 0 {
-		return false
-	}
-	le, _ := l.asArray()
-	re, _ := r.asArray()
-	if !sameType(le, re) || le.size == 0 || (uintptr(r.addr)-uintptr(l.addr))%le.size != 0 {
-		return false
-	}
-	l.form, l.count, l.plan = formArray, int((r.end()-uintptr(l.addr))/le.size), le
-	return true
-}
-
-// asArray returns the element type and length of a region as an array.
-func (r *region) asArray() (*plan, int) {
-	if r.form == formSingle && r.plan.kind == kArray {
-		return r.plan.elem, r.plan.len
-	}
-	return r.plan, r.count
-}
-
-// sameType reports whether a reference to type b may point to memory of type a.
-func sameType(a, b *plan) bool { return a == b || (a.id == b.id || a.rt == b.rt) && a.size == b.size }
-
-// regionAt returns the outermost region that contains p.
-func (g *graph) regionAt(p unsafe.Pointer) *region {
-	if g.known != nil {
-		if r := g.known.regionAt(p); r != nil {
-			return r
-		}
-	}
-	i, ok := slices.BinarySearchFunc(g.memory, uintptr(p), func(r *region, p uintptr) int { return cmp.Compare(uintptr(r.addr), p) })
-	if !ok {
-		i--
-	}
-	if i < 0 || uintptr(p) >= g.memory[i].end() {
-		return nil
-	}
-	return g.memory[i]
-}
-
-// stepsTo returns the steps from the start of region r to the value of type target at p. A step
-// is the index of an element or field. If n > 0, the value is the first of n elements of one
-// array.
-func stepsTo(r *region, p unsafe.Pointer, target *plan, n int) ([]int, bool) {
-	off := uintptr(p) - uintptr(r.addr)
-	var path []int
-	cur, count := r.plan, 0 // if count > 0, cur is the element type of an array with count elements
-	if r.form == formArray {
-		count = r.count
-	}
-	for {
-		if count > 0 {
-			if cur.size == 0 {
-				return nil, false
-			}
-			i := int(off / cur.size)
-			off %= cur.size
-			path = append(path, i)
-			if off == 0 && n > 0 && sameType(cur, target) && i+n <= count {
-				return path, true
-			}
-			if off == 0 && n == 0 && target.kind == kArray && sameType(cur, target.elem) && i+target.len <= count {
-				return path, true
-			}
-			count = 0
-		}
-		if off == 0 && n == 0 && sameType(cur, target) {
-			return path, true
-		}
-		switch cur.kind {
-		case kArray:
-			cur, count = cur.elem, cur.len
-		case kStruct:
-			i := fieldAt(cur, off)
-			if i < 0 {
-				return nil, false
-			}
-			path = append(path, i)
-			off -= cur.fields[i].offset
-			cur = cur.fields[i].plan
-		default:
-			return nil, false
-		}
-		if count == 0 && cur.size == 0 {
-			return nil, false
-		}
-	}
-}
-
-// fieldAt returns the index of the field that contains the byte at an offset, or -1.
-func fieldAt(pl *plan, off uintptr) int {
-	for i, f := range pl.fields {
-		if off >= f.offset && off < f.offset+f.plan.size {
-			return i
-		}
-	}
-	return -1
 }
 
 // explain turns a refusal into an UnserializableError with the variable's name and the path.
@@ -744,7 +568,7 @@ func (g *graph) pathInValue(pl *plan, p unsafe.Pointer, to *region) (string, boo
 		if to.form == formMap || pl.kind == kMap {
 			return "", q == to.addr
 		}
-		return "", uintptr(q) >= uintptr(to.addr) && uintptr(q) < to.end()
+		return "", to.contains(q)
 	case kInterface:
 		if h, err := g.interfaceContent(pl, p); h.plan != nil && err == nil {
 			s, ok := g.pathInValue(h.plan, h.addr, to)

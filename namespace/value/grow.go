@@ -26,6 +26,15 @@ func grow[T any](list []T, n int) []T {
 	return list
 }
 
+// roomForOne doubles the capacity of a full list. append adds only a quarter to a long list, and so leaves four times its
+// size as garbage.
+func roomForOne[T any](list []T) []T {
+	if len(list) < cap(list) {
+		return list
+	}
+	return slices.Grow(list, max(len(list), 1))
+}
+
 // growBuffer prepares a buffer for n more bytes. It leaves a small buffer to append.
 func growBuffer(b []byte, n int) []byte {
 	if len(b)+n < headroom.LargeBytes {

@@ -77,7 +77,7 @@ func (x *object) size() uintptr {
 }
 
 func (x *object) region() *region {
-	return &region{addr: x.addr, plan: x.plan, form: x.form, count: x.count, root: -1}
+	return &region{addr: x.addr, plan: x.plan, form: x.form, count: x.count}
 }
 
 func (r *region) object() object {
@@ -216,7 +216,7 @@ func (o *outline) regionAt(p unsafe.Pointer) *region {
 		return nil
 	}
 	x := &o.objects[i]
-	o.found = region{addr: x.addr, plan: x.plan, form: x.form, count: x.count, id: i}
+	o.found = region{addr: x.addr, plan: x.plan, form: x.form, count: x.count, id: int32(i)}
 	return &o.found
 }
 
@@ -227,14 +227,12 @@ func (o *outline) overlaps(others []object) bool {
 
 // objects returns the memory and the maps that a walk has found.
 func (g *graph) objects() []object {
-	list := make([]object, 0, len(g.memory))
+	list := make([]object, 0, len(g.memory)+len(g.maps))
 	for _, r := range g.memory {
 		list = append(list, r.object())
 	}
-	for key, r := range g.byKey {
-		if key.form == formMap {
-			list = append(list, r.object())
-		}
+	for _, r := range g.maps {
+		list = append(list, r.object())
 	}
 	return list
 }
@@ -244,8 +242,8 @@ func (w *writer) outline(u Unit) *outline {
 	objects, extended := make([]object, len(w.objs)), true
 	for i, r := range w.objs {
 		objects[i] = r.object()
-		if r.root >= 0 {
-			extended = extended && w.g.extended[r.root]
+		if r.isRoot {
+			extended = extended && w.g.extended[r.owner]
 		}
 	}
 	return newOutline(u, w.g.engine, objects, w.dynamic, extended)
@@ -258,9 +256,8 @@ func (d *decoder) outline(roots []Root) *outline {
 		return nil
 	}
 	u := Unit{Data: d.data}
-	for i, r := range roots {
+	for _, r := range roots {
 		u.Names = append(u.Names, r.Name)
-		d.objs[i].body = nil // a copy of the variable
 	}
 	types := newTable(d.static)
 	for _, pl := range d.plans[types.first:] {

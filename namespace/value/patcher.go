@@ -141,7 +141,7 @@ func (p *patcher) copyEntries(m *object, x *piece) {
 func (p *patcher) rewriteStale() error {
 	g := &graph{
 		engine: p.codec.Engine, host: p.codec.Host, lim: p.codec.Limits, extended: []bool{p.extended}, names: p.Names,
-		byKey: map[regionKey]*region{}, groups: []int{0}, known: p.outline,
+		groups: []int32{0}, known: p.outline,
 	}
 	// A writer relies on a walk that has refused all values that cannot be stored.
 	if err := p.walkStale(g); err != nil {

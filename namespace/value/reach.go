@@ -200,15 +200,15 @@ func (o *outline) isConnected() bool {
 	if len(o.Names) == 1 {
 		return true
 	}
-	g := graph{groups: make([]int, len(o.objects))}
+	g := graph{groups: make([]int32, len(o.objects))}
 	for i := range g.groups {
-		g.groups[i] = i
+		g.groups[i] = int32(i)
 	}
 	for e := range o.edges {
-		g.joinGroups(int(e.from), int(e.to))
+		g.joinGroups(e.from, e.to)
 	}
 	for root := range o.Names {
-		if g.groupOf(root) != 0 {
+		if g.groupOf(int32(root)) != 0 {
 			return false
 		}
 	}
