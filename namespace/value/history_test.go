@@ -601,6 +601,20 @@ func TestGrowingStateIsPatched(t *testing.T) {
 	}
 }
 
+func TestCompleteEncodingAllocatesLittle(t *testing.T) {
+	const size, mostForEach = 200_000, 350
+	tree := growingShapes[2]
+	s := grownReceiver(t, tree.add, size)
+	s.Tracker = Tracker{}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	s.store()
+	runtime.ReadMemStats(&after)
+	if got := (after.TotalAlloc - before.TotalAlloc) / size; got > mostForEach {
+		t.Errorf("each node of a %s takes %d bytes, want at most %d", tree.name, got, mostForEach)
+	}
+}
+
 // BenchmarkGrowingState measures the steps of a method on state of several sizes.
 func BenchmarkGrowingState(b *testing.B) {
 	for _, shape := range growingShapes {
@@ -618,6 +632,7 @@ func BenchmarkGrowingState(b *testing.B) {
 				measure("read", func() {})
 				measure("insert", func() { shape.add(s.state, next); next++ })
 				measure("replace", func() { shape.drop(s.state, size-1); shape.add(s.state, size-1) })
+				measure("whole", func() { s.Tracker = Tracker{} })
 				measure("load", func() { s = newStoredReceiver[growingState](b, s.units) })
 			})
 		}

@@ -66,10 +66,15 @@ func (w *mapWatch) keyOf(e recordedEntry) []byte {
 // false if they could be more than limit. The watch is then useless.
 func (w *mapWatch) written(h *memoryHash, lim CodecLimits, limit int) (keys [][]byte, ok bool) {
 	var before, now []recordedEntry // entries that are not in the same slot on the other side
-	tables := make(map[uintptr]*tableRecord, len(w.tables))
-	for t := range w.layout.tables(w.addr) {
-		h.addTable(w.layout, t)
-		sum, r := h.take(), w.tables[uintptr(t.groups)]
+	present := slices.AppendSeq(make([]tableMemory, 0, len(w.tables)), w.layout.tables(w.addr))
+	sums := make([]uint64, len(present))
+	h.eachPart(len(present), func(h *memoryHash, i int) {
+		h.addTable(w.layout, present[i])
+		sums[i] = h.take()
+	})
+	tables := make(map[uintptr]*tableRecord, len(present))
+	for i, t := range present {
+		sum, r := sums[i], w.tables[uintptr(t.groups)]
 		if old := r; old == nil || old.sum != sum {
 			r = w.record(t, sum, h)
 			before, now = compareSlots(old, r, before, now)

@@ -2,6 +2,9 @@ package value
 
 import (
 	"hash/maphash"
+	"runtime"
+	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 )
@@ -56,6 +59,35 @@ func (h *memoryHash) take() (sum uint64) {
 	h.flush()
 	sum, h.state = h.state, 0
 	return sum
+}
+
+// One core cannot use the whole bandwidth of the memory, so several goroutines hash a large variable.
+const (
+	partsPerHasher = 256 // a further goroutine pays off from so many parts, which have a few megabytes
+	partsPerTurn   = 16  // taken at once, so a goroutine that waits for a busy core leaves its share to the others
+	maxHashers     = 4
+)
+
+// eachPart calls hash for the numbers below n, perhaps in several goroutines. Each call must take its sum.
+func (h *memoryHash) eachPart(n int, hash func(h *memoryHash, i int)) {
+	var taken atomic.Int64
+	work := func(h *memoryHash) {
+		for {
+			first := int(taken.Add(partsPerTurn)) - partsPerTurn
+			if first >= n {
+				return
+			}
+			for i := first; i < min(first+partsPerTurn, n); i++ {
+				hash(h, i)
+			}
+		}
+	}
+	var others sync.WaitGroup
+	for range min(n/partsPerHasher, runtime.GOMAXPROCS(0), maxHashers) - 1 {
+		others.Go(func() { work(new(memoryHash)) })
+	}
+	work(h)
+	others.Wait()
 }
 
 // addTable adds a table of a map, with the keys and elements that are too large for its slots.

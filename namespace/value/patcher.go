@@ -70,20 +70,24 @@ func (o *outline) hasUnusedType() bool {
 
 // findStale marks the sections and pieces whose memory has changed. It reports whether anything must be encoded.
 func (p *patcher) findStale() (found bool) {
+	p.hash.eachPart(len(p.sections), func(h *memoryHash, n int) {
+		if s := p.sections[n]; !s.large {
+			for i := s.first; i < s.end; i++ {
+				h.addObject(&p.objects[i])
+			}
+			s.stale = h.take() != s.pieces[0].sum
+		}
+	})
 	for _, s := range p.sections {
 		switch {
 		case s.watch != nil:
 			p.findStaleEntries(s)
 		case s.large:
-			for _, x := range s.pieces {
-				p.hash.addObject(&x.span)
-				x.stale = p.hash.take() != x.sum
-			}
-		default:
-			for i := s.first; i < s.end; i++ {
-				p.hash.addObject(&p.objects[i])
-			}
-			s.stale = p.hash.take() != s.pieces[0].sum
+			p.hash.eachPart(len(s.pieces), func(h *memoryHash, i int) {
+				x := s.pieces[i]
+				h.addObject(&x.span)
+				x.stale = h.take() != x.sum
+			})
 		}
 		found = found || s.stale || slices.ContainsFunc(s.pieces, (*piece).needsEncoding)
 	}
