@@ -41,8 +41,6 @@ const (
 	engineHeap = 24 << 20
 	// idleBytes is the resident memory that an idle child can hold for free, beyond that of an unused one.
 	idleBytes = 48 << 20
-	// storingFactor times the default memory is the further room for encoding variables that the code has just made.
-	storingFactor = 4
 )
 
 // memoryCeiling returns a number of bytes that no limit of a child exceeds, on a worker with this offer.
@@ -142,8 +140,8 @@ func (c *child) enterPhase(cr *childRequest, body []byte) error {
 	}
 	cr.hasStored = cr.hasStored || phase == gcpace.Storing
 	room := e.maxRoom(cr.request.stored)
-	if cr.hasStored { // the worker does not know the size of the new variables yet
-		room = min(room+storingFactor*max(cr.request.allotment.memory, e.cfg.Limits.MemoryBytes), e.cfg.Memory)
+	if cr.hasStored {
+		room = subprocess.StoringRoom(room, max(cr.request.allotment.memory, e.cfg.Limits.MemoryBytes), e.cfg.Memory)
 	}
 	if phase == gcpace.Running {
 		p.meter.NoteRemains()

@@ -36,7 +36,7 @@ func (x *execution) sizeLimit(room int64) subprocess.Size {
 
 // sandboxLimits is sizeLimit for the sandbox. A process cannot unmap memory, so its widest room applies to the mapped memory.
 func (x *execution) sandboxLimits(p *process, room int64) sandbox.Limits {
-	mapped := x.sizeLimit(p.widestRoom).Mapped
+	mapped := x.sizeLimit(max(p.widestRoom, room)).Mapped
 	return sandbox.Limits{Memory: x.sizeLimit(room).Resident, Mapped: int64(confine.DataLimit(mapped, x.processors()))}
 }
 
@@ -50,9 +50,21 @@ func (x *execution) processors() int {
 
 // setRoom changes the limits of the process.
 func (c *exchange) setRoom(room int64) error {
-	c.room = room
 	c.widestRoom = max(c.widestRoom, c.maxRoom(), c.leastRoom())
+	if wasStoring := c.room > c.widestRoom; wasStoring {
+		c.keepUsedRoom()
+	}
+	c.room = room
 	return c.child.SetLimits(c.sandboxLimits(c.process, max(room, c.leastRoom())))
+}
+
+// keepUsedRoom adds the part of the room for storing that the process has needed to its widest room. The whole of it would
+// hide short peaks of all later calls.
+func (c *exchange) keepUsedRoom() {
+	used := c.meter.Size().Mapped - c.meter.Fresh.Mapped
+	if used > c.memory+c.widestRoom {
+		c.widestRoom = min(used, c.room)
+	}
 }
 
 // enterPhase answers protocol.FramePhase.
@@ -62,9 +74,13 @@ func (c *exchange) enterPhase(body []byte) error {
 		return err
 	}
 	room := c.maxRoom()
-	if phase == gcpace.Running {
+	switch phase {
+	case gcpace.Running:
 		room = subprocess.Room(held, room)
 		c.noteHeld(held)
+	case gcpace.Storing:
+		c.meter.CheckPeak(c.sizeLimit(max(c.widestRoom, room)))
+		room = subprocess.StoringRoom(room, c.memory, c.cfg.Limits.RoomBytes)
 	}
 	c.measures = true
 	if err := c.setRoom(room); err != nil {

@@ -36,6 +36,26 @@ func TestNamespaceExplainsTheMemoryOfItsProcess(t *testing.T) {
 	}
 }
 
+func TestStoringTakesNothingFromTheMemoryOfAMethod(t *testing.T) {
+	u := use(t, sample)
+	call := func(namespace, method string, arg int) *tasks.Info {
+		task := u.program.Method(method, arg)
+		task.Namespace, task.Memory = namespace, 96<<20
+		return u.run(task)
+	}
+	var processes [2]int
+	for i, links := range []int{1_500_000, 1} {
+		info := call("chain", "Chain.Grow", links)
+		u.must(info.Err())
+		u.must(info.Decode(&processes[i]))
+	}
+	if processes[0] != processes[1] {
+		t.Error("the process that has stored the chain was replaced")
+	}
+	// The kernel permits this amount, and the room for storing must not excuse it.
+	u.expectFailure(call("table", "Table.Use", 170), "memory", "out of memory: limit 96 MiB")
+}
+
 func TestProcessKeepsItsCacheWhileTheNamespaceShrinksALittle(t *testing.T) {
 	u := use(t, sample)
 	task := u.program.Method("Backlog.Take")

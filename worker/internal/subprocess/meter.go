@@ -132,6 +132,13 @@ func (m *Meter) Sample(limit Size) (size Size, exceeded bool) {
 	return size, exceeded
 }
 
+// CheckPeak notes whether a busy child has been beyond a limit. A higher limit for Measure then does not hide that.
+func (m *Meter) CheckPeak(limit Size) {
+	if m.reader.Status().Peak > max(limit.Resident, m.Resident()) {
+		m.exceeded.Store(true)
+	}
+}
+
 // Exceeded reports whether the child has been beyond the limit of the current attempt.
 func (m *Meter) Exceeded() bool { return m.exceeded.Load() }
 

@@ -16,10 +16,18 @@ const (
 	maxExpansion = 128
 	// minRoom is the least measurement that counts, in bytes. The caches of an engine can take as much.
 	minRoom = 16 << 20
+	// storingFactor times the memory of a task is the further room for encoding variables that its code has just made.
+	storingFactor = 4
 )
 
 // MaxRoom returns the greatest room for a namespace with so many stored bytes, on a worker that offers this much memory.
 func MaxRoom(stored, offered int64) int64 { return min(maxExpansion*stored, offered) }
+
+// StoringRoom returns the room in which a process encodes its variables after a task with this much memory. It exceeds
+// maxRoom, because the worker does not know the size of new variables yet.
+func StoringRoom(maxRoom, memory, offered int64) int64 {
+	return min(maxRoom+storingFactor*memory, offered)
+}
 
 // Room returns the room in which the code of a task runs, if its process claims to hold so many bytes.
 func Room(held, maxRoom int64) int64 {

@@ -23,6 +23,17 @@ func (t *Table) Use(mib int) int {
 
 var ballast []byte
 
+// Chain needs far more memory for its first encoding than for itself.
+type Chain struct{ Next *Chain }
+
+// Grow adds n links, and returns the ID of the process.
+func (c *Chain) Grow(n int) int {
+	for range n {
+		c.Next = &Chain{c.Next}
+	}
+	return os.Getpid()
+}
+
 // Backlog needs far more memory than its field explains.
 type Backlog struct{ Left []byte }
 
