@@ -155,8 +155,10 @@ func (f *shapeFarm) measure(b *testing.B, steps shapeTasks) {
 		t.Namespace, t.Memory = namespace.Name(), *shapeMemory<<20
 		return timeTask(b, f.client, t)
 	}
-	run(steps.fill)
+	_, fillTime := run(steps.fill)
 	run(steps.change) // the first step of each kind compiles its code
+	// The process now collects the garbage of its first encoding, which makes steps several times slower.
+	time.Sleep(time.Duration(fillTime/2) * time.Millisecond)
 	first, _ := run(steps.read)
 	want, err := strconv.Atoi(string(first.Value))
 	if err != nil {
@@ -176,6 +178,7 @@ func (f *shapeFarm) measure(b *testing.B, steps shapeTasks) {
 		cpu += change.Usage.CPU
 		whole += len(change.Slow) + len(read.Slow)
 	}
+	b.ReportMetric(fillTime/1000, "fill-s")
 	reportTimes(b, reads, "read-ms")
 	reportTimes(b, changes, "change-ms")
 	b.ReportMetric(milliseconds(cpu)/float64(b.N), "cpu-ms")
