@@ -102,3 +102,14 @@ func TestWhereAStackOverflows(t *testing.T) {
 		t.Errorf("%T: %v, at %q", err, err, e.Stack)
 	}
 }
+
+func TestSpareCapacityBeyondTheLimitGetsAdvice(t *testing.T) {
+	l := New(LoadOptions{Limits: ns.Limits{Value: 1000}})
+	_, err := l.Run(t.Context(), ns.Run{Source: "x := make([]byte, 10, 5000)"})
+	if !strings.Contains(fmt.Sprint(err), "slices.Clip") {
+		t.Errorf("the error has no remedy: %v", err)
+	}
+	if _, err := l.Run(t.Context(), ns.Run{Source: "import \"slices\"\nx := slices.Clip(make([]byte, 10, 5000))"}); err != nil {
+		t.Errorf("the remedy does not help: %v", err)
+	}
+}

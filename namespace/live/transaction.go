@@ -247,6 +247,15 @@ func limitError(what string, err error) error {
 	return err
 }
 
+// adviseOnSize is limitError for variables. append leaves spare capacity, so a list can exceed the limit with fewer elements.
+func adviseOnSize(err error) error {
+	refusal := limitError("value of a variable", err)
+	if e, ok := errors.AsType[*value.LimitError](err); ok && e.What == "MaxBytes" {
+		return fmt.Errorf("%w: divide the data among more variables or namespaces; a slice counts with its capacity, which slices.Clip reduces", refusal)
+	}
+	return refusal
+}
+
 // rootOf returns a variable that the run can have changed, for the codec.
 func (t *tx) rootOf(name string) value.Root {
 	place, ok := t.undeclared[name]
@@ -280,7 +289,7 @@ func (t *tx) encodeChanges() error {
 		t.inst.tracker.KeepsNumbers = keeps()
 	}
 	if err := t.inst.tracker.Encode(t.codec(t.env, t.live.lim.variable), roots, t.storeUnit); err != nil {
-		return limitError("value of a variable", err)
+		return adviseOnSize(err)
 	}
 	t.addLiterals()
 	if t.inst.eng.Aliased() || t.moved { // memory differs from the encoded value, so decode it before the next use

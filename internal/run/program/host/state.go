@@ -76,7 +76,11 @@ func explainField(receiver reflect.Type, err error) error {
 			"the tag `farm:\"binary\"`. Only a cache that your code rebuilds can have the tag `farm:\"-\"`, which discards the value"
 		return fmt.Errorf("%s.%s%s cannot be kept: it is %s: %s", receiver.Name(), e.Variable, e.Path, e.Reason, remedy)
 	}
-	return fmt.Errorf("a field of %s cannot be kept: %w: divide the data among more namespaces", receiver.Name(), err)
+	remedy := "divide the data among more namespaces"
+	if e, ok := errors.AsType[*value.LimitError](err); ok && e.What == "MaxBytes" {
+		remedy += "; a slice counts with its capacity, which slices.Clip reduces"
+	}
+	return fmt.Errorf("a field of %s cannot be kept: %w: %s", receiver.Name(), err, remedy)
 }
 
 // load gives the fields the values of the namespace. After an error the process must end.
