@@ -137,7 +137,7 @@ func (g *graph) mergeRegions() error {
 			continue
 		}
 		g.current, r.isInner = r.region, true
-		if r.isRoot || r.end() > l.end() && !extendArray(l.region, r.region) {
+		if r.isRoot || (r.end() > l.end() && !extendArray(l.region, r.region)) {
 			return g.refuse("in the same memory as another variable or value of type %s", l.plan.id)
 		}
 		g.joinGroups(l.owner, r.owner)
