@@ -1,6 +1,10 @@
 package scheduler
 
-import "farm/internal/wire"
+import (
+	"math"
+
+	"farm/internal/wire"
+)
 
 // The state knows two times, both in unix nanoseconds:
 //
@@ -30,14 +34,48 @@ func (s *State) setShift(c *SetShift) Result {
 	if c.Shift == s.Shift {
 		return Result{Code: Duplicate}
 	}
-	by := s.Shift - c.Shift
-	s.Shift = c.Shift
-	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.awaitsDate(s.Clock) || t.hasDateDeadline() }) {
-		s.moveDates(t, by)
+	if s.rest.redating.by != 0 {
+		return refuse(Conflict, "the last correction of the calendar has not reached all tasks yet")
 	}
+	s.rest.redating = redatingRange{by: s.Shift - c.Shift, upTo: s.Order}
+	s.Shift = c.Shift
+	s.redateMore()
 	s.startDelayed()
 	s.failOverdue()
 	return Result{Code: OK}
+}
+
+// redatingRange has the live tasks that a correction of the calendar has not reached yet. The zero value has none.
+type redatingRange struct {
+	by           int64  // nanoseconds by which their dates must move
+	behind, upTo uint64 // their Orders
+}
+
+func (r *redatingRange) contains(t *TaskRecord) bool { return r.behind < t.Order && t.Order <= r.upTo }
+
+// redateMore moves the dates of a portion of the tasks.
+func (s *State) redateMore() {
+	r := &s.rest.redating
+	if r.by == 0 {
+		return
+	}
+	last, more := s.LiveFrom(r.behind, math.MaxInt, func(t *TaskRecord) bool {
+		s.redate(t)
+		return s.mayDo(redating)
+	})
+	r.behind = last
+	if !more {
+		*r = redatingRange{}
+	}
+}
+
+// redate moves the dates of a task if the correction has not reached it yet. The caller must take it out of the range.
+func (s *State) redate(t *TaskRecord) {
+	hasDates := t.awaitsDate(s.due()) || t.hasDateDeadline()
+	if hasDates && s.rest.redating.contains(t) {
+		s.spend(redating, t)
+		s.moveDates(t, s.rest.redating.by)
+	}
 }
 
 // awaitsDate reports whether the task waits for a calendar time that its client gave.
@@ -52,13 +90,16 @@ func (t *TaskRecord) hasDateDeadline() bool { return t.Deadline() > 0 && t.timin
 // moveDates moves the log times that stand for calendar times of a live task.
 func (s *State) moveDates(t *TaskRecord, by int64) {
 	s.touch(t)
-	if t.awaitsDate(s.Clock) {
+	if t.awaitsDate(s.due()) {
 		delayed := t.isDelayed() // not if it still waits for other tasks
 		if delayed {
 			s.delayed.remove(t)
 		}
 		t.Options.At = max(t.Options.At+by, 1)
 		t.NotBefore = t.Options.At
+		if s.Level >= portions { // it must count as delayed until a portion starts it
+			t.NotBefore = max(t.NotBefore, s.due()+1)
+		}
 		if delayed {
 			s.delayed.add(t)
 		}

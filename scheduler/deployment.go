@@ -329,7 +329,9 @@ func (s *State) removeDeployment(c *RemoveDeployment) Result {
 	if waiting, method := s.findCaller(c.Pattern, calls, func(string) bool { return true }); waiting != "" && !c.Force {
 		return refuse(Conflict, "%s calls %.200s, and needs the deployment: end its calls first, or let --force cancel them", waiting, method)
 	}
-	s.cancelAll(calls, "its deployment was removed")
+	if left := s.cancelCalls(note{name: c.Pattern}, calls); len(left) > 0 {
+		s.switchCalls(left, nil) // as Load would find them
+	}
 	s.removeVersions(s.Versions(c.Pattern))
 	s.deployments.present = slices.Delete(s.deployments.present, i, i+1)
 	return Result{Code: OK}

@@ -219,7 +219,7 @@ func (s *State) callsIn(pattern string) []*TaskRecord {
 // if there is none.
 func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(method string) bool) (caller, called string) {
 	for _, t := range calls {
-		if method := kinds.CallIn(t.ReadBody()); wanted(method) {
+		if method := kinds.CallIn(t.ReadBody()); wanted(method) && s.cancellationOf(t) == nil {
 			return "the waiting task " + t.ID, method
 		}
 	}
@@ -234,7 +234,7 @@ func (s *State) findCaller(pattern string, calls []*TaskRecord, wanted func(meth
 	return "", ""
 }
 
-// switchCalls gives live calls a new version. No attempt of an earlier one can succeed afterwards.
+// switchCalls gives live calls a new version, or none. No attempt of an earlier one can succeed afterwards.
 func (s *State) switchCalls(calls []*TaskRecord, d *Deployment) {
 	for _, t := range calls { // first, because the booking of an attempt depends on its version
 		switch {
@@ -256,15 +256,4 @@ func (s *State) switchCalls(calls []*TaskRecord, d *Deployment) {
 		s.updateBars(t)
 	}
 	s.reviewPlaces()
-}
-
-// cancelAll cancels live tasks at once, also if they run.
-func (s *State) cancelAll(tasks []*TaskRecord, cause string) {
-	for _, t := range tasks {
-		if t.State == Running {
-			s.revokeWithSuccessors(t)
-		}
-		t.addCause(cause)
-		s.finish(t, Cancelled, nil)
-	}
 }

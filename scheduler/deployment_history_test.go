@@ -100,7 +100,7 @@ func (g *deployingTraffic) check() error {
 		if t.Deployment() != d {
 			return fmt.Errorf("task %s has another version than its namespace", t.ID)
 		}
-		if d == nil && !t.Options.hasProgram() {
+		if d == nil && !t.Options.hasProgram() && s.cancellationOf(t) == nil {
 			return fmt.Errorf("task %s has no code", t.ID)
 		}
 		if began, known := g.began[t.seq]; t.State == Running && known && began != d {

@@ -101,7 +101,8 @@ type traffic struct {
 	jobs int
 	now  int64
 
-	nodes bool // includes full disks and starts of nodes
+	nodes   bool // includes full disks and starts of nodes
+	starves bool // commands often find the portions of their entry used up
 
 	reads  map[AttemptRef][]Stamp // of running transactions; nil without transactions, see share
 	series bool                   // see shareInSeries

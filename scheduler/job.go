@@ -376,8 +376,13 @@ func (s *State) cancelJob(c *CancelJob) Result {
 	}
 	s.markCancelled(j)
 	forgetFailures(s.rec, j) // the limit is no longer the reason for the end
-	for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Job == c.ID }) {
-		s.cancelTask(t)
+	if s.Level >= portions {
+		j.Stop.sweepFrom = 1
+		s.sweep(j)
+	} else {
+		for _, t := range s.live.where(func(t *TaskRecord) bool { return t.Job == c.ID }) {
+			s.cancelTask(t)
+		}
 	}
 	s.cancelBegin(j)
 	s.endJob(j)

@@ -177,10 +177,15 @@ func (s *State) nextFinished(j *Job) (key string, b []byte) {
 func (j *Job) holdsFold(level uint64) bool {
 	mayStop := j.Ordered && j.Stop.After > 0
 	awaitsRetried := j.Stop.retried > 0 && (mayStop || j.keepsPositions(level))
-	return j.Begin != BeginDone || awaitsRetried
+	return j.Begin != BeginDone || awaitsRetried || j.dropsResults(level)
 }
 
-// foldMore continues the jobs for which foldNext stopped at maxFoldSteps, or sweep at maxSwept.
+// dropsResults reports whether stopFolding has left some waiting results to later entries.
+func (j *Job) dropsResults(level uint64) bool {
+	return level >= portions && j.Cancelled && j.Waiting > 0
+}
+
+// foldMore continues the jobs for which foldNext, stopFolding or sweep has left work.
 func (s *State) foldMore() {
 	if len(s.folding) == 0 {
 		return
@@ -188,6 +193,9 @@ func (s *State) foldMore() {
 	for _, j := range s.OpenJobs() {
 		if s.folding[j.ID] {
 			delete(s.folding, j.ID)
+			if j.dropsResults(s.Level) {
+				s.stopFolding(j)
+			}
 			s.stopping = append(s.stopping, j)
 			s.endJob(j) // calls foldNext
 		}
@@ -197,7 +205,7 @@ func (s *State) foldMore() {
 // loadFolding finds the jobs that foldMore had to continue when the state was written.
 func (s *State) loadFolding() {
 	for _, j := range s.OpenJobs() {
-		if j.Stop.sweepFrom != 0 {
+		if j.Stop.sweepFrom != 0 || j.dropsResults(s.Level) {
 			s.folding[j.ID] = true
 		}
 		if !j.foldsInTurn() || j.Resuming || j.foldTasks() >= MaxFoldsAhead {
@@ -212,7 +220,7 @@ func (s *State) loadFolding() {
 // foldTasks returns the number of fold tasks that are not final.
 func (j *Job) foldTasks() uint64 { return j.Folds - j.Waiting - j.Folded - j.FoldFailed }
 
-// stopFolding removes the waiting results of a cancelled job. A retry of the job folds them.
+// stopFolding removes the waiting results of a cancelled job, or a portion of them. A retry of the job folds them.
 func (s *State) stopFolding(j *Job) {
 	if !j.foldsInTurn() {
 		return
@@ -224,6 +232,7 @@ func (s *State) stopFolding(j *Job) {
 			delete(s.unfolded, f.task)
 			j.Waiting--
 			j.Folds--
+			s.entry.spent[cancelling] += taskMemory
 			if t := s.Task(f.task); j.counted() {
 				t.inputsDone = f.count // the task's record does not contain this number
 				if s.Level >= WholeJobs && !s.unfinished.has(j.ID, t) {
@@ -232,14 +241,18 @@ func (s *State) stopFolding(j *Job) {
 				s.unfinished.add(j, t, true)
 			}
 		}
-		return true
+		return j.Waiting == 0 || s.mayDo(cancelling)
 	})
 	for _, key := range keys {
 		s.rec.Delete(key)
 	}
+	s.touchJob(j)
 	j.Progress.retriedEnd = 0
 	if s.Level < WholeJobs {
 		j.FoldAt = lastPosition - 1 // a retry folds results as they come
 	}
 	delete(s.folding, j.ID)
+	if j.dropsResults(s.Level) {
+		s.folding[j.ID] = true
+	}
 }

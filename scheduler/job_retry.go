@@ -386,6 +386,9 @@ func (s *State) copyTask(t *TaskRecord, id string, body []byte) *TaskRecord {
 	if t.Options != nil {
 		n.Options = t.Options.clone()
 		n.Options.request, n.Options.Unique, n.Options.Span = nil, nil, Span{} // these belong only to the old task
+		if !t.State.Final() && n.hasDateDeadline() && s.rest.redating.contains(t) {
+			n.Options.Deadline = max(n.Options.Deadline+s.rest.redating.by, 1)
+		}
 		s.noteEndStates(n)
 		n.renewDeadline(s.Clock)
 	}

@@ -21,7 +21,7 @@ import (
 // MaxStopAfter is the greatest limit of failed inputs.
 const MaxStopAfter = 100_000
 
-// maxSwept is the number of tasks that a stopped job cancels at a time. The next log entry cancels more.
+// maxSwept is the greatest number of tasks that a stopped job cancels at a time. The next log entry cancels more.
 const maxSwept = 10_000
 
 // Stop is the limit of a job's failed inputs, and its progress towards that limit.
@@ -240,8 +240,9 @@ func (s *State) sweep(j *Job) {
 	last, more := s.LiveFrom(j.Stop.sweepFrom-1, math.MaxInt, func(t *TaskRecord) bool {
 		if t.Job == j.ID && j.cutsOff(t) {
 			list = append(list, t)
+			s.spend(cancelling, t)
 		}
-		return len(list) < maxSwept
+		return len(list) < maxSwept && s.mayDo(cancelling)
 	})
 	j.Stop.sweepFrom = 0
 	if more {
@@ -252,6 +253,17 @@ func (s *State) sweep(j *Job) {
 	for _, t := range list {
 		s.cancelTask(t)
 	}
+	if more && s.Level >= portions {
+		for _, t := range s.runningWhere(func(t *TaskRecord) bool { return t.Job == j.ID && !t.Cancelling && j.cutsOff(t) }) {
+			s.cancelTask(t)
+		}
+	}
+}
+
+// awaitsSweep reports whether a later entry will cancel a task for its job.
+func (s *State) awaitsSweep(t *TaskRecord) bool {
+	j := s.jobs[t.Job]
+	return j != nil && j.Stop.sweepFrom != 0 && j.cutsOff(t)
 }
 
 // endStopped cancels a job that has reached its limit, if nothing is left to do for the inputs up to there.

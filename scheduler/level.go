@@ -267,6 +267,15 @@ const (
 	// Deployments is the level from which a program can be deployed, and from which a method can remove its namespace. See
 	// deployment.go and task_messages.go.
 	Deployments = 7
+
+	// portions is the level from which a log entry changes only a limited number of tasks. See portion.go.
+	portions = 8
+	// boundedAdvance is the level from which the attempts that a worker gets in advance have a limit in bytes. See worker_ahead.go.
+	boundedAdvance = 8
+	// ownBacklogs is the level from which a full account of memory stops only the work that adds to a backlog. See memory_backlog.go.
+	ownBacklogs = 8
+	// waitingSchedules is the level from which a schedule waits for room instead of skipping a run. See schedule.go.
+	waitingSchedules = 8
 )
 
 // RaiseLevel raises the feature level.

@@ -12,11 +12,9 @@ import (
 // function of the records, so all replicas agree. The state does not know the nodes: the leader sets the limit of the account
 // from the memory of the smallest node, with SetMemory.
 //
-// At the limit the farm refuses new work, as with full disks, but it still starts the tasks that it has. These can create
-// subtasks and namespaces in a reserve above the limit. To spare the reserve, their subtasks then start before other tasks.
-// When the reserve is used up too, an attempt that would add more than it removes has no effect, and its task runs again later.
-// If that held for all attempts, a backlog in which each task has two subtasks would never shrink. So there are
-// exceptions, see nextStageHasRoom and mustKeepOrder.
+// At the limit the farm refuses the work of clients that would add to a backlog (memory_backlog.go). Accepted tasks can go on
+// adding subtasks and namespaces in a reserve above the limit. To spare the reserve, their subtasks then start before other tasks.
+// When the reserve is used up too, an attempt that would add to a backlog has no effect, and its task runs again later.
 
 // SetMemory sets the limit of the account of memory. It needs the level CountedMemory.
 type SetMemory struct {
@@ -35,12 +33,6 @@ const memoryKey = "M"
 // reservePart divides the limit to give the reserve above it.
 const reservePart = 4
 
-// A stage consists of the live tasks with the same Depth.
-const (
-	countedStages = 8  // number of the first stages, which can pass the reserve
-	stagePart     = 32 // divides the limit to give the bytes up to which such a stage takes tasks beyond the reserve
-)
-
 // memoryAccount has the limit, and the parts of the account that no other list counts.
 type memoryAccount struct {
 	limit  SetMemory
@@ -48,6 +40,8 @@ type memoryAccount struct {
 	causes uint64                // sum of TaskRecord.causeBytes
 	stages [countedStages]uint64 // sums of TaskRecord.counted by Depth
 	jobs   uint64                // bytes of the bodies of open jobs
+
+	backlogs backlogList
 
 	changed []*TaskRecord // tasks that the current command has touched
 }
@@ -72,6 +66,7 @@ func (m *memoryAccount) count(t *TaskRecord) {
 	if t.Depth < countedStages {
 		m.stages[t.Depth] = m.stages[t.Depth] - uint64(t.counted) + bytes
 	}
+	m.backlogs.count(t, bytes)
 	t.counted, t.causeBytes = uint32(bytes), uint16(causeBytes)
 }
 
@@ -111,8 +106,14 @@ func (s *State) Memory() LimitUsage {
 }
 
 func (s *State) memoryUsed() uint64 {
-	others := len(s.jobs)*jobMemory + s.placement.Keys()*keyMemory + s.namespaces.count()*namespaceMemory + allocated(s.namespaces.nameBytes)
-	return s.memory.tasks + s.memory.jobs + uint64(others)
+	keys := s.placement.Keys() * keyMemory
+	return s.memory.tasks + s.memoryOfJobs() + s.memoryOfNamespaces() + uint64(keys)
+}
+
+func (s *State) memoryOfJobs() uint64 { return s.memory.jobs + uint64(len(s.jobs)*jobMemory) }
+
+func (s *State) memoryOfNamespaces() uint64 {
+	return uint64(s.namespaces.count()*namespaceMemory + allocated(s.namespaces.nameBytes))
 }
 
 // memoryIsFull reports whether the account has reached its limit.
@@ -131,14 +132,6 @@ func (s *State) reserveIsUsed() bool {
 // the room for its subtasks.
 func (s *State) memoryOfWork() uint64 { return s.memoryUsed() - s.memory.causes }
 
-// nextStageHasRoom reports whether a task can create subtasks and namespaces beyond the reserve. It can while the stage after
-// its own is small. So the last stage of a pipeline always continues, and makes room for the stages before it. A runaway
-// recursion stops after the counted stages, and namespaces, which need not end, stop at twice the limit.
-func (s *State) nextStageHasRoom(t *TaskRecord) bool {
-	limit, next := s.memory.limit.Bytes, t.Depth+1
-	return next < countedStages && s.memory.stages[next] <= limit/stagePart && s.memoryOfWork() < 2*limit
-}
-
 // mustKeepOrder reports whether a task cannot wait for memory, because later tasks would overtake it: a transaction leaves its
 // lines during a backoff.
 func (t *TaskRecord) mustKeepOrder() bool {
@@ -148,25 +141,40 @@ func (t *TaskRecord) mustKeepOrder() bool {
 	return t.Namespace != "" || slices.ContainsFunc(t.Options.imports(), t.isOrderedIn)
 }
 
-// memoryForOrdered refuses the report of a task that cannot wait for memory, once the account has reached twice its limit.
+// memoryForOrdered refuses the report of a task that cannot wait for memory, once the account is far above its limit.
 func (s *State) memoryForOrdered(t *TaskRecord, c *Complete, children []*Submit) Result {
-	if s.outgrowsMemory(t, c, children) && t.mustKeepOrder() && s.memoryUsed() >= 2*s.memory.limit.Bytes {
-		return refuse(Limit, "node %s has no memory for the subtasks and namespaces that the task creates", s.memory.limit.Node)
-	}
-	return Result{Code: OK}
-}
-
-// memoryForCommand refuses a command that adds work while the memory is full.
-func (s *State) memoryForCommand(c Command) Result {
-	if !s.memoryIsFull() || !s.needsMemory(c) {
+	if !t.mustKeepOrder() || !s.outgrowsMemory(t, c, children) {
 		return Result{Code: OK}
 	}
-	return s.lackOfMemory()
+	isTooFar := s.isFarAboveLimit()
+	if s.Level < ownBacklogs {
+		isTooFar = s.memoryUsed() >= 2*s.memory.limit.Bytes
+	}
+	if !isTooFar {
+		return Result{Code: OK}
+	}
+	r := refuse(Limit, "node %s has no memory for the subtasks and namespaces that the task creates", s.memory.limit.Node)
+	r.Detail += s.blameBacklog(t.By)
+	return r
 }
 
-func (s *State) lackOfMemory() Result {
-	return noRoom("the farm takes no new work: its tasks and namespaces fill the %d MiB that node %s has for them; "+
-		"wait until tasks have ended, cancel tasks, remove namespaces, or give the nodes more memory", s.memory.limit.Bytes>>20, s.memory.limit.Node)
+// memoryForCommand refuses a command that adds to a backlog while the memory is full.
+func (s *State) memoryForCommand(c Command) Result {
+	if !s.memoryIsFull() || !s.needsMemory(c) || !s.addsToBacklog(c) {
+		return Result{Code: OK}
+	}
+	return s.lackOfMemory(s.access.actor)
+}
+
+// lackOfMemory returns the refusal for a token.
+func (s *State) lackOfMemory(token string) Result {
+	const remedy = "wait until tasks have ended, cancel tasks, remove namespaces, or give the nodes more memory"
+	limit := s.memory.limit
+	if s.Level < ownBacklogs {
+		return noRoom("the farm takes no new work: its tasks and namespaces fill the %d MiB that node %s has for them; "+remedy, limit.Bytes>>20, limit.Node)
+	}
+	return noRoom("the farm takes no new work that would add to a backlog: its tasks and namespaces fill the %d MiB that node %s has for them%s; "+remedy,
+		limit.Bytes>>20, limit.Node, s.blameBacklog(token))
 }
 
 // needsMemory reports whether a command would add to a full account.
@@ -198,21 +206,23 @@ func (s *State) changeNeedsMemory(c *Submit) bool {
 	return slices.ContainsFunc(c.Options.imports(), func(im Import) bool { return im.Written && stays(im.Name) })
 }
 
-// outgrowsMemory reports whether a successful report adds too much to take effect now. The end of its own task makes
-// room for one subtask or namespace, so a series always continues.
+// outgrowsMemory reports whether a successful report adds too much to take effect now.
 func (s *State) outgrowsMemory(t *TaskRecord, c *Complete, children []*Submit) bool {
-	if !s.reserveIsUsed() || s.nextStageHasRoom(t) {
+	if !s.reserveIsUsed() {
 		return false
 	}
-	added := len(children)
+	namespaces := 0
 	if c.Access != nil {
 		for i := range c.Access.Writes {
 			if w := &c.Access.Writes[i]; !w.onlyDrops() && s.namespaces.get(w.Namespace) == nil {
-				added++
+				namespaces++
 			}
 		}
 	}
-	return added > 1
+	if s.Level < ownBacklogs {
+		return len(children)+namespaces > 1 && !s.nextStageHasRoom(t)
+	}
+	return s.reportAddsToBacklog(t, children, namespaces)
 }
 
 // The wait of a task whose report has outgrown the memory doubles with each attempt, because a handler repeats its effects outside farm.
@@ -228,7 +238,8 @@ func (s *State) awaitMemory(t *TaskRecord) {
 	if s.endIfCancelling(t) {
 		return
 	}
-	t.addCause(fmt.Sprintf("returned: node %s has no memory for the subtasks and namespaces that the task creates", s.memory.limit.Node))
+	cause := fmt.Sprintf("returned: node %s has no memory for the subtasks and namespaces that the task creates", s.memory.limit.Node)
+	t.addCause(cause + s.blameBacklog(t.By))
 	t.NotBefore = s.Clock + firstMemoryWait<<min(t.Attempt-1, memoryDoublings)
 	t.ready = s.Clock
 	s.requeueWithSuccessors(t)

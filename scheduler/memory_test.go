@@ -100,8 +100,11 @@ func TestFullMemoryRefusesOnlyNewWork(t *testing.T) {
 		{&Submit{ID: "more", Kind: Run}, Limit},
 		{&Submit{ID: "t0", Kind: Run}, Duplicate},
 		{&Retry{ID: "gone"}, Limit},
-		{&OpenJob{ID: "j"}, Limit},
-		{set("a", "new"), Limit},
+		{&OpenJob{ID: "j"}, OK},
+		{&OpenJob{ID: "beyond-the-share"}, Limit},
+		{&CancelJob{ID: "j"}, OK},
+		{set("a", "new"), OK},
+		{&Submit{ID: "d", Kind: Drop, Namespace: "new"}, OK},
 		{set("b", "old"), OK},
 		{&Submit{ID: "c", Kind: Drop, Namespace: "old"}, OK},
 	} {

@@ -125,10 +125,10 @@ func checkReady(s *State) error {
 		}
 	}
 	for _, n := range s.namespaces.byName {
-		if len(n.tasks) > 0 && n.tasks[0].inBackoff(s.Clock) != s.isDelayed(n.tasks[0]) {
-			return fmt.Errorf("the head of namespace %s waits: %v", n.Name, n.tasks[0].inBackoff(s.Clock))
+		if len(n.tasks) > 0 && n.tasks[0].inBackoff(s.due()) != s.isDelayed(n.tasks[0]) {
+			return fmt.Errorf("the head of namespace %s waits: %v", n.Name, n.tasks[0].inBackoff(s.due()))
 		}
-		if n.running == 0 && len(n.tasks) > 0 && !n.tasks[0].inBackoff(s.Clock) && !n.tasks[0].IsTransaction() {
+		if n.running == 0 && len(n.tasks) > 0 && !n.tasks[0].inBackoff(s.due()) && !n.tasks[0].IsTransaction() {
 			want++
 			if n.tasks[0].Kind != Run {
 				return fmt.Errorf("task %s needs no worker and waits", n.tasks[0].ID)
@@ -147,7 +147,7 @@ func checkReady(s *State) error {
 		return fmt.Errorf("a patch or drop was left undone")
 	}
 	for i, t := range s.delayed.byTime {
-		if !inOrder(s.delayed.byTime, i) || t.task.NotBefore <= s.Clock {
+		if !inOrder(s.delayed.byTime, i) || t.task.NotBefore <= s.due() {
 			return fmt.Errorf("the delayed heap is out of order at %d", i)
 		}
 	}

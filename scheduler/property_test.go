@@ -150,7 +150,12 @@ func (h *history) follow(t *TaskRecord, c Command) error {
 
 // check compares all redundant data of the state.
 func (h *history) check(s *State) error {
-	for _, fn := range []func(*State) error{checkTasks, checkLines, checkClaims, checkBlocked, checkWorkers, checkReady, checkNeeds, h.flow.check, checkDue, checkSchedules, h.checkDependents, h.checkNamespaces, checkParts, checkJobs, checkOrdered, checkRetained, checkParked, checkBodies, checkHistories, checkAccount} {
+	checks := []func(*State) error{checkLines, checkSchedules, h.checkNamespaces, checkParts, checkJobs, checkRetained, checkParked,
+		checkBodies, checkHistories, checkAccount, checkBacklogs, checkDoomed}
+	if !s.hasRest() {
+		checks = append(checks, checkTasks, checkWorkers, checkClaims, checkBlocked, checkReady, checkNeeds, h.flow.check, checkDue, h.checkDependents, checkOrdered)
+	}
+	for _, fn := range checks {
 		if err := fn(s); err != nil {
 			return err
 		}
@@ -172,7 +177,7 @@ func checkTasks(s *State) error {
 		if t.awaiting || t.Blocked() || t.stranded || t.Granted() || t.State == Queued && t.behindIn() != nil {
 			places++
 		}
-		if (n == nil || !t.inBackoff(s.Clock)) && !t.Blocked() {
+		if (n == nil || !t.inBackoff(s.due())) && !t.Blocked() {
 			places += count(s.delayed.byTime, func(x delayedTask) bool { return x.task == t })
 		}
 		if n == nil && t.placing.IsCandidate() {
@@ -239,7 +244,7 @@ func (h *history) checkNamespaces(s *State) error {
 				return fmt.Errorf("namespace %s: task %s does not run where it is", name, t.ID)
 			}
 		}
-		if n.delayed != count(s.delayed.byTime, func(t delayedTask) bool { return t.task.Home() == name && !t.task.inBackoff(s.Clock) })+s.awaitingIn(name) {
+		if n.delayed != count(s.delayed.byTime, func(t delayedTask) bool { return t.task.Home() == name && !t.task.inBackoff(s.due()) })+s.awaitingIn(name) {
 			return fmt.Errorf("namespace %s: delayed tasks are miscounted", name)
 		}
 		sp := h.namespace(name)
@@ -339,7 +344,7 @@ func playHistory(t *rapid.T, g *traffic, next func() Command) {
 	steps := rapid.IntRange(1, seeds.Count(150, 400)).Draw(t, "steps")
 	for i := range steps {
 		step(t, g, next, h, twins)
-		if g.one(40) {
+		if g.one(40) || s.hasRest() && g.one(2+len(twins)) {
 			twins = append(twins, s.twin())
 		}
 		if g.one(20) {
@@ -367,6 +372,10 @@ func step(t *rapid.T, g *traffic, next func() Command, h *history, twins []*twin
 		t.Fatalf("advance: %v", err)
 	}
 	began, blocked := len(s.effects), s.blockedStamps()
+	starved := g.starves && g.one(2)
+	if starved {
+		s.useUpPortions()
+	}
 	c := next()
 	encoded := c.AppendTo(nil)
 	was := s.expectedChildren(c)
@@ -389,6 +398,9 @@ func step(t *rapid.T, g *traffic, next func() Command, h *history, twins []*twin
 			t.Fatalf("%s: %v", text, err)
 		}
 		w.Advance(now)
+		if starved {
+			w.useUpPortions()
+		}
 		if other := w.Step(again); other != r {
 			t.Fatalf("%s: the twin answers %+v", text, other)
 		}

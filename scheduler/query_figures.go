@@ -7,7 +7,7 @@ import "slices"
 // Waiting reports whether a task could start if a worker had room, its turn had come and no limit
 // held it back. QueueInfo.Waiting counts these tasks.
 func (s *State) Waiting(t *TaskRecord) bool {
-	return t.State == Queued && t.placing.Joined() && !t.awaiting && !t.Blocked() && t.NotBefore <= s.Clock
+	return t.State == Queued && t.placing.Joined() && !t.awaiting && !t.Blocked() && t.NotBefore <= s.due()
 }
 
 // WaitingSince returns the log time at which a task began to wait for its next or current attempt.

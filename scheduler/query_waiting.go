@@ -18,9 +18,9 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return "the commit of its client, for which it holds its namespaces"
 	case t.awaiting:
 		return describeAwaited(t.Awaits())
-	case t.inBackoff(s.Clock):
+	case t.inBackoff(s.due()):
 		return "its next attempt, after a failure"
-	case t.NotBefore > s.Clock:
+	case t.NotBefore > s.due():
 		return "its start time"
 	case s.full != "" && t.Kind == Run:
 		return "free disk space: " + s.full
@@ -28,6 +28,8 @@ func (s *State) WaitsFor(t *TaskRecord) string {
 		return "its turn in namespace " + n.Name + ", where transaction " + n.tasks[0].ID + " is first"
 	case n != nil && len(n.tasks) > 0 && n.tasks[0].ID != t.ID:
 		return "its turn in namespace " + n.Name
+	case !t.placing.Joined() && s.rest.remains():
+		return "its turn, after a change of many other tasks"
 	case !t.placing.Joined():
 		return ""
 	}

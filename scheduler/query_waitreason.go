@@ -43,9 +43,9 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 		return WaitReason{Code: waiting.Condition, Text: "a change of a namespace (farm.Wait)", Blocked: true, Delayed: true}
 	case t.awaiting:
 		return WaitReason{Code: waiting.Dependency, Text: "other tasks", Delayed: true}
-	case t.inBackoff(s.Clock):
+	case t.inBackoff(s.due()):
 		return WaitReason{Code: waiting.Backoff, Text: "its next attempt, after a failure", Delayed: true}
-	case t.NotBefore > s.Clock:
+	case t.NotBefore > s.due():
 		return WaitReason{Code: waiting.StartTime, Text: "its start time", Delayed: true}
 	case s.full != "" && t.Kind == Run:
 		return WaitReason{Code: waiting.Disk, Text: "free disk space", Remedy: `enlarge the disks, or free space with "farm job remove"`, Stuck: true}

@@ -47,7 +47,7 @@ func TestRefoundAnyState(t *testing.T) {
 		if s.Cluster() != "new" || s.RestoredFrom() != c.Taken || s.Level < RestoredFarms || s.Epoch < epochGap || len(s.Workers()) > 0 || s.Full() != "" || s.StartOf("n1", "i") != (Start{}) {
 			t.Fatalf("the new farm has traits of the original: %+v", s.counters)
 		}
-		for _, old := range before.live.where(func(x *TaskRecord) bool { return x.State == Running && !x.Cancelling && !x.overdue(s.Clock) }) {
+		for _, old := range before.live.where(func(x *TaskRecord) bool { return x.State == Running && !x.Cancelling && !s.isOverdue(x) }) {
 			x := s.Task(old.ID)
 			if kind, _ := x.Verdict(); c.FailRunning != (kind == interrupted) || c.FailRunning == (x.State == Queued) || x.Losses != old.Losses || x.Failures != old.Failures {
 				t.Fatalf("a running task became %+v", x)

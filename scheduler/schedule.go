@@ -393,8 +393,8 @@ func (s *State) submitScheduled(x *Schedule, t *Submit) Result {
 	if r := s.Permits(x.By, t); r.Code != OK {
 		return r
 	}
-	if s.reserveIsUsed() {
-		return s.lackOfMemory()
+	if s.reserveIsUsed() && s.addsToBacklog(t) {
+		return s.lackOfMemory(x.By)
 	}
 	return s.submit(s.withoutCode(t), x.By) // the schedule can be older than the deployment
 }
@@ -419,18 +419,18 @@ func (s *State) fireSchedule(c *FireSchedule) Result {
 		last = t
 	}
 	x.Next = c.Next
-	for _, at := range c.Times {
-		s.fireAt(x, at)
+	r := Result{Code: OK}
+	for i := 0; i < len(c.Times) && r.Code == OK; i++ {
+		r = s.fireAt(x, c.Times[i])
 	}
 	s.schedules.put(x)
-	return Result{Code: OK}
+	return r
 }
 
-// fireAt submits the task of a schedule for one time.
-func (s *State) fireAt(x *Schedule, at int64) {
+// fireAt submits the task of a schedule for one time. If it returns a refusal, the schedule waits for room, and that time stays due.
+func (s *State) fireAt(x *Schedule, at int64) Result {
 	t := *x.Task
 	t.ID = TickID(x.Name, at)
-	x.Last = at
 	switch r := s.submitScheduled(x, &t); {
 	case r.Code == Duplicate && r.Detail != "":
 		x.Problem = fmt.Sprintf("%s: task %s has the unique key", t.ID, r.Detail)
@@ -441,7 +441,13 @@ func (s *State) fireAt(x *Schedule, at int64) {
 		x.LastTask, x.Problem = t.ID, ""
 	default:
 		x.Problem = fmt.Sprintf("%s: %s: %s", t.ID, r.Code, r.Detail)
+		if r.Full && s.Level >= waitingSchedules {
+			x.Next = at
+			return r
+		}
 	}
+	x.Last = at
+	return Result{Code: OK}
 }
 
 // TickID returns the ID of the task that a schedule submits for a time. It contains the time in

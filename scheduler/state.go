@@ -103,6 +103,10 @@ type State struct {
 	cancelled  []*TaskRecord      // tasks that were revoked while they were being cancelled
 	stopping   []*Job             // jobs that may have to cancel tasks, see sweep
 
+	// Work that can take several log entries, see portion.go.
+	entry portionUse
+	rest  rest
+
 	// Jobs.
 	jobs       map[string]*Job // open ones
 	unfinished unfinishedTasks
@@ -162,6 +166,9 @@ func Load(rec Records) (*State, error) {
 		}
 	}
 	s.placement.SetTime(s.Clock)
+	if err = s.rest.load(rec.Get(restKey)); err != nil {
+		return nil, fmt.Errorf("record %q: %w", restKey, err)
+	}
 	if err = s.loadFull(); err != nil {
 		return nil, fmt.Errorf("record %q: %w", fullKey, err)
 	}
@@ -204,6 +211,9 @@ func Load(rec Records) (*State, error) {
 	each("s/", s.schedules.load)
 	each(deploymentPrefix, s.deployments.load)
 	each("o/", s.loadFinishedSpan)
+	for _, q := range []*noteQueue{&s.rest.ended, &s.rest.changed, &s.rest.cancelled} {
+		each(q.prefix, q.load)
+	}
 	var live []*TaskRecord
 	each("q/", func(b []byte) error {
 		t, e := decodeTask(b)
@@ -216,13 +226,25 @@ func Load(rec Records) (*State, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := s.loadLive(live); err != nil {
+		return nil, err
+	}
+	if err := s.loadTotals(); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// loadLive puts the decoded live tasks into their places.
+func (s *State) loadLive(live []*TaskRecord) error {
 	slices.SortFunc(live, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
 	for _, t := range live {
-		if err := s.loadTask(t.in(rec)); err != nil {
-			return nil, fmt.Errorf("record %q: %w", "q/"+t.ID, err)
+		if err := s.loadTask(t.in(s.rec)); err != nil {
+			return fmt.Errorf("record %q: %w", "q/"+t.ID, err)
 		}
 	}
 	s.loadCandidates(live)
+	s.loadTurns()
 	s.namespaces.countLines()
 	s.namespaces.adaptLarge(s.Level)
 	s.placement.Loaded()
@@ -233,10 +255,7 @@ func Load(rec Records) (*State, error) {
 	for _, t := range live {
 		s.memory.count(t)
 	}
-	if err := s.loadTotals(); err != nil {
-		return nil, err
-	}
-	return s, nil
+	return nil
 }
 
 // emptyState returns a state that has loaded none of its records.
@@ -245,6 +264,7 @@ func emptyState(rec Records) *State {
 	blobs := newBlobStore(rec)
 	s := &State{
 		rec:          rec,
+		rest:         newRest(rec),
 		uniqueKeys:   uniqueKeys{rec: rec},
 		blobs:        blobs,
 		namespaces:   newNamespaceStore(rec, blobs.chunks),
@@ -267,6 +287,7 @@ func emptyState(rec Records) *State {
 	}
 	s.health.machines = machines{workers: &s.workers, level: &s.Level, marks: map[uint64][]placement.Mark{}}
 	s.checkpoints.files = &s.blobs.files
+	s.memory.backlogs.byKey = map[backlogKey]*backlog{}
 	live := liveWork{tasks: s.tasks, jobs: s.jobs, unfolded: s.unfolded, dependents: s.dependencies.count}
 	s.retention = newRetentionStore(rec, live, &s.blobs, &s.checkpoints)
 	s.Level = FirstLevel
@@ -322,12 +343,12 @@ func (s *State) loadTask(t *TaskRecord) error {
 		return fmt.Errorf("belongs to unknown namespace %q", t.Namespace)
 	case t.Blocked():
 		s.blocked.add(t)
-		if t.NotBefore > s.Clock {
+		if t.NotBefore > s.due() {
 			s.delayed.add(t)
 		}
 	case t.Awaits() != nil:
 		s.startWaiting(t)
-	case t.NotBefore > s.Clock && (n == nil || !t.inBackoff(s.Clock)):
+	case t.NotBefore > s.due() && (n == nil || !t.inBackoff(s.due())):
 		s.delay(t)
 	case t.IsTransaction():
 		return s.loadPlaces(t)
@@ -365,9 +386,13 @@ func (s *State) loadPlaces(t *TaskRecord) error {
 // loadCandidates queues the first tasks of the lines, once these are complete.
 func (s *State) loadCandidates(live []*TaskRecord) {
 	for _, t := range live {
-		if len(t.places) > 0 {
+		isFirst := t.State == Queued && len(t.places) > 0 && t.behindIn() == nil
+		switch {
+		case isFirst && s.Level >= portions && s.needsClaim(t): // only a log entry may change it
+			s.rest.turns = append(s.rest.turns, t)
+		case isFirst:
 			s.enqueueIfFirst(t)
-		} else if t.State == Queued && s.Head(t.Home()) == t {
+		case t.State == Queued && s.Head(t.Home()) == t:
 			s.enqueueNamespace(s.namespaces.get(t.Namespace))
 		}
 	}
@@ -436,6 +461,7 @@ func (s *State) Settle() {
 	}
 	s.placement.Settle()
 	s.retention.settle()
+	s.rest.settle()
 	s.dirtyTasks, s.dirtyJobs = emptied(s.dirtyTasks), emptied(s.dirtyJobs)
 	s.rec.Put("m", s.encodeCounters())
 }

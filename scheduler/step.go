@@ -75,11 +75,15 @@ type Effect struct {
 	Job         *Job
 }
 
-// Advance sets the clock to now (unix nanoseconds) and applies everything that is due. The
+// Advance sets the clock to now (unix nanoseconds) and applies a portion of everything that is due. The
 // clock never runs backwards. Call Advance with the time of each log entry before its commands.
 func (s *State) Advance(now int64) {
+	s.entry = portionUse{order: s.Order}
+	s.offerTurns()
+	s.rest.lag += max(now-s.Clock, 0) // until startDelayed has caught up
 	s.Clock = max(s.Clock, now)
 	s.placement.SetTime(s.Clock)
+	s.redateMore()
 	s.startDelayed()
 	if s.placement.Expire() {
 		s.reviewPlaces()
@@ -93,6 +97,7 @@ func (s *State) Advance(now int64) {
 	s.health.reviewRests(s.Clock)
 	s.workers.expireUnseen(s.Clock)
 	s.failOverdue()
+	s.cancelMoreCalls()
 	s.removeMore()
 	s.retention.expire(s.moment())
 	s.blobs.files.expireSpares(s.Clock, s.full != "")
@@ -101,32 +106,6 @@ func (s *State) Advance(now int64) {
 	s.assignReady()
 	s.blobs.chunks.removeOrphans()
 	s.recountChanged()
-}
-
-// startDelayed queues the delayed tasks whose time has come.
-func (s *State) startDelayed() {
-	for t := s.delayed.first(); t != nil && t.NotBefore <= s.Clock; t = s.delayed.first() {
-		s.delayed.remove(t)
-		if t.Blocked() {
-			s.blocked.remove(t)
-			s.touch(t)
-		}
-		first := t.Attempt == 0
-		if n := s.namespaces.get(t.Home()); n != nil && first {
-			n.delayed--
-		}
-		switch {
-		case t.overdue(s.Clock): // it fails before a worker gets it
-			s.failAtDeadline(t)
-			continue
-		case !first: // a retry keeps its position
-			s.enqueueAgain(t)
-			continue
-		}
-		s.renew(t) // the first attempt gets its position in the namespace now
-		s.touch(t)
-		s.enqueue(t)
-	}
 }
 
 // NextDeadline returns the next time (unix nanoseconds) at which the state changes without a
@@ -167,7 +146,7 @@ func (s *State) NextDeadline() (at int64) {
 	if spares := s.blobs.files.spares; len(spares) > 0 {
 		next(spares[0].until)
 	}
-	if len(s.folding) > 0 || len(s.removals) > 0 {
+	if len(s.folding) > 0 || len(s.removals) > 0 || s.rest.remains() {
 		next(s.Clock)
 	}
 	return at

@@ -77,6 +77,7 @@ type TaskRecord struct {
 	liveIndex     int32         // index in State.live
 	deadlineIndex heap.Position // position in the heap of deadlines
 	delayIndex    heap.Position // position in the heap of delayed tasks
+	countedAs     countedAs     // see backlogList.count
 	changed       bool          // it is in memoryAccount.changed
 	dirty         bool          // the record is not up to date
 	stored        bool          // the task has a record q/<task>

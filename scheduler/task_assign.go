@@ -79,10 +79,13 @@ func (s *State) assignCandidates() (barred bool) {
 		prefer.Until = t.neededUntil(s.Clock)
 		switch w := s.preferHolder(n, t, s.placement.Take(next, prefer), prefer); {
 		case w == nil:
+		case s.mustHold(t):
+			s.addCandidate(t)
+			s.placement.Skip(next)
 		case s.health.hold(t, w):
 			s.touch(t)
 			s.addCandidate(t)
-		case s.isUntriedAdvance(t, w.Owner.(*Worker)):
+		case s.isUntriedAdvance(t, w.Owner.(*Worker)), s.isExcessAdvance(w.Owner.(*Worker)):
 			s.workers.stopAhead(w.Owner.(*Worker))
 			s.addCandidate(t)
 		case !s.mayReceiveInputs(w.Owner.(*Worker), t):
@@ -100,6 +103,7 @@ func (s *State) assignCandidates() (barred bool) {
 		}
 		s.followHealth() // the task may be a probe
 	}
+	s.placement.EndSkips()
 	return barred
 }
 
@@ -112,12 +116,17 @@ func (s *State) followUp() bool {
 		}
 	case len(s.stopping) > 0:
 		s.sweep(takeFirst(&s.stopping))
+	case len(s.rest.changed.list) > 0 && s.mayDo(waking):
+		s.wake(s.rest.changed.pop().name)
 	case len(s.blocked.changed) > 0:
 		s.wake(takeFirst(&s.blocked.changed))
 	case len(s.blocked.handOvers) > 0:
 		s.wakeNext(takeFirst(&s.blocked.handOvers))
+	case len(s.rest.ended.list) > 0 && s.mayDo(informing):
+		s.updateDependents(s.rest.ended.pop())
 	case len(s.dependencies.ended) > 0:
-		s.updateDependents()
+		t := takeFirst(&s.dependencies.ended)
+		s.updateDependents(note{name: t.ID, upTo: s.Order, state: endState(t)})
 	case len(s.workerless) > 0:
 		if n := takeFirst(&s.workerless); n.running == 0 && len(n.tasks) > 0 && n.tasks[0].Kind != Run && n.tasks[0].Kind != Commit {
 			s.carryOut(n, n.tasks[0])
@@ -163,7 +172,7 @@ func (s *State) assignMore(n *NamespaceRecord) {
 		if n.running > 0 && (s.full != "" || !w.place.CanFollow(&t.placing) || !s.canFollow(t, n.tasks[n.running-1])) {
 			return
 		}
-		if n.running > 0 && !s.mayReceiveInputs(w, t) {
+		if n.running > 0 && !s.mayGetInAdvance(w, t) {
 			return
 		}
 		n.running++
@@ -182,5 +191,5 @@ func (s *State) canFollow(t, before *TaskRecord) bool {
 		return true
 	}
 	woken := t.Options != nil && t.Options.Sharing != nil
-	return !t.IsTransaction() && t.Order > before.Order && before.Requirements() == nil && !t.inBackoff(s.Clock) && (t.Attempt < maxInAdvance || woken)
+	return !t.IsTransaction() && t.Order > before.Order && before.Requirements() == nil && !t.inBackoff(s.due()) && (t.Attempt < maxInAdvance || woken)
 }

@@ -218,7 +218,7 @@ func (s *State) snooze(t *TaskRecord, wait int64) {
 	}
 	s.requeue(t)
 	t.NotBefore = s.Clock + wait
-	if t.NotBefore > s.Clock {
+	if t.NotBefore > s.due() {
 		s.delay(t)
 		return
 	}
@@ -299,7 +299,7 @@ func (s *State) requeueWithSuccessors(t *TaskRecord) {
 	}
 	if t.Home() == "" {
 		s.requeue(t)
-		if t.inBackoff(s.Clock) {
+		if t.inBackoff(s.due()) {
 			s.delay(t)
 			return
 		}

@@ -61,11 +61,10 @@ func (s *State) retryAfterBackoff(t *TaskRecord) {
 func (s *State) endBackoff(t *TaskRecord) {
 	delayed := t.isDelayed()
 	s.delayed.remove(t)
-	t.NotBefore = s.Clock
+	t.NotBefore = s.due()
 	s.touch(t)
 	if delayed {
-		s.delayed.add(t)
-		s.startDelayed()
+		s.endDelay(t)
 	}
 }
 
@@ -77,7 +76,7 @@ func (t *TaskRecord) inBackoff(now int64) bool { return t.Attempt > 0 && t.NotBe
 // false otherwise.
 func (s *State) delayNamespace(n *NamespaceRecord) bool {
 	t := n.tasks[0]
-	if !t.inBackoff(s.Clock) {
+	if !t.inBackoff(s.due()) {
 		return false
 	}
 	if !t.isDelayed() {

@@ -3,8 +3,11 @@ package scheduler
 // namespaceStore changes data and knows nothing of its consequences. The methods here call it for a task,
 // and then wake the blocked tasks and tell the workers.
 
-// carryOut executes a task that needs no worker. n is its namespace, or nil for a Commit.
+// carryOut executes a task that needs no worker, in this entry or a later one. n is its namespace, or nil for a Commit.
 func (s *State) carryOut(n *NamespaceRecord, t *TaskRecord) {
+	if !s.takesTurn(t) {
+		return
+	}
 	t.Attempt, t.Started = 1, s.Clock
 	r := Result{Code: OK}
 	switch t.Kind {

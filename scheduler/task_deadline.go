@@ -28,8 +28,13 @@ func (d deadlineItem) Position() *heap.Position { return &d.task.deadlineIndex }
 // Deadline returns the log time at which the task fails unless it is final; 0 means never.
 func (t *TaskRecord) Deadline() int64 { return t.timing().Deadline }
 
-// overdue reports whether the deadline of the task has passed.
-func (t *TaskRecord) overdue(now int64) bool { return t.Deadline() > 0 && t.Deadline() <= now }
+// isOverdue reports whether the deadline of a live task has passed.
+func (s *State) isOverdue(t *TaskRecord) bool {
+	if t.hasDateDeadline() && s.rest.redating.contains(t) {
+		return t.Deadline()+s.rest.redating.by <= s.Clock
+	}
+	return t.Deadline() > 0 && t.Deadline() <= s.Clock
+}
 
 // setDeadline computes a deadline that is relative to now.
 func (t *TaskRecord) setDeadline(now int64) {
@@ -69,13 +74,19 @@ func (l *deadlineList) first() *TaskRecord {
 	return l.byTime[0].task
 }
 
-// failOverdue fails the tasks whose deadline has passed. It starts with the newest one, because
-// the end of a task can start the next one in its namespace.
+// failOverdue fails the tasks whose deadline has passed, or a portion of them and all that run. It starts with the newest one,
+// because the end of a task can start the next one in its namespace.
 func (s *State) failOverdue() {
 	var late []*TaskRecord
-	for t := s.deadlines.first(); t != nil && t.Deadline() <= s.Clock; t = s.deadlines.first() {
+	leavesSome := s.rest.redating.by != 0 // the heap has times of two calendars
+	for t := s.deadlines.first(); !leavesSome && t != nil && t.Deadline() <= s.Clock; t = s.deadlines.first() {
 		s.deadlines.remove(t)
 		late = append(late, t)
+		s.spend(expiring, t)
+		leavesSome = !s.mayDo(expiring)
+	}
+	if leavesSome {
+		late = append(late, s.runningWhere(s.isOverdue)...)
 	}
 	slices.SortFunc(late, func(a, b *TaskRecord) int { return compare(b.Order, a.Order) })
 	for _, t := range late {

@@ -13,7 +13,18 @@ func (d delayedTask) Before(o delayedTask) bool {
 	if d.task.NotBefore != o.task.NotBefore {
 		return d.task.NotBefore < o.task.NotBefore
 	}
+	if mine, other := d.task.askedStart(), o.task.askedStart(); mine != other {
+		return mine < other
+	}
 	return d.task.Order < o.task.Order
+}
+
+// askedStart returns the time of a delayed task. That is before NotBefore if the calendar has jumped over it, see moveDates.
+func (t *TaskRecord) askedStart() int64 {
+	if at := t.timing().At; at != 0 && t.Attempt == 0 {
+		return at
+	}
+	return t.NotBefore
 }
 
 func (d delayedTask) Position() *heap.Position { return &d.task.delayIndex }
@@ -44,4 +55,65 @@ func (d *delayedTasks) first() *TaskRecord {
 		return nil
 	}
 	return d.byTime[0].task
+}
+
+// dueBytes returns the footprint of the tasks whose time has come, from an index of the heap on. It stops counting above a limit.
+func (d *delayedTasks) dueBytes(i int, now int64, limit int) int {
+	if limit < 0 || i >= len(d.byTime) || d.byTime[i].task.NotBefore > now {
+		return 0
+	}
+	bytes := d.byTime[i].task.footprint()
+	bytes += d.dueBytes(2*i+1, now, limit-bytes)
+	return bytes + d.dueBytes(2*i+2, now, limit-bytes)
+}
+
+// due returns the log time up to which delays have ended: a task waits for its time exactly if its NotBefore is later. It is behind
+// the clock while more tasks are due than one entry can start.
+func (s *State) due() int64 { return s.Clock - s.rest.lag }
+
+// startDelayed queues the delayed tasks whose time has come, or a portion of them.
+func (s *State) startDelayed() {
+	if s.rest.redating.by != 0 { // the heap has times of two calendars
+		return
+	}
+	if limit := int(s.portion()); s.Level < portions || s.delayed.dueBytes(0, s.Clock, limit) <= limit {
+		s.rest.lag = 0
+	}
+	for t := s.delayed.first(); t != nil && t.NotBefore <= s.Clock; t = s.delayed.first() {
+		if s.rest.lag > 0 {
+			if !s.mayDo(starting) {
+				return
+			}
+			// Other tasks can have the same time. One nanosecond tells the records of the started ones from theirs.
+			t.NotBefore--
+			s.rest.lag = s.Clock - t.NotBefore
+			s.touch(t)
+			s.spend(starting, t)
+		}
+		s.endDelay(t)
+	}
+	s.rest.lag = 0
+}
+
+// endDelay queues a delayed task whose time has come.
+func (s *State) endDelay(t *TaskRecord) {
+	s.delayed.remove(t)
+	if t.Blocked() {
+		s.blocked.remove(t)
+		s.touch(t)
+	}
+	first := t.Attempt == 0
+	if n := s.namespaces.get(t.Home()); n != nil && first {
+		n.delayed--
+	}
+	switch {
+	case s.isOverdue(t): // it fails before a worker gets it
+		s.failAtDeadline(t)
+	case first: // it gets its position in the namespace now
+		s.renew(t)
+		s.touch(t)
+		s.enqueue(t)
+	default: // a retry keeps its position
+		s.enqueueAgain(t)
+	}
 }

@@ -209,19 +209,23 @@ func (d *dependencies) stop(t *TaskRecord) {
 	}
 }
 
-// end notes that a task has ended. next returns it later if other tasks wait for it.
+// end notes that a task has ended. updateDependents gets it later if other tasks wait for it.
 func (d *dependencies) end(t *TaskRecord) {
 	if len(d.waiting[t.ID]) > 0 {
 		d.ended = append(d.ended, t)
 	}
 }
 
-// next returns the next task that has ended, and the tasks that waited for it. There must be one.
-func (d *dependencies) next() (ended *TaskRecord, waiting []*TaskRecord) {
-	ended = takeFirst(&d.ended)
-	waiting = d.waiting[ended.ID]
-	delete(d.waiting, ended.ID)
-	return ended, waiting
+// take removes and returns the tasks that have waited for the end in a note. Later ones wait for a retry of that task.
+func (d *dependencies) take(end note) []*TaskRecord {
+	list := d.waiting[end.name]
+	later := slices.IndexFunc(list, func(t *TaskRecord) bool { return t.Order > end.upTo })
+	if later < 0 {
+		delete(d.waiting, end.name)
+		return list
+	}
+	d.waiting[end.name] = slices.Clone(list[later:])
+	return list[:later]
 }
 
 // failureReason describes why the condition can no longer hold.
@@ -286,14 +290,18 @@ func (s *State) failDependent(t *TaskRecord) {
 	s.finish(t, Failed, nil)
 }
 
-// updateDependents updates the tasks that waited for the next task that has ended, in the order of
-// their submission.
-func (s *State) updateDependents() {
-	x, waiting := s.dependencies.next()
-	for _, t := range waiting {
+// updateDependents tells the tasks that have waited for another one of its end, in the order of their submission. Beyond the
+// portion, it leaves that to a later entry.
+func (s *State) updateDependents(end note) {
+	if !s.mayDo(informing) {
+		s.rest.ended.push(end)
+		return
+	}
+	for _, t := range s.dependencies.take(end) {
+		s.spend(informing, t)
 		o := t.Options
 		ended := []byte(o.endStates)
-		ended[slices.Index(o.After, x.ID)] = endState(x)
+		ended[slices.Index(o.After, end.name)] = end.state
 		o.endStates = string(ended)
 		s.touch(t)
 		switch o.evaluate() {

@@ -176,7 +176,7 @@ func (s *State) makeLive(t *TaskRecord) {
 	}
 	s.deadlines.add(t)
 	switch {
-	case t.overdue(s.Clock):
+	case s.isOverdue(t):
 		s.failAtDeadline(t)
 	case !s.mustWait(t):
 		s.enqueueWhenDue(t)
@@ -185,7 +185,7 @@ func (s *State) makeLive(t *TaskRecord) {
 
 // enqueueWhenDue queues a task at once, or when its time comes.
 func (s *State) enqueueWhenDue(t *TaskRecord) {
-	if t.NotBefore > s.Clock {
+	if t.NotBefore > s.due() {
 		s.delay(t)
 		return
 	}
@@ -228,6 +228,9 @@ func (s *State) assign(t *TaskRecord, w *Worker, shared bool) {
 	s.Seq++
 	t.seq = s.Seq
 	t.State = Running
+	if s.Level >= ownBacklogs && t.isTimer() { // a backoff will overwrite NotBefore
+		t.options().startsLate = true
+	}
 	t.Attempt = t.nextAttempt()
 	t.Worker, t.Incarnation = w.ID, w.Incarnation
 	t.setStarted(s.Clock)
@@ -355,7 +358,7 @@ func (s *State) dequeue(t *TaskRecord) {
 	n := s.namespaces.get(t.Home())
 	if t.isDelayed() {
 		s.delayed.remove(t)
-		if !t.inBackoff(s.Clock) {
+		if !t.inBackoff(s.due()) {
 			n.delayed--
 		}
 	}

@@ -98,21 +98,30 @@ func (t *TaskRecord) wantsPlace(im Import) bool {
 // noteAbsent records which imports of a transaction have no line.
 func (s *State) noteAbsent(t *TaskRecord) {
 	for i, im := range t.Options.imports() {
-		t.Options.Sharing.Imports[i].absent = s.namespaces.get(im.Name) == nil
+		absent := s.namespaces.get(im.Name) == nil
+		t.Options.Sharing.Imports[i].absent = absent
+		if absent != im.absent || s.Level < portions {
+			s.touch(t)
+		}
 	}
-	s.touch(t)
 }
 
-// takePlaces adds a queued transaction to its lines, unless it is stranded.
+// takePlaces adds a queued transaction to its lines, unless it is stranded. The coming or going of one worker calls it for
+// all transactions, so it touches only those that change.
 func (s *State) takePlaces(t *TaskRecord) {
 	s.noteAbsent(t)
 	t.stranded = t.strands(s.Level)
 	if t.stranded {
-		s.blocked.dropCondition(t)
+		if t.condition() != (Condition{}) {
+			s.blocked.dropCondition(t)
+			s.touch(t)
+		}
 		return
 	}
-	if s.needsClaim(t) && !t.placing.BelowLimits(s.Clock) {
+	if s.needsClaim(t) && !t.placing.BelowLimits(s.Clock) && s.mayDo(turning) { // otherwise it steps aside at its turn
 		t.Options.standing = aside
+		s.spend(turning, t)
+		s.touch(t)
 	}
 	s.joinLines(t)
 }

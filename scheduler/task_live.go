@@ -73,8 +73,14 @@ func (l *liveList) where(keep func(*TaskRecord) bool) []*TaskRecord {
 	return out
 }
 
-// renew moves a live task to the end of the order.
+// renew moves a queued task to the end of the order. Unfinished chores know their tasks by the order, so they reach this one now.
 func (s *State) renew(t *TaskRecord) {
+	s.redate(t)
+	if n := s.cancellationOf(t); n != nil {
+		t.addCause(n.cause())
+		t.Cancelling = true
+		s.cancelled = append(s.cancelled, t)
+	}
 	s.live.remove(t)
 	s.Order++
 	t.Order = s.Order

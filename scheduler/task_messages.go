@@ -62,7 +62,7 @@ func (s *State) removeOwnNamespace(t *TaskRecord) {
 	n.Created = s.Clock // of the next namespace with this name, if the record stays
 	own := slices.DeleteFunc(slices.Clone(s.messages[n.Name]), func(x *TaskRecord) bool { return !x.Options.ownMessage })
 	slices.SortFunc(own, func(a, b *TaskRecord) int { return compare(a.Order, b.Order) })
-	s.cancelAll(own, "task "+t.ID+" has removed the namespace")
+	s.cancelCalls(note{name: n.Name, remover: t.ID}, own)
 	s.enqueueNamespace(n)
 	s.removeIfUnused(n)
 	s.access.auditDrop(t, n.Name, s.moment())

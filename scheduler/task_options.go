@@ -50,7 +50,7 @@ type TaskOptions struct {
 	outsiders    outsiders       // see access_outsiders.go
 	standing     standing        // see transaction_held.go
 	ownMessage   bool            // a method has sent the task to its own namespace, see task_messages.go
-	startsLate   bool            // a client has given the deployed call a delay or a start time, see task_answer.go
+	startsLate   bool            // the task has had a delay or a start time, see isTimer and task_answer.go
 	messageIndex int32           // index in State.messages; not stored
 	files        *chunk.Manifest // see OutputFiles
 	setbacks     *setbacks       // nil unless attempts of the live task have failed

@@ -44,7 +44,7 @@ func (s *State) retry(c *Retry) Result {
 		return refuse(NotFound, "there is no task %s", c.ID)
 	case t.timing().retriedBy(c.Request):
 		return Result{Code: Duplicate, Order: t.Order}
-	case s.Level >= EndedBackoffs && t.State == Queued && t.inBackoff(s.Clock):
+	case s.Level >= EndedBackoffs && t.State == Queued && t.inBackoff(s.due()):
 		t.noteRequest(c.Request)
 		s.endBackoff(t)
 		return Result{Code: OK, Order: t.Order}

@@ -166,6 +166,22 @@ func (s *State) Room(queue, namespace string) int {
 	if s.memoryIsFull() {
 		return 0
 	}
+	return s.roomByNumber(queue, namespace)
+}
+
+// RoomFor is like Room, but also knows the room that a full account of memory has for tasks like this one. It reads no body.
+func (s *State) RoomFor(c *Submit) int {
+	free := s.roomByNumber(c.Options.queue(), c.Namespace)
+	switch {
+	case !s.memoryIsFull():
+		return free
+	case s.addsToBacklog(c):
+		return 0
+	}
+	return min(free, shortLine)
+}
+
+func (s *State) roomByNumber(queue, namespace string) int {
 	free := maxLive(s.Level) - len(s.tasks)
 	if q := s.placement.Queue(queue); q != nil {
 		free = min(free, MaxLive-q.Tasks())

@@ -89,7 +89,10 @@ func (s *State) limitWait(t *TaskRecord, until int64) {
 		return
 	}
 	t.NotBefore = max(s.logTime(min(until, s.Today()+maxDelay)), s.Clock+1)
-	t.Options.At = t.NotBefore // it follows corrections of the calendar
+	t.Options.At = t.NotBefore       // it follows corrections of the calendar
+	if s.rest.redating.contains(t) { // but this one is in its time already
+		t.Options.At = 0
+	}
 	s.delayed.add(t)
 }
 

@@ -76,7 +76,9 @@ func (s *State) stepAsideIfHeld(t *TaskRecord) {
 	switch {
 	case t.State != Queued || len(t.places) == 0 || t.behindIn() != nil:
 	case s.needsClaim(t) && !t.placing.BelowLimits(s.Clock):
-		s.stepAside(t)
+		if s.takesTurn(t) {
+			s.stepAside(t)
+		}
 	default:
 		s.enqueueIfFirst(t)
 	}
@@ -148,13 +150,20 @@ func (s *State) endClaimsBehind(n *NamespaceRecord, at int) {
 }
 
 // reviewClaims follows a change of the limits of the tasks that it selects. All those with reserved places step aside, and
-// return as far as their new limits allow.
+// return as far as their new limits allow. Beyond the portion, a task without a claim steps aside only at its turn.
 func (s *State) reviewClaims(selects func(*TaskRecord) bool) {
 	affected := func(t *TaskRecord) bool {
 		waitsInLine := len(t.places) > 0 && t.State == Queued
 		return waitsInLine && selects(t) && (t.standing().claims() || s.needsClaim(t))
 	}
 	for _, t := range s.live.where(affected) {
-		s.stepAside(t)
+		switch {
+		case t.standing().claims() || s.mayDo(turning):
+			s.spend(turning, t)
+			s.stepAside(t)
+		case t.behindIn() == nil:
+			s.placement.Dequeue(&t.placing)
+			s.rest.turns = append(s.rest.turns, t)
+		}
 	}
 }

@@ -36,7 +36,7 @@ func checkReserved(s *State, t *TaskRecord) error {
 	for _, n := range t.places {
 		i, imported := t.findImport(n.Name)
 		reserved := imported && (t.isHandler() || !t.Options.imports()[i].Written)
-		if reserved && s.queueState(queue).Paused {
+		if reserved && s.queueState(queue).Paused && s.portion() == maxPortion { // beyond a portion, tasks step aside at their turn
 			return fmt.Errorf("task %s of a paused queue has reserved %s", t.ID, n.Name)
 		}
 		if reserved && t.behindIn() == nil && !s.canStart(t) {

@@ -96,8 +96,14 @@ func (s *State) rerun(t *TaskRecord, c *Complete, by string) {
 }
 
 // wake queues the blocked tasks of a namespace that has changed. Of those with the same guard it
-// queues only the oldest.
+// queues only the oldest. Beyond the portion, it leaves that to a later entry.
 func (s *State) wake(name string) {
+	if !s.mayDo(waking) {
+		if !s.rest.changed.has(name) {
+			s.rest.changed.push(note{name: name})
+		}
+		return
+	}
 	woken, previous := map[uint64]bool{}, uint64(0)
 	s.wakeIf(name, func(t *TaskRecord) bool {
 		guard := t.guardIn(name)
@@ -112,6 +118,7 @@ func (s *State) wake(name string) {
 // wakeIf queues the blocked tasks of a namespace that it selects, the oldest first.
 func (s *State) wakeIf(name string, selects func(*TaskRecord) bool) {
 	for _, t := range s.blocked.take(name, selects) {
+		s.spend(waking, t)
 		s.dropWaitLimit(t)
 		t.sharing().RerunBy = name
 		s.touch(t)

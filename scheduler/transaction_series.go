@@ -71,7 +71,7 @@ func (s *State) extendSeries(n *NamespaceRecord) {
 		if !isNext || !t.suitsSeries() || t.Order < before.Order || t.Attempt >= maxInAdvance || t.suspect(s.Level) {
 			return
 		}
-		if !w.place.CanFollow(&t.placing) || !s.mayReceiveInputs(w, t) {
+		if !w.place.CanFollow(&t.placing) || !s.mayGetInAdvance(w, t) {
 			return
 		}
 		t.Options.Sharing.inAdvance = true

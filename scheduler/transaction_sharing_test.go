@@ -232,7 +232,7 @@ func (h *history) followTransaction(t *TaskRecord, c Command) {
 func checkLines(s *State) error {
 	for id, t := range s.tasks {
 		var is, want []string
-		if t.IsTransaction() && !t.Blocked() && !t.awaiting && t.NotBefore <= s.Clock {
+		if t.IsTransaction() && !t.Blocked() && !t.awaiting && t.NotBefore <= s.due() {
 			want = t.placeNames()
 		}
 		if s.Level >= strandedTransactions && t.State == Queued && t.Kind == Run && !hasLivingWorker(s, t) {
@@ -304,7 +304,7 @@ func checkLineMembers(s *State) error {
 func checkBlocked(s *State) error {
 	want := map[string][]*TaskRecord{}
 	for _, t := range s.live.where((*TaskRecord).Blocked) {
-		if t.isDelayed() != (t.NotBefore > s.Clock) {
+		if t.isDelayed() != (t.NotBefore > s.due()) {
 			return fmt.Errorf("task %s does not wait for its time", t.ID)
 		}
 		for _, name := range t.Namespaces() {
@@ -338,7 +338,8 @@ func (s *State) blockedStamps() awaitedStamps {
 func (all awaitedStamps) check(s *State) error {
 	for t, was := range all {
 		for _, stamp := range was {
-			if t.Blocked() && stamp != s.Stamp(stamp.Namespace) && !hasScout(s, t, stamp.Namespace) {
+			willWake := s.rest.changed.has(stamp.Namespace)
+			if t.Blocked() && stamp != s.Stamp(stamp.Namespace) && !willWake && !hasScout(s, t, stamp.Namespace) {
 				return fmt.Errorf("task %s is still blocked after a change", t.ID)
 			}
 		}

@@ -3,7 +3,6 @@ package scheduler
 import (
 	"slices"
 
-	"farm/internal/work/kinds"
 	"farm/scheduler/internal/placement"
 )
 
@@ -27,6 +26,7 @@ type Worker struct {
 	order   standingOrder    // as in workerList.orders
 
 	tasks []*TaskRecord    // assigned tasks in no particular order
+	bytes int              // sum of their attemptBytes
 	place placement.Worker // see equip and workerList.changed
 	dirty bool
 }
@@ -40,6 +40,7 @@ func (w *Worker) Assigned() int { return len(w.tasks) }
 func (w *Worker) addTask(t *TaskRecord) {
 	t.workerIndex = int32(len(w.tasks))
 	w.tasks = append(w.tasks, t)
+	w.bytes += t.attemptBytes()
 }
 
 func (w *Worker) removeTask(t *TaskRecord) {
@@ -48,40 +49,12 @@ func (w *Worker) removeTask(t *TaskRecord) {
 	w.tasks[t.workerIndex], moved.workerIndex = moved, t.workerIndex
 	w.tasks[last] = nil
 	w.tasks = w.tasks[:last]
+	w.bytes -= t.attemptBytes()
 }
 
 // has reports whether a task is assigned to the worker.
 func (w *Worker) has(t *TaskRecord) bool {
 	return int(t.workerIndex) < len(w.tasks) && w.tasks[t.workerIndex] == t
-}
-
-// The load of a worker is the number of its private tasks and of namespaces with running tasks.
-// Each takes a slot. If attempts are short, a worker also gets tasks in advance, so that it
-// does not wait for a round trip between them: up to lookahead nanoseconds of work for each
-// slot. Long tasks are not assigned in advance, because another worker may be free earlier.
-const (
-	lookahead      = int64(50e6) // nanoseconds of work that a worker gets in advance for each slot
-	maxAhead       = 512         // attempts that a worker gets in advance for each slot, or for each namespace
-	initialAverage = int64(1e6)  // assumed duration of an attempt on a new worker, in nanoseconds
-)
-
-// commandLookahead replaces lookahead for commands. Even the shortest take milliseconds, so that lookahead would
-// leave only two or three reports for each log entry.
-const commandLookahead = int64(80e6)
-
-// weightOf returns the duration with which an attempt counts in the average of its worker.
-func (s *State) weightOf(t *TaskRecord, took int64) int64 {
-	isCommand := t.Options != nil && t.Options.Work == string(kinds.Command)
-	isShort := 0 < took && took < commandLookahead
-	if s.Level >= earlierCommands && isCommand && isShort {
-		return took * lookahead / commandLookahead
-	}
-	return took
-}
-
-// ahead returns the number of attempts that the worker gets in advance for each slot.
-func (w *Worker) ahead() int {
-	return int(min(max(lookahead/max(w.Average, 1)-1, 0), maxAhead))
 }
 
 // equip sets the labels and handlers of a worker. placement.AddWorkers applies them.

@@ -134,6 +134,8 @@ func (s *State) resumeHeld(c *WorkerUp) bool {
 func (s *State) keepsTurn(t *TaskRecord) bool {
 	n := s.namespaces.get(t.Home())
 	switch {
+	case s.mustHold(t):
+		return false
 	case n == nil:
 		return t.placing.IsCandidate()
 	case n.Epoch != t.Epoch:

@@ -169,6 +169,9 @@ func showOptions(v *api.Task, t *scheduler.TaskRecord) {
 	if o == nil {
 		return
 	}
+	if v.NotBefore != 0 && o.At != 0 && t.Attempt == 0 { // the scheduler can adjust a start time that has passed
+		v.NotBefore = o.At
+	}
 	v.Kind, v.Needs, v.Key = o.Work, o.Needs, o.Key
 	v.Files = transfer.EncodeManifest(t.OutputFiles())
 	v.ReusedFrom = t.ReusedFrom()

@@ -59,6 +59,9 @@ const (
 	OwnAllocations  // a job in Slurm can have a label of its own
 	Deployments     // a program can be deployed, and a method can remove its namespace
 
+	Portions    // the scheduler itself spreads a large change over several log entries
+	OwnBacklogs // full memory stops only the work that adds to a backlog
+
 	count
 )
 
@@ -118,6 +121,9 @@ var table = [count]struct {
 	RemovingCommits: {7, "the removal of a namespace in a transaction needs", "use Namespace.Drop of a client"},
 	OwnAllocations:  {level: 7},
 	Deployments:     {7, "deployments need", ""},
+
+	Portions:    {level: 8},
+	OwnBacklogs: {level: 8},
 }
 
 // Level returns the first feature level that has the feature.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/work/feature"
 )
 
 // Kind is a class of problems. It is the label of a metric, so the set is small and fixed.
@@ -54,6 +55,7 @@ type Facts struct {
 	Status    *api.Status
 	Overview  *api.Overview
 	Limits    []*api.LimitUsage // of the state
+	Backlog   string            // describes the largest part of the account of memory
 	Schedules []*api.Schedule
 	// Expiry has the time at which the token of a schedule or worker expires, or 0 for never. It lacks
 	// revoked tokens.
@@ -175,11 +177,16 @@ const memoryLimit = "memory"
 
 func (f *finder) memory(l *api.LimitUsage) {
 	const remedy = "start workers, cancel tasks, remove namespaces, or give the nodes more memory"
+	refused := "no new work"
+	if feature.OwnBacklogs.In(f.Status.GetLevel()) {
+		refused += " that would add to a backlog"
+	}
+	room := fmt.Sprintf("the %d MiB that node %s has for them, and the largest backlog has %s", l.Max>>20, l.Object, f.Backlog)
 	switch {
 	case l.Used >= l.Max:
-		f.add(Limit, memoryLimit, remedy, "no new work: tasks and namespaces fill the %d MiB that node %s has for them", l.Max>>20, l.Object)
+		f.add(Limit, memoryLimit, remedy, "%s: tasks and namespaces fill %s", refused, room)
 	case Near(l.Used, l.Max):
-		f.add(Limit, memoryLimit, remedy, "tasks and namespaces use %d of the %d MiB that node %s has for them", l.Used>>20, l.Max>>20, l.Object)
+		f.add(Limit, memoryLimit, remedy, "tasks and namespaces use %d of %s", l.Used>>20, room)
 	}
 }
 

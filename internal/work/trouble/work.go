@@ -51,14 +51,17 @@ func (f *finder) schedules() {
 		}
 		handOver := `an administrator can give it another token with "farm cron hand-over --to TOKEN ` + s.Name + `"`
 		expires, exists := f.Expiry[s.By]
+		wasRefused := s.Problem != "" && !wording.UniqueKeyHeld(s.Problem) // a unique key skips times on purpose
 		switch {
 		case s.By != "" && !exists:
 			f.add(Schedule, s.Name, handOver, "schedule %s submits nothing, because token %s was revoked", s.Name, s.By)
 		case expires != 0 && expires <= f.Now:
 			f.add(Schedule, s.Name, handOver, "schedule %s submits nothing, because token %s has expired", s.Name, s.By)
+		case wasRefused && s.Next <= f.Now:
+			f.add(Schedule, s.Name, "remove the cause, and the schedule continues by itself", "schedule %s waits to submit %s", s.Name, s.Problem)
 		case f.Now-s.Next > int64(MaxOverdue):
 			f.add(Schedule, s.Name, "search the leader's log for its name", "schedule %s was due at %s, and has not run", s.Name, date(s.Next))
-		case s.Problem != "" && !wording.UniqueKeyHeld(s.Problem): // a unique key skips times on purpose
+		case wasRefused:
 			f.add(Schedule, s.Name, `remove the cause, and catch up with "farm cron run-now `+s.Name+`"`, "schedule %s could not submit %s", s.Name, s.Problem)
 		case f.soon(expires):
 			f.add(Token, "schedule "+s.Name, handOver, "schedule %s stops at %s, when token %s expires", s.Name, date(expires), s.By)

@@ -50,6 +50,7 @@ type Dispatcher struct {
 
 	nextDeadline      atomic.Int64    // log time of the next event in the state; 0: none
 	nextSchedule      atomic.Int64    // calendar time at which the next schedule fires; 0: none
+	lackedRoom        atomic.Int64    // log time at which a schedule has last found no room
 	proposedSchedules atomic.Int32    // number of proposed schedule commands without a result
 	calendarMoved     atomic.Bool     // the calendar may have changed, so rewindSchedules must run
 	full              atomic.Bool     // the farm refuses new work because disks are full

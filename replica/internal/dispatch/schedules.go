@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"context"
+	"time"
 
 	"farm/replica/apiconv"
 	"farm/scheduler"
@@ -64,12 +65,17 @@ func (d *Dispatcher) rewindSchedules(now int64) {
 	}
 }
 
+// roomPause is the time after which the schedules that wait for room try again.
+const roomPause = time.Second
+
 // fireDue proposes the due times of each schedule.
 func (d *Dispatcher) fireDue(now int64) {
+	pausing := d.store.Clock.LogTime() < d.lackedRoom.Load()+int64(roomPause)
 	var due []scheduler.Schedule
 	d.store.FSM.View(func(s *scheduler.State) {
 		for _, x := range s.Schedules() {
-			if !x.Paused && x.Next <= now {
+			isDue := !x.Paused && x.Next <= now
+			if isDue && (x.Problem == "" || !pausing) {
 				due = append(due, *x)
 			}
 		}
@@ -82,8 +88,10 @@ func (d *Dispatcher) fireDue(now int64) {
 		}
 		d.proposedSchedules.Add(1)
 		d.store.Propose(c, func(r scheduler.Result, err error) {
-			d.proposedSchedules.Add(-1)
-			if err == nil && r.Code != scheduler.OK {
+			defer d.proposedSchedules.Add(-1)
+			if r.Full { // the schedule shows the problem
+				d.lackedRoom.Store(d.store.Clock.LogTime())
+			} else if err == nil && r.Code != scheduler.OK {
 				d.log.Warn("a schedule was not fired", "schedule", c.Name, "reason", r.Detail)
 			}
 		})

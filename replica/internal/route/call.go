@@ -53,9 +53,10 @@ func (c *Call) Request(cmd scheduler.Command) scheduler.Command {
 // RoomWait describes the wait of a submission for room.
 type RoomWait struct {
 	Since, Until time.Time
-	Why          string      // message of the scheduler that refused the submission
-	Timer        *time.Timer // fires at Until; nil until the submission enters the room
-	Bytes        int64       // its part of MaxKeptRequestBytes
-	Emptied      bool        // the submission has lost its work, because that limit was reached
-	Recalled     bool        // the client has been asked to repeat the submission, and this call only keeps its position
+	Task         scheduler.Submit // without its body
+	Why          string           // message of the scheduler that refused the submission
+	Timer        *time.Timer      // fires at Until; nil until the submission enters the room
+	Bytes        int64            // its part of MaxKeptRequestBytes
+	Emptied      bool             // the submission has lost its work, because that limit was reached
+	Recalled     bool             // the client has been asked to repeat the submission, and this call only keeps its position
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"farm/api"
+	"farm/internal/work/feature"
 	"farm/replica/apiconv"
 	"farm/replica/internal/route"
 	"farm/scheduler"
@@ -190,10 +191,10 @@ const (
 	cancelBatch = 50_000
 )
 
-// cancelJob cancels a job. If the job has many unfinished tasks, it first cancels most of them
+// cancelJob cancels a job. Without the feature Portions, it first cancels the tasks of a large job
 // one by one, until about maxCancelled are left.
 func (n *Service) cancelJob(c *route.Call, id string) {
-	for before, more := uint64(math.MaxUint64), true; more; {
+	for before, more := uint64(math.MaxUint64), !feature.Portions.In(n.store.Level()); more; {
 		var cmds []scheduler.Command
 		n.store.FSM.View(func(s *scheduler.State) {
 			j := s.Job(id)

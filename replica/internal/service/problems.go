@@ -31,6 +31,7 @@ func (n *Service) addProblems(v *api.Status, by string, limited *scheduler.Token
 	}
 	n.store.FSM.View(func(s *scheduler.State) {
 		f.Limits = NearLimits(s.LimitUsagesSeenBy(limited))
+		f.Backlog = s.LargestBacklog() // a limited token does not see the limit of memory
 		f.ExpiredFailures = expiredFailures(s.ExpiredFailures(n.indexTime()), limited)
 		f.IdleJobs = n.Problems.IdleJobs(s, limited, f.Now-s.Shift)
 		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()

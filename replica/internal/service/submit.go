@@ -15,8 +15,8 @@ func (n *Service) submit(c *route.Call, s *api.Submit) {
 		return
 	}
 	if s.RoomWait > 0 && c.RoomWait == nil {
-		c.RoomWait = newRoomWait(s)
-		if n.waitingRoom.mustWait(s) {
+		c.RoomWait = newRoomWait(s, *cmd)
+		if n.waitingRoom.mustWait(c) {
 			n.waitingRoom.add(c, "")
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,8 +17,8 @@ import (
 	"farm/scheduler"
 )
 
-// waitingRoom holds submissions that wait because their queue or namespace is full. Only the
-// leader uses it. Submissions with the same queue and namespace continue in the order of their
+// waitingRoom holds submissions that wait because their queue, their namespace or the memory is full. Only the
+// leader uses it. Submissions with the same place continue in the order of their
 // arrival.
 //
 // Beyond route.MaxKeptRequestBytes, a submission waits without its work. In its turn the room recalls it: the room ends the
@@ -39,28 +40,42 @@ func newWaitingRoom() *waitingRoom {
 	return &waitingRoom{recheck: make(chan struct{}, 1), queues: map[place][]*route.Call{}, cancellations: map[string][]*cancellation{}}
 }
 
-// place is the queue and namespace in which a submission needs room.
-type place struct{ queue, namespace string }
+// place is equal for submissions that need the same room. One backlog must not hold up the other work in its queue.
+type place struct {
+	queue, namespace string
+	delayed          bool
+	job, key, needs  string // empty in a namespace, whose tasks keep their order
+}
 
-func placeOf(s *api.Submit) place {
-	return place{cmp.Or(s.Queue, scheduler.DefaultQueue), s.Namespace}
+func placeOf(c *route.Call) place {
+	s := c.GetSubmit()
+	p := place{queue: cmp.Or(s.Queue, scheduler.DefaultQueue), namespace: s.Namespace, delayed: s.Delay > 0 || s.At > 0}
+	if s.Namespace != "" {
+		return p
+	}
+	p.job, p.key = s.Job, s.Key
+	if o := c.RoomWait.Task.Options; o != nil {
+		p.needs = strings.Join(o.Needs, " ")
+	}
+	return p
 }
 
 // newRoomWait returns the wait of a submission that arrives now.
-func newRoomWait(s *api.Submit) *route.RoomWait {
+func newRoomWait(s *api.Submit, task scheduler.Submit) *route.RoomWait {
 	now := time.Now()
-	return &route.RoomWait{Since: now.Add(-time.Duration(s.RoomWaited)), Until: now.Add(time.Duration(s.RoomWait))}
+	task.Body = nil
+	return &route.RoomWait{Since: now.Add(-time.Duration(s.RoomWaited)), Until: now.Add(time.Duration(s.RoomWait)), Task: task}
 }
 
-// mustWait reports whether other submissions wait for the same queue and namespace. A new one
+// mustWait reports whether other submissions wait for the same place. A new one
 // must then wait behind them.
-func (r *waitingRoom) mustWait(s *api.Submit) bool {
+func (r *waitingRoom) mustWait(c *route.Call) bool {
 	if r.waiting.Load() == 0 {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.queues[placeOf(s)]) > 0
+	return len(r.queues[placeOf(c)]) > 0
 }
 
 // add lets a submission wait. A submission that has waited before returns to its old position.
@@ -77,7 +92,7 @@ func (r *waitingRoom) add(c *route.Call, why string) {
 	if c.RoomWait.Timer == nil {
 		c.RoomWait.Timer = time.AfterFunc(time.Until(c.RoomWait.Until), func() { background.Signal(r.recheck) })
 	}
-	line := r.queues[placeOf(s)]
+	line := r.queues[placeOf(c)]
 	c.RoomWait.Why = cmp.Or(why, c.RoomWait.Why)
 	if c.RoomWait.Why == "" && len(line) > 0 {
 		c.RoomWait.Why = line[0].RoomWait.Why
@@ -100,7 +115,7 @@ func (r *waitingRoom) add(c *route.Call, why string) {
 		}
 		return -1 // behind submissions with the same time
 	})
-	r.queues[placeOf(s)] = slices.Insert(line, at, c)
+	r.queues[placeOf(c)] = slices.Insert(line, at, c)
 	r.waiting.Add(1)
 }
 
@@ -123,13 +138,13 @@ func placeholder(c *route.Call) *route.Call {
 
 // takeFinished removes and returns the submissions whose wait is over: ready ones have room
 // now, and late ones have waited as long as their clients allow, or are recalled. free returns the
-// room of a place.
-func (r *waitingRoom) takeFinished(free func(place) int, now time.Time) (ready, late []*route.Call) {
+// room for tasks like the given one.
+func (r *waitingRoom) takeFinished(free func(*scheduler.Submit) int, now time.Time) (ready, late []*route.Call) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.bytes = 0
 	for p, line := range r.queues {
-		n := free(p)
+		n := free(&line[0].RoomWait.Task)
 		kept := line[:0]
 		for _, c := range line {
 			switch {
@@ -218,10 +233,10 @@ func (r *waitingRoom) run(ctx context.Context, n *Service) {
 			return
 		case <-r.recheck:
 		}
-		free := func(place) int { return scheduler.MaxLive } // a follower forwards all of them to the leader
+		free := func(*scheduler.Submit) int { return scheduler.MaxLive } // a follower forwards all of them to the leader
 		if n.store.Leads() {
-			free = func(p place) (left int) {
-				n.store.FSM.View(func(s *scheduler.State) { left = s.Room(p.queue, p.namespace) })
+			free = func(task *scheduler.Submit) (left int) {
+				n.store.FSM.View(func(s *scheduler.State) { left = s.RoomFor(task) })
 				return left
 			}
 		}

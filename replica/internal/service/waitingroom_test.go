@@ -8,6 +8,7 @@ import (
 
 	"farm/api"
 	"farm/replica/internal/route"
+	"farm/scheduler"
 )
 
 // The room keeps a limited number of bytes. All submissions still leave it with their work, and in their order.
@@ -17,13 +18,13 @@ func TestWaitingRoomRecallsLargeSubmissions(t *testing.T) {
 	r := newWaitingRoom()
 	submit := func(i uint64) {
 		s := &api.Submit{Id: fmt.Sprint(i), RoomWait: int64(time.Hour), Work: &api.Work{Source: sources[i%2]}}
-		r.add(&route.Call{Call: &api.Call{Seq: i, Op: &api.Call_Submit{Submit: s}}, RoomWait: newRoomWait(s)}, "full")
+		r.add(&route.Call{Call: &api.Call{Seq: i, Op: &api.Call_Submit{Submit: s}}, RoomWait: newRoomWait(s, scheduler.Submit{})}, "full")
 	}
 	for i := range uint64(count) {
 		submit(i)
 	}
 	var kept int64
-	for _, c := range r.queues[placeOf(&api.Submit{})] {
+	for _, c := range r.queues[place{queue: scheduler.DefaultQueue}] {
 		kept += c.DataBytes()
 	}
 	if kept > route.MaxKeptRequestBytes {
@@ -31,7 +32,7 @@ func TestWaitingRoomRecallsLargeSubmissions(t *testing.T) {
 	}
 	var next uint64
 	take := func() (recalled []*route.Call) {
-		ready, recalled := r.takeFinished(func(place) int { return 7 }, time.Now())
+		ready, recalled := r.takeFinished(func(*scheduler.Submit) int { return 7 }, time.Now())
 		for _, c := range ready {
 			if source := c.GetSubmit().GetWork().GetSource(); c.Seq != next || source != sources[next%2] {
 				t.Fatalf("submission %d with %d bytes has the turn of %d", c.Seq, len(source), next)

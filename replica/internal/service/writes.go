@@ -82,7 +82,26 @@ func (n *Service) operate(c *route.Call, o *apiconv.Operation) {
 		n.router.Forward(c)
 		return
 	}
-	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) { n.answerOperation(c, o, r, err) })
+	n.store.Propose(c.Request(cmd), func(r scheduler.Result, err error) {
+		if err == nil && o.Accepted(r) && n.stillCancels(cmd) {
+			n.life.Go(func() { n.answerOperation(c, o, r, n.finishCancelling(cmd)) })
+			return
+		}
+		n.answerOperation(c, o, r, err)
+	})
+}
+
+func (n *Service) stillCancels(cmd scheduler.Command) (more bool) {
+	n.store.FSM.View(func(s *scheduler.State) { more = s.StillCancels(cmd) })
+	return more
+}
+
+// finishCancelling returns when a command has reached all its tasks, on which the next call of its client may rely.
+func (n *Service) finishCancelling(cmd scheduler.Command) (err error) {
+	for err == nil && n.stillCancels(cmd) {
+		err = n.store.Commit(n.life.Ctx, &scheduler.Tick{})
+	}
+	return err
 }
 
 // answerOperation answers a call with the result of its operation's command.

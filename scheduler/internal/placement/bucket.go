@@ -14,6 +14,7 @@ type subqueue struct {
 	job         *job     // nil: no limit of a job applies
 	share       *share   // nil: its tasks take no turns with other owners
 	bucketCount int      // number of its buckets
+	skipped     bool     // see Skip
 	ready       heap.Heap[*bucket]
 	turns       heap.Heap[byTurn[*bucket]]
 	heapIndex   heap.Position // position in workerGroup.ready, or with a request in Placement.asking
@@ -78,11 +79,11 @@ func (p *Placement) updateBucket(b *bucket) {
 
 func (p *Placement) updateSubqueue(sub *subqueue) {
 	if sub.request != nil {
-		heap.Update(&p.asking, sub, len(sub.ready) > 0 && !sub.heldByJob())
+		heap.Update(&p.asking, sub, len(sub.ready) > 0 && !sub.isHeld())
 		return
 	}
 	g := sub.needs.group
-	heap.Update(&g.ready, sub, len(sub.ready) > 0 && !sub.queue.limiter.blocked && !sub.heldByJob())
+	heap.Update(&g.ready, sub, len(sub.ready) > 0 && !sub.queue.limiter.blocked && !sub.isHeld())
 	p.updateSubqueueTurn(sub)
 	p.updateGroup(g)
 }

@@ -15,6 +15,7 @@ type Placement struct {
 	groups      []*workerGroup
 	readyGroups heap.Heap[*workerGroup]
 	turns       heap.Heap[byTurn[*workerGroup]] // see turn.go
+	skipped     []*subqueue                     // see Skip
 
 	requests      map[RequestKey]*request
 	keyedRequests int                  // see Requests

@@ -125,3 +125,34 @@ func (p *Placement) removeIdleQueue(q *Queue) {
 		p.queues = slices.Delete(p.queues, i, i+1)
 	}
 }
+
+// Flows reports whether a new task with the queue, key and needs of a demand would start soon: no limit holds it back, and fewer
+// than a number of candidates wait for its workers.
+func (p *Placement) Flows(d Demand, few int) bool {
+	q := p.Queue(d.Queue)
+	if q == nil {
+		return true
+	}
+	if blocked, _ := q.limiter.check(p.now); blocked {
+		return false
+	}
+	if k := q.keys[d.Key]; k != nil {
+		if blocked, _ := k.limiter.check(p.now); blocked {
+			return false
+		}
+	}
+	waiting := 0
+	for _, sub := range q.subqueues {
+		ofOtherJob := sub.job != nil && sub.job.name != d.JobLimit.Job
+		if ofOtherJob || !slices.Equal(withoutBars(sub.needs.needs), d.Needs) {
+			continue
+		}
+		for _, b := range sub.ready[:min(len(sub.ready), few)] {
+			waiting += len(b.candidates)
+		}
+		if waiting >= few || sub.needs.group.takers == 0 {
+			return false
+		}
+	}
+	return true
+}

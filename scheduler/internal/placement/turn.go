@@ -94,7 +94,7 @@ func (b *bucket) updateTurn() {
 
 func (p *Placement) updateSubqueueTurn(sub *subqueue) {
 	g := sub.needs.group
-	heap.Update(&g.turns, byTurn[*subqueue]{sub}, len(sub.turns) > 0 && !sub.queue.limiter.blocked && !sub.heldByJob())
+	heap.Update(&g.turns, byTurn[*subqueue]{sub}, len(sub.turns) > 0 && !sub.queue.limiter.blocked && !sub.isHeld())
 	p.updateGroupTurn(g)
 }
 

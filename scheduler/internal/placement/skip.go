@@ -1,0 +1,23 @@
+package placement
+
+// Skip lets Next pass over a candidate until EndSkips, together with the others in its subqueue.
+func (p *Placement) Skip(t *Task) {
+	sub := t.bucket.subqueue
+	sub.skipped = true
+	p.skipped = append(p.skipped, sub)
+	p.updateSubqueue(sub)
+}
+
+// EndSkips undoes all calls of Skip.
+func (p *Placement) EndSkips() {
+	for _, sub := range p.skipped {
+		sub.skipped = false
+		if len(sub.ready) > 0 { // or it may have been removed
+			p.updateSubqueue(sub)
+		}
+	}
+	p.skipped = nil
+}
+
+// isHeld reports whether the subqueue stays out of the heaps, whatever the limits of its queue allow.
+func (sub *subqueue) isHeld() bool { return sub.skipped || sub.heldByJob() }

@@ -1,0 +1,185 @@
+package scheduler
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+)
+
+// checkBacklogs compares the backlogs with a count from the beginning.
+func checkBacklogs(s *State) error {
+	want := map[backlogKey]backlog{}
+	for _, t := range s.tasks {
+		key := t.backlogKey(t.isTimer())
+		b := want[key]
+		b.key = key
+		b.tasks++
+		b.bytes += uint64(t.footprint())
+		if t.State == Queued && t.Attempt > 0 {
+			b.returned += uint64(t.footprint())
+		}
+		want[key] = b
+	}
+	if !maps.EqualFunc(want, s.memory.backlogs.byKey, func(a backlog, b *backlog) bool { return a == *b }) {
+		return fmt.Errorf("the backlogs are %v, want %v", s.memory.backlogs.byKey, want)
+	}
+	return nil
+}
+
+const shopMemory = 1 << 20
+
+func handlerTask(id, handler string) *Submit {
+	return &Submit{ID: id, Kind: Run, Options: &TaskOptions{Needs: []string{NeedHandler + handler}}}
+}
+
+// fillWith submits copies of a task until the farm refuses one, and returns that refusal.
+func (f smallFarm) fillWith(c *Submit) Result {
+	for {
+		c.ID = fmt.Sprint("fill", f.Order)
+		if r := f.Step(c); r.Code != OK {
+			return r
+		}
+	}
+}
+
+// useReserve lowers the limit of a full farm, so that it is more than a quarter above it.
+func (f smallFarm) useReserve() { f.must(&SetMemory{Bytes: f.Memory().Used * 3 / 4, Node: "n1"}) }
+
+func TestOnlyTheBacklogIsRefused(t *testing.T) {
+	for name, x := range map[string]struct {
+		backlog, other *Submit
+		named          string
+	}{
+		"handler":   {handlerTask("", "mail"), handlerTask("", "pay"), "tasks of handler mail in queue default"},
+		"queue":     {&Submit{Options: &TaskOptions{Queue: "batch"}}, &Submit{}, "tasks of cells in queue batch"},
+		"timers":    {&Submit{Namespace: "a", Delay: crowdTime}, &Submit{Namespace: "a"}, "delayed tasks of cells"},
+		"namespace": {&Submit{Namespace: "stuck"}, &Submit{Namespace: "b"}, "tasks of cells"},
+		"label":     {&Submit{Options: &TaskOptions{Needs: []string{"label:gpu=1"}}}, &Submit{}, "tasks of cells"},
+		"key": {&Submit{Options: &TaskOptions{Queue: "keyed", Key: "a"}}, &Submit{Options: &TaskOptions{Queue: "keyed", Key: "b"}},
+			"in queue keyed"},
+	} {
+		for level, want := range map[uint64]Code{ownBacklogs - 1: Limit, ownBacklogs: OK} {
+			f := smallFarm{mustLoad(plainRecords{}), t}
+			f.must(&RaiseLevel{level}, &SetMemory{Bytes: shopMemory, Node: "n1"}, &WorkerUp{Worker: "w", Incarnation: 1, Slots: 2},
+				&SetQueue{Name: "keyed", KeyConcurrency: new(uint32(1))})
+			x.backlog.Kind, x.other.Kind, x.other.ID = Run, Run, "other"
+			refusal := f.fillWith(x.backlog)
+			if used := f.Memory().Used; used < shopMemory || used > shopMemory+2000 {
+				t.Errorf("%s: the backlog has %d bytes, want the limit", name, used)
+			}
+			if level == ownBacklogs && !strings.Contains(refusal.Detail, x.named) {
+				t.Errorf("%s: the refusal does not name the backlog: %s", name, refusal.Detail)
+			}
+			f.useReserve()
+			if f.RoomFor(x.backlog) > 0 || (f.RoomFor(x.other) > 0) != (want == OK) {
+				t.Errorf("%s at level %d: there is room for %d and %d tasks", name, level, f.RoomFor(x.backlog), f.RoomFor(x.other))
+			}
+			if got := f.Step(x.other).Code; got != want {
+				t.Errorf("%s at level %d: the other task gets %s, want %s", name, level, got, want)
+			}
+		}
+	}
+}
+
+func TestManyBacklogsShareTheAllowance(t *testing.T) {
+	f := newSmallFarm(t, shopMemory, 1)
+	for accepted := true; accepted; {
+		accepted = false
+		for i := range 100 {
+			r := f.Step(handlerTask(fmt.Sprint("t", f.Order), fmt.Sprint("h", i)))
+			accepted = accepted || r.Code == OK
+		}
+	}
+	if used := f.Memory().Used; used > shopMemory+shopMemory/allowancePart {
+		t.Errorf("the account has %d bytes", used)
+	}
+}
+
+func TestOutageIsABacklog(t *testing.T) {
+	f := newSmallFarm(t, shopMemory, 1)
+	options := timed(Timing{Backoff: crowdTime, BackoffMax: crowdTime})
+	for f.Step(&Submit{ID: fmt.Sprint("t", f.Order), Kind: Run, Retries: 1, Options: options}).Code == OK {
+		f.report(Failure)
+	}
+	if used := f.Memory().Used; used > shopMemory+2000 {
+		t.Errorf("the account has %d bytes, want the limit", used)
+	}
+}
+
+// The timers are the backlog. Each step sends a message and sets its successor.
+func TestTimersGoOnBeyondReserve(t *testing.T) {
+	const days = deepestBacklog + 3
+	f := newSmallFarm(t, shopMemory/4, 1)
+	f.fillWith(&Submit{Kind: Run, Delay: crowdTime})
+	timers := uint64(len(f.tasks))
+	f.useReserve()
+	discarded := f.work(func(x *TaskRecord) *Complete {
+		if !x.isTimer() || x.Depth == days {
+			return success(x, 0)
+		}
+		if x.Depth > 0 && f.memoryIsFull() && f.RoomFor(&Submit{Kind: Run, Delay: second}) > 0 {
+			t.Fatal("the farm takes a further timer")
+		}
+		c := success(x, 2)
+		c.Submits[1].Delay = crowdTime
+		return c
+	})
+	if want := timers * (2*days + 1); f.Succeeded != want || discarded > 0 {
+		t.Errorf("%d tasks have succeeded and %d reports were discarded, want %d and none", f.Succeeded, discarded, want)
+	}
+}
+
+// Each payment can start now, but leaves a mail for a dead worker.
+func TestAllowanceDoesNotFeedTheBacklog(t *testing.T) {
+	f := newSmallFarm(t, shopMemory, 1)
+	for f.Step(&Submit{ID: fmt.Sprint("pay", f.Order), Kind: Run}).Code == OK {
+		f.Advance(f.Clock + second)
+		for len(f.Assigned("w")) > 0 {
+			c := success(f.Assigned("w")[0], 0)
+			c.Submits = []*Submit{handlerTask(c.Task+".mail", "mail")}
+			f.must(c)
+		}
+	}
+	if used := f.Memory().Used; !f.reserveIsUsed() || used > shopMemory*13/10 {
+		t.Errorf("the account has %d bytes, want the end of the reserve", used)
+	}
+	f.must(handlerTask("other", "search"))
+}
+
+func TestScheduleWaitsForMemory(t *testing.T) {
+	f := newSmallFarm(t, shopMemory, 1)
+	for _, name := range []string{"mail", "bill"} {
+		f.must(&PutSchedule{Name: name, Spec: "@every 1h", CatchUp: CatchUpAll, Next: crowdTime, Task: handlerTask("", name)})
+	}
+	f.fillWith(handlerTask("", "mail"))
+	f.useReserve()
+	f.Advance(2 * crowdTime)
+	fire := func(name string) Command {
+		times := []int64{crowdTime, 2 * crowdTime}
+		return &FireSchedule{Name: name, Revision: f.Schedule(name).Revision, From: crowdTime, Times: times, Next: 3 * crowdTime}
+	}
+	f.must(fire("bill"))
+	if r, x := f.Step(fire("mail")), f.Schedule("mail"); !r.Full || !strings.Contains(x.Problem, "handler mail") {
+		t.Errorf("the schedule gets %s, and has the problem %q", r.Code, x.Problem)
+	}
+	f.must(&SetMemory{}, fire("mail"))
+	for _, x := range f.Schedules() {
+		if x.Fired != 2 || x.Problem != "" {
+			t.Errorf("schedule %s has run %d times with the problem %q, want twice", x.Name, x.Fired, x.Problem)
+		}
+	}
+}
+
+func TestRefusalHidesForeignBacklog(t *testing.T) {
+	s := newSecuredState(t)
+	f := smallFarm{s.State, t}
+	f.must(&RaiseLevel{NewestLevel}, &SetMemory{Bytes: shopMemory, Node: "n1"})
+	f.fillWith(&Submit{Kind: Run, Options: &TaskOptions{Queue: "acme"}})
+	for queue, want := range map[string]bool{"acme": true, "rival": false} {
+		token := s.create(Grant{Name: queue, Role: RoleRun, Namespaces: allNames, Queues: []string{queue}}, 0)
+		if detail := f.lackOfMemory(token).Detail; strings.Contains(detail, "acme") != want {
+			t.Errorf("token %s gets: %s", queue, detail)
+		}
+	}
+}

@@ -1,0 +1,94 @@
+package scheduler
+
+import (
+	"math"
+	"slices"
+)
+
+// The removal of a deployment cancels all its calls, and a method that removes its namespace cancels the messages that the
+// namespace has sent to itself. A note describes both. It stays in rest.cancelled until the last of its calls has ended.
+
+// fewCalls is the number of calls that a removal cancels even beyond the portion, so that ordinary objects leave no note.
+const fewCalls = 8
+
+// cancels reports whether a task belongs to a cancellation.
+func (n *note) cancels(t *TaskRecord) bool {
+	if t.Order > n.upTo || !t.callsMethod() || !matches(n.name, t.Namespace) {
+		return false
+	}
+	return n.remover == "" || t.Options.ownMessage
+}
+
+func (n *note) cause() string {
+	if n.remover == "" {
+		return "its deployment was removed"
+	}
+	return "task " + n.remover + " has removed the namespace"
+}
+
+// cancelCalls begins a cancellation, and returns those of its calls that later entries will end.
+func (s *State) cancelCalls(n note, calls []*TaskRecord) (left []*TaskRecord) {
+	n.upTo = s.Order
+	for len(calls) > 0 && (len(calls) <= fewCalls || s.mayDo(cancelling)) {
+		s.cancelCall(takeFirst(&calls), &n)
+	}
+	if len(calls) == 0 {
+		return nil
+	}
+	s.rest.cancelled.push(n)
+	for _, t := range s.runningWhere(n.cancels) {
+		s.cancelCall(t, &n)
+	}
+	return slices.DeleteFunc(calls, func(t *TaskRecord) bool { return t.State.Final() })
+}
+
+// cancelCall cancels a live call at once, also if it runs.
+func (s *State) cancelCall(t *TaskRecord, n *note) {
+	s.spend(cancelling, t)
+	if t.State == Running {
+		s.revokeWithSuccessors(t)
+	}
+	t.addCause(n.cause())
+	s.finish(t, Cancelled, nil)
+}
+
+// cancelMoreCalls continues the cancellations.
+func (s *State) cancelMoreCalls() {
+	for behind := uint64(0); len(s.rest.cancelled.list) > 0 && s.mayDo(cancelling); {
+		n := &s.rest.cancelled.list[0]
+		var next *TaskRecord
+		behind, _ = s.LiveFrom(behind, math.MaxInt, func(t *TaskRecord) bool {
+			if n.cancels(t) {
+				next = t
+			}
+			return next == nil
+		})
+		if next == nil {
+			s.rest.cancelled.pop()
+			return // each search can visit all tasks
+		}
+		s.cancelCall(next, n)
+	}
+}
+
+// cancellationOf returns the unfinished cancellation that will end a task, or nil.
+func (s *State) cancellationOf(t *TaskRecord) *note {
+	for i := range s.rest.cancelled.list {
+		if n := &s.rest.cancelled.list[i]; n.cancels(t) {
+			return n
+		}
+	}
+	return nil
+}
+
+// StillCancels reports whether later log entries will cancel more tasks because of a command that the state has applied.
+func (s *State) StillCancels(c Command) bool {
+	switch c := c.(type) {
+	case *CancelJob:
+		j := s.jobs[c.ID]
+		return j != nil && (j.Stop.sweepFrom != 0 || j.dropsResults(s.Level))
+	case *RemoveDeployment:
+		return s.rest.cancelled.has(c.Pattern)
+	}
+	return false
+}

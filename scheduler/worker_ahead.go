@@ -1,0 +1,62 @@
+package scheduler
+
+import "farm/internal/work/kinds"
+
+// The load of a worker is the number of its private tasks and of namespaces with running tasks.
+// Each takes a slot. If attempts are short, a worker also gets tasks in advance, so that it
+// does not wait for a round trip between them: up to lookahead nanoseconds of work for each
+// slot. Long tasks are not assigned in advance, because another worker may be free earlier.
+const (
+	lookahead      = int64(50e6) // nanoseconds of work that a worker gets in advance for each slot
+	maxAhead       = 512         // attempts that a worker gets in advance for each slot, or for each namespace
+	initialAverage = int64(1e6)  // assumed duration of an attempt on a new worker, in nanoseconds
+)
+
+// commandLookahead replaces lookahead for commands. Even the shortest take milliseconds, so that lookahead would
+// leave only two or three reports for each log entry.
+const commandLookahead = int64(80e6)
+
+// weightOf returns the duration with which an attempt counts in the average of its worker.
+func (s *State) weightOf(t *TaskRecord, took int64) int64 {
+	isCommand := t.Options != nil && t.Options.Work == string(kinds.Command)
+	isShort := 0 < took && took < commandLookahead
+	if s.Level >= earlierCommands && isCommand && isShort {
+		return took * lookahead / commandLookahead
+	}
+	return took
+}
+
+// ahead returns the number of attempts that the worker gets in advance for each slot.
+func (w *Worker) ahead() int {
+	return int(min(max(lookahead/max(w.Average, 1)-1, 0), maxAhead))
+}
+
+// The leader and the worker hold each assigned attempt in memory, and one entry can assign or revoke all of them. So the work
+// in advance has limits besides its time.
+const (
+	maxWorkerBytes  = 16 << 20 // of the attempts of a worker that gets more in advance
+	attemptOverhead = 2 << 10  // bytes that an attempt counts without its body
+	manyAttempts    = 16 << 10 // attempts in the farm from which each slot gets only one in advance
+)
+
+// attemptBytes returns the size of an attempt. It does not change while the task runs.
+func (t *TaskRecord) attemptBytes() int { return attemptOverhead + t.BodyBytes() }
+
+// isLaden reports whether a worker must get no more attempts in advance.
+func (s *State) isLaden(w *Worker) bool {
+	if s.Level < boundedAdvance {
+		return false
+	}
+	hasItsShare := s.workers.running >= manyAttempts && len(w.tasks) >= 2*int(w.Slots)
+	return hasItsShare || w.bytes >= maxWorkerBytes
+}
+
+// isExcessAdvance reports whether the placement has chosen a laden worker without a free slot.
+func (s *State) isExcessAdvance(w *Worker) bool {
+	return s.isLaden(w) && w.place.Load() >= int(w.Slots) && w.ahead() > 0
+}
+
+// mayGetInAdvance reports whether a worker can get a task that would share the slot of an earlier one.
+func (s *State) mayGetInAdvance(w *Worker, t *TaskRecord) bool {
+	return !s.isLaden(w) && !s.mustHold(t) && s.mayReceiveInputs(w, t)
+}
