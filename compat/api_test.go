@@ -19,19 +19,8 @@ import (
 // harmless lists the changes of the API that apidiff calls incompatible, each with the reason why no
 // caller can break. A new release empties the list.
 var harmless = map[string]string{
-	"farm/scheduler: NewestLevel: value changed from 6 to 7":              "it is defined as the highest level of the build",
-	"farm/scheduler: MaxNamespaces: value changed from 100000 to 1000000": "the farm accepts all that it did",
-
-	"farm/replica/consensus: (*Raft).Bootstrap: changed from func([]Server) error to func([]Server) error":                                                                                             movedType,
-	"farm/replica/consensus: (*Raft).Leadership: changed from func() <-chan LeadershipChange to func() <-chan LeadershipChange":                                                                        movedType,
-	"farm/replica/consensus: (*Raft).Promote: changed from func(context.Context, Server) error to func(context.Context, Server) error":                                                                 movedType,
-	"farm/replica/consensus: (*Raft).Servers: changed from func() []Server to func() []Server":                                                                                                         movedType,
-	"farm/replica/consensus: LeadershipChange: changed from LeadershipChange to farm/replica/internal/logtypes.LeadershipChange":                                                                       movedType,
-	"farm/replica/consensus: Members: changed from func(string, github.com/hashicorp/raft.SnapshotStore) ([]Server, error) to func(string, github.com/hashicorp/raft.SnapshotStore) ([]Server, error)": movedType,
-	"farm/replica/consensus: Server: changed from Server to farm/replica/internal/logtypes.Server":                                                                                                     movedType,
+	"farm/scheduler: NewestLevel: value changed from 7 to 8": "it is defined as the highest level of the build",
 }
-
-const movedType = "the type has moved with all its fields, and its old name is an alias"
 
 // Programs that compile with the last release also compile with this version, and new names have a reason.
 func TestReleasedAPI(t *testing.T) {

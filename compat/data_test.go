@@ -60,7 +60,7 @@ var releasedData = []struct {
 
 // The current farm opens the data folders of release bd744d1 and continues their tasks.
 func TestReleasedData(t *testing.T) {
-	archives, err := filepath.Glob("testdata/bd744d1-*.tar.gz")
+	archives, err := filepath.Glob("testdata/stored/bd744d1-*.tar.gz")
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("there are no archives in testdata: %v", err)
 	}

@@ -3,30 +3,37 @@
 // their nodes and workers in the same farm. It also compares the exported API, the HTTP routes and the JSON
 // fields with the last release. The package contains only tests.
 //
-// The folder testdata contains:
+// The folder testdata has these programs of the releases:
+//
+//	shop/     a program that uses farm/tasks and farm/tasks/taskstest of bd744d1
+//	ledger/   a program that uses the additions of 6eb0433
+//	mill/     a program that uses the additions of 0959399
+//	probe/    a program for workers that uses package "farm" of 0959399
+//	press/    a program that uses the additions of c3fa948
+//	dairy/    a program that uses the additions of 0556f48
+//	orchard/  a module with a program that uses the additions of b9ecfdb, and with its test
+//	apiary/   a module with a program that uses the additions of 95a6677, and with its test
+//
+// Their data is in testdata/stored, which is a module of its own so that users do not download it:
 //
 //	bd744d1-*.tar.gz      the folder of an open local farm, for each log store
-//	shop/                 a program that uses farm/tasks and farm/tasks/taskstest of bd744d1
 //	6eb0433-*.tar.gz      the folder of a secured local farm with its tokens, for each log store
 //	6eb0433-*.backup      a plain and an encrypted backup of the farm with the log store wal
-//	ledger/               a program that uses the additions of 6eb0433
 //	0959399-wal.tar.zst   the folder of a secured local farm with commands, files and a program for amd64
 //	0959399-plain.backup  a backup of that farm
-//	mill/                 a program that uses the additions of 0959399
-//	probe/                a program for workers that uses package "farm" of 0959399
 //	c3fa948-wal.tar.gz    the folder of a secured local farm with the rules of jobs, large batches and files of failed runs
 //	c3fa948-plain.backup  a backup of that farm
-//	press/                a program that uses the additions of c3fa948
 //	0556f48-wal.tar.gz    the folder of a secured local farm with chunks in files, classes of retention and second attempts
 //	0556f48-plain.backup  a backup of that farm
-//	dairy/                a program that uses the additions of 0556f48
 //	b9ecfdb-wal.tar.gz    the folder of a secured local farm with patched and declared variables, methods and waiting handlers
 //	b9ecfdb-plain.backup  a backup of that farm
-//	orchard/              a module with a program that uses the additions of b9ecfdb, and with its test
+//	95a6677-wal.tar.gz    the folder of a secured local farm with a deployment for amd64, timers and changed types
+//	95a6677-plain.backup  a backup of that farm
 //
 // The keys and tokens in these files exist only for the tests. Never change files that a release has
 // written, or the programs.
 //
 // A new release needs a line in farm/internal/dev/released, its data and backup, a program that uses its
-// additions, and an empty list harmless in api_test.go.
+// additions, and empty lists harmless in api_test.go and needed in names_test.go. The tests that build the release
+// before it then leave the gate, in farm/internal/dev/suite.
 package compat

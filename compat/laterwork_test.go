@@ -14,6 +14,7 @@ import (
 )
 
 // countProgram counts the files in its TMPDIR after it has added one. Its function main prints the mode of a file.
+// It has a method, because farm generates further code for one.
 const countProgram = `package main
 
 import (
@@ -26,6 +27,10 @@ func main() {
 		fmt.Printf("%o\n", info.Mode())
 	}
 }
+
+type Tally struct{ Sum int }
+
+func (t *Tally) Add(n int) { t.Sum += n }
 
 func Count(n int) (int, error) {
 	if err := os.WriteFile(fmt.Sprint(os.TempDir(), "/", n), nil, 0o600); err != nil {

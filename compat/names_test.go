@@ -25,39 +25,7 @@ const notForUsers = "It is not meant for users."
 
 // needed gives the reason for each exported name that the other packages have gained since the last release. Such a name
 // lasts for ever, so prefer an unexported name or an internal package. A new release empties the list.
-var needed = map[string][]string{
-	"the parts of a node are packages of their own, and read the state through these names": {
-		"fsm.Machine.BeginView", "fsm.Machine.EndView", "scheduler.State.Memory", "scheduler.State.PermitsSubtask",
-		"scheduler.TaskRecord.Answered", "scheduler.TaskRecord.Places", "scheduler.TaskRecord.ReadCauses", "scheduler.TaskRecord.ReadEarlier",
-	},
-	"the leader proposes these commands, and waits for these feature levels": {
-		"scheduler.CountedMemory", "scheduler.OwnAllocations", "scheduler.RemovingCommits", "scheduler.SetMemory", "scheduler.Write.Drop",
-	},
-	"the leader proposes and shows deployments, and adds their parts to assignments": {
-		"scheduler.Complete.Removes", "scheduler.Deploy", "scheduler.Deployment", "scheduler.Deployments", "scheduler.RemoveDeployment",
-		"scheduler.State.DeploymentOf", "scheduler.State.Deployments", "scheduler.State.OtherCode", "scheduler.State.Versions",
-		"scheduler.TaskRecord.Deployment", "scheduler.TaskRecord.Needs", "scheduler.TaskRecord.Requirements", "replica/apiconv.CheckArguments",
-	},
-	"clients, workers and programs call these parts of the codec, which need its unexported plans": {
-		"namespace/value.ForeignJSON", "namespace/value.HiddenData", "namespace/value.IsVersionOf", "namespace/value.Replacement",
-		"namespace/value.Mode.ConvertKnownFields", "namespace/value.Mode.DecodeAndWarn", "namespace/value.Mode.EncodeAndWarn",
-		"namespace/value.Receiver.Another", "namespace/value.Receiver.TakeWarnings", "namespace/value.Receiver.WatchGlobal",
-	},
-	"a program describes its types for a deployment, from the unexported plans of the codec": {
-		"namespace/value.DescribeParameters", "namespace/value.Receiver.Describe",
-	},
-	"engines and programs load their variables through a tracker, which tells their worker about slow steps": {
-		"namespace/value.Receiver.Tracker", "namespace/value.Tracker.Decode", "namespace/value.Tracker.Notes",
-	},
-	"engines and programs tell their tracker whether a worker of an earlier release can get its bytes": {
-		"namespace/value.Tracker.KeepsNumbers",
-	},
-	"the worker passes these to a released function":                {"namespace.Given.Variables", "namespace.Given.Warn"},
-	"the command configures the workers that it starts for one job": {"worker.Allowance.NoSandboxFor", "worker.Allowance.SlurmJob"},
-	"the released fixture is one program, and the tests name these types": {
-		"chaos/methods/model.Address", "chaos/methods/model.Ledger", "chaos/methods/model.Owner", "chaos/methods/model.Posting",
-	},
-}
+var needed = map[string][]string{}
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.
 func checkNewNames(t *testing.T, old, current map[string]*types.Package) {

@@ -94,6 +94,12 @@ func TestOrchardProgram(t *testing.T) { checkProgram(t, "orchard", released.Leve
 // The test of that program passes with the current farm/tasks/taskstest.
 func TestOrchardsTests(t *testing.T) { goInModule(t, "testdata/orchard", "test", "-vet=off", ".") }
 
+// A program that uses the additions of release 95a6677 does the same.
+func TestApiaryProgram(t *testing.T) { checkProgram(t, "apiary", released.Level7) }
+
+// The test of that program passes with the current farm/farmtest.
+func TestApiarysTests(t *testing.T) { goInModule(t, "testdata/apiary", "test", "-vet=off", "./hive") }
+
 // checkProgram runs a program in testdata with the library and the farm of its release and of this version. flags
 // go to "farm dev".
 func checkProgram(t *testing.T, name string, r released.Release, flags ...string) {

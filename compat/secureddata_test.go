@@ -74,7 +74,7 @@ const anything = "(anything)"
 func TestSecuredData(t *testing.T) {
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
-			farm := unpackSecured(t, "testdata/6eb0433-"+store+".tar.gz", time.Minute)
+			farm := unpackSecured(t, "testdata/stored/6eb0433-"+store+".tar.gz", time.Minute)
 			farm.mustRun(t, "verify", ".farm/n1")
 			checkSecuredData(t, startDev(t, farm.dir, farm.env, "-n", "1"))
 		})
@@ -85,11 +85,11 @@ func TestSecuredData(t *testing.T) {
 func TestReleasedBackups(t *testing.T) {
 	for name, key := range map[string]args{"plain": nil, "encrypted": {"--key", "backup.key"}} {
 		t.Run(name, func(t *testing.T) {
-			file, err := filepath.Abs("testdata/6eb0433-" + name + ".backup")
+			file, err := filepath.Abs("testdata/stored/6eb0433-" + name + ".backup")
 			if err != nil {
 				t.Fatal(err)
 			}
-			farm := unpackSecured(t, "testdata/6eb0433-wal.tar.gz", time.Minute) // it has the tokens and the key
+			farm := unpackSecured(t, "testdata/stored/6eb0433-wal.tar.gz", time.Minute) // it has the tokens and the key
 			withFile := func(command ...string) string { return farm.mustRun(t, append(append(command, key...), file)...) }
 			if got := withFile("backup", "verify", "-o", "{{.content.namespaces}}"); got != "8" {
 				t.Errorf("the backup has %s namespaces, want 8", got)
@@ -111,15 +111,21 @@ func unpackSecured(t *testing.T, archive string, later time.Duration) *dev {
 	t.Helper()
 	dir := t.TempDir()
 	unpack(t, archive, dir)
+	return &dev{dir: dir, env: []string{
+		clock.Variable + "=" + clockAt(t, madeAt(t, dir).Add(later)),
+		credential.ConfigVariable + "=" + t.TempDir(),
+		"FARM_TOKEN_FILE=.farm/secret",
+	}}
+}
+
+// madeAt returns the time at which the data of an unpacked archive was made.
+func madeAt(t *testing.T, dir string) time.Time {
+	t.Helper()
 	made, err := time.Parse(time.RFC3339Nano, readText(t, dir, "made.txt"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &dev{dir: dir, env: []string{
-		clock.Variable + "=" + clockAt(t, made.Add(later)),
-		credential.ConfigVariable + "=" + t.TempDir(),
-		"FARM_TOKEN_FILE=.farm/secret",
-	}}
+	return made
 }
 
 func checkSecuredData(t *testing.T, farm *dev) {

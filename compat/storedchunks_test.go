@@ -12,8 +12,8 @@ import (
 
 // The data folder and the backup of release 0556f48 contain the same farm. Its queue "later" is paused.
 const (
-	storedChunksFolder = "testdata/0556f48-wal.tar.gz"
-	storedChunksBackup = "testdata/0556f48-plain.backup"
+	storedChunksFolder = "testdata/stored/0556f48-wal.tar.gz"
+	storedChunksBackup = "testdata/stored/0556f48-plain.backup"
 )
 
 // The current farm opens the data folder of release 0556f48, whose large values are files beside the log.

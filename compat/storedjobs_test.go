@@ -12,8 +12,8 @@ import (
 
 // The data folder and the backup of release c3fa948 contain the same farm. Its queue "later" is paused.
 const (
-	storedJobsFolder = "testdata/c3fa948-wal.tar.gz"
-	storedJobsBackup = "testdata/c3fa948-plain.backup"
+	storedJobsFolder = "testdata/stored/c3fa948-wal.tar.gz"
+	storedJobsBackup = "testdata/stored/c3fa948-plain.backup"
 	// storedSquares is the number of inputs of its jobs "large" and "folds".
 	storedSquares = 50_000
 )

@@ -13,8 +13,8 @@ import (
 // The data folder and the backup of release b9ecfdb contain the same farm. Its queue "later" is paused. The archive also
 // has the source of two programs: service uses declared variables and serves a handler that waits, and model has methods.
 const (
-	storedStateFolder = "testdata/b9ecfdb-wal.tar.gz"
-	storedStateBackup = "testdata/b9ecfdb-plain.backup"
+	storedStateFolder = "testdata/stored/b9ecfdb-wal.tar.gz"
+	storedStateBackup = "testdata/stored/b9ecfdb-plain.backup"
 )
 
 // The current farm opens the data folder of release b9ecfdb, with its patched and declared variables and its waiting handlers.

@@ -13,8 +13,8 @@ import (
 
 // The data folder and the backup of release 0959399 contain the same farm.
 const (
-	storedFolder = "testdata/0959399-wal.tar.zst"
-	storedBackup = "testdata/0959399-plain.backup"
+	storedFolder = "testdata/stored/0959399-wal.tar.zst"
+	storedBackup = "testdata/stored/0959399-plain.backup"
 	// afterBackoff is a time after the making of these files at which their task "saved" runs again.
 	afterBackoff = 15 * time.Minute
 )

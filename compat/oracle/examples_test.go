@@ -118,6 +118,7 @@ var commandHeading = regexp.MustCompile(`(?m)^## farm (.+)\n`)
 // sharedCases lists the commands with few examples, which share a case and its farm.
 var sharedCases = map[string][]string{
 	"variables": {"exec", "repl", "get", "set", "remove", "scatter", "gather"},
+	"deploy":    {"deployment"},
 	"task":      {"logs"},
 	"backup":    {"restore", "verify", "secret"},
 	"token":     {"login", "logout", "audit", "rotate"},

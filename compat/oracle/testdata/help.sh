@@ -44,6 +44,14 @@ prepare() {
 		printf 'module example\n\ngo 1.26\n' >go.mod
 		printf 'package model\n\nimport "farm"\n\nvar Attempt = farm.Attempt\n' >model/model.go
 		;;
+	deploy)
+		echo 'pear,2' >prices.csv
+		for name in bank shop; do
+			printf 'package %s\n\ntype Till struct{ Sum int }\n\nfunc (t *Till) Add(n int) { t.Sum += n }\n' $name | module $name
+		done
+		[ -n "$SERVER" ] || worker farm --allow programs --grant network
+		;;
+	'deployment rollback') farm deploy --ns 'acct-*' --arg "edition=$((++EDITIONS))" ./bank ;;
 	'cron add') ;;
 	'cron '*)
 		for name in $(farm cron list -o '{{.name}}'); do farm cron remove "$name"; done

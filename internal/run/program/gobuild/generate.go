@@ -29,7 +29,7 @@ func (p *Package) generate(ctx context.Context, s *Source, arch, release string)
 	if HasMethods(release) {
 		code = s.appendMethods(code, farm)
 	}
-	if release == "" && len(s.Methods()) > 0 {
+	if hasDeployments(release) && len(s.Methods()) > 0 {
 		code = fmt.Appendf(code, "\t%s.InternalRegister(%q, %[1]s.InternalDescribe)\n", farm, schema.DescribeCall)
 	}
 	if s.onlyComputes() {
@@ -60,7 +60,7 @@ func (p *Package) generate(ctx context.Context, s *Source, arch, release string)
 	if pattern := s.patternFor(name); pattern != "" {
 		return nil, "", fmt.Errorf("%s embeds %q, which would include the Go file that farm adds to the package: use a pattern that matches no Go files, such as *.txt or a folder", p.Dir, pattern)
 	}
-	if release == "" {
+	if hasDeployments(release) {
 		err = p.addVariablesOfImports(ctx, s, arch, files)
 	}
 	return files, mainDir, err

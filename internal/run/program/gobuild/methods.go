@@ -16,6 +16,9 @@ func HasMethods(release string) bool {
 	return !slices.Contains([]string{"0556f48", "c3fa948", "0959399"}, release)
 }
 
+// hasDeployments reports whether the programs of a release describe their types, and register the variables of their imports.
+func hasDeployments(release string) bool { return HasMethods(release) && release != "b9ecfdb" }
+
 // findMethods returns the sorted methods that tasks can call, such as Shard.Assign. It also returns the types that can be
 // in the interfaces of a receiver: structs, and types with methods. No such type is a constraint.
 func (s *Source) findMethods() (methods, types []string) {

@@ -29,7 +29,7 @@ var archive string
 var released embed.FS
 
 // Releases returns the names of the releases that can build programs, the newest first.
-func Releases() []string { return []string{"b9ecfdb", "0556f48", "c3fa948", "0959399"} }
+func Releases() []string { return []string{"95a6677", "b9ecfdb", "0556f48", "c3fa948", "0959399"} }
 
 // Files returns the source for a package farm with the given import path. The keys are paths below its folder, with
 // slashes. The files import only each other and the standard library.

@@ -1,0 +1,3 @@
+module example.test/apiary
+
+go 1.26
