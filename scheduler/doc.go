@@ -43,7 +43,8 @@
 //	deploymentList   the programs that patterns of namespaces run
 //	messageList      the waiting messages and timers of methods, by namespace
 //	reusableTasks    the successful tasks of each fingerprint
-//	memoryAccount    the memory of the live tasks and open jobs, and its limit
+//	memoryAccount    the memory of the live tasks and open jobs, its backlogs and its limit
+//	rest             the changes of many tasks that later entries continue, see portion.go
 //
 // Package internal/placement chooses the next task and its worker. workerList and queueList pass their
 // changes to it. State tells it which tasks can start, and assigns them (task_assign.go).

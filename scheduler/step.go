@@ -153,7 +153,7 @@ func (s *State) NextDeadline() (at int64) {
 }
 
 // Step applies one command. A command that cannot be applied changes nothing, and its result
-// has the reason. Call Advance before and Effects afterwards.
+// has the reason; only a schedule that must wait records that. Call Advance before and Effects afterwards.
 func (s *State) Step(c Command) Result {
 	if r := firstRefusal(s.roomForCommand(c), s.memoryForCommand(c)); r.Code != OK {
 		return r

@@ -82,7 +82,7 @@ import "fmt"
 //     before it, so revoking a task also revokes those behind it.
 //  5. No candidate is left that could start, unless the disks are full. The end of a task can
 //     release any number of others, so finish only notes that work. assignReady does it in a loop, at the end
-//     of Step and Advance.
+//     of Step and Advance. Beyond a portion, later entries continue, and the affected tasks wait (portion.go).
 //  6. The place of a task follows from the records. loadTask finds it again, so a replica that has just
 //     loaded its state decides like one that has applied the whole log.
 //

@@ -122,8 +122,8 @@ type Task struct {
 	Delay time.Duration
 	// Queue is the queue of the task. Empty: DefaultQueue.
 	Queue string
-	// WaitForRoom lets the submission wait while its queue or namespace is full, until the context
-	// ends. Without it, the submission fails with ErrLimit. Waiting submissions for a queue
+	// WaitForRoom lets the submission wait while its queue, its namespace or the farm's memory is full, until
+	// the context ends. Otherwise it fails at once with [ErrLimit]. Submissions that need the same room
 	// continue in the order of their arrival. WaitForRoom has no effect on tasks that a schedule or
 	// another task submits.
 	WaitForRoom bool
