@@ -123,9 +123,9 @@ type Task struct {
 	// Queue is the queue of the task. Empty: DefaultQueue.
 	Queue string
 	// WaitForRoom lets the submission wait while its queue, its namespace or the farm's memory is full, until
-	// the context ends. Otherwise it fails at once with [ErrLimit]. Submissions that need the same room
-	// continue in the order of their arrival. WaitForRoom has no effect on tasks that a schedule or
-	// another task submits.
+	// the context ends. Without it, the submission fails with ErrLimit. Waiting submissions for a full queue, or for
+	// the same backlog in memory, continue in the order of their arrival. WaitForRoom has no effect on tasks that a
+	// schedule or another task submits.
 	WaitForRoom bool
 	// Key names the tasks of a queue that belong together, for example the tasks of a customer. It
 	// has at most 256 bytes. A queue can have limits for each key. Among tasks of equal priority,

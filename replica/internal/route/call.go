@@ -54,6 +54,7 @@ func (c *Call) Request(cmd scheduler.Command) scheduler.Command {
 type RoomWait struct {
 	Since, Until time.Time
 	Task         scheduler.Submit // without its body
+	ForMemory    bool             // it waits for memory, and not for a place in its queue or namespace
 	Why          string           // message of the scheduler that refused the submission
 	Timer        *time.Timer      // fires at Until; nil until the submission enters the room
 	Bytes        int64            // its part of MaxKeptRequestBytes

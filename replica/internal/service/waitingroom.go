@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"farm/api"
+	"farm/internal/work/trouble"
 	"farm/replica/apiconv"
 	"farm/replica/internal/background"
 	"farm/replica/internal/errs"
@@ -40,16 +41,22 @@ func newWaitingRoom() *waitingRoom {
 	return &waitingRoom{recheck: make(chan struct{}, 1), queues: map[place][]*route.Call{}, cancellations: map[string][]*cancellation{}}
 }
 
-// place is equal for submissions that need the same room. One backlog must not hold up the other work in its queue.
+// place is equal for submissions that need the same room.
 type place struct {
 	queue, namespace string
-	delayed          bool
-	job, key, needs  string // empty in a namespace, whose tasks keep their order
+
+	// Only in a wait for memory, where one backlog must not hold up the other work of its queue:
+	forMemory, delayed bool
+	job, key, needs    string // empty in a namespace, whose tasks keep their order
 }
 
 func placeOf(c *route.Call) place {
 	s := c.GetSubmit()
-	p := place{queue: cmp.Or(s.Queue, scheduler.DefaultQueue), namespace: s.Namespace, delayed: s.Delay > 0 || s.At > 0}
+	p := place{queue: cmp.Or(s.Queue, scheduler.DefaultQueue), namespace: s.Namespace}
+	if !c.RoomWait.ForMemory {
+		return p
+	}
+	p.forMemory, p.delayed = true, s.Delay > 0 || s.At > 0
 	if s.Namespace != "" {
 		return p
 	}
@@ -68,14 +75,20 @@ func newRoomWait(s *api.Submit, task scheduler.Submit) *route.RoomWait {
 }
 
 // mustWait reports whether other submissions wait for the same place. A new one
-// must then wait behind them.
+// must then wait behind them, and gets their reason.
 func (r *waitingRoom) mustWait(c *route.Call) bool {
 	if r.waiting.Load() == 0 {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.queues[placeOf(c)]) > 0
+	for _, forMemory := range []bool{true, false} {
+		c.RoomWait.ForMemory = forMemory
+		if len(r.queues[placeOf(c)]) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // add lets a submission wait. A submission that has waited before returns to its old position.
@@ -256,6 +269,10 @@ func (r *waitingRoom) run(ctx context.Context, n *Service) {
 // its client is willing to wait, it waits instead.
 func (n *Service) refusedSubmit(c *route.Call, r scheduler.Result) {
 	if r.Full && c.RoomWait != nil {
+		n.store.FSM.View(func(s *scheduler.State) {
+			memory := s.Memory()
+			c.RoomWait.ForMemory = memory.Max > 0 && trouble.Near(memory.Used, memory.Max) // tasks may have ended since the refusal
+		})
 		n.waitingRoom.add(c, r.Detail)
 		return
 	}
