@@ -122,7 +122,7 @@ var mutations = append([]mutation{
 	},
 	{
 		name: "delay", what: "a delayed task starts a little too early", promise: "times and dependencies", scenario: "queues",
-		edits: []edit{{"scheduler/step.go", "t.NotBefore <= s.Clock;", "t.NotBefore <= s.Clock+second/5;"}},
+		edits: []edit{{"scheduler/task_delay.go", "t.NotBefore <= s.Clock;", "t.NotBefore <= s.Clock+second/5;"}},
 	},
 	{
 		name: "after", what: "a task starts after its first dependency", promise: "times and dependencies", scenario: "queues",

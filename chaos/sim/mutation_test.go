@@ -124,8 +124,8 @@ var mutations = []mutation{
 		`s.health.noteProbe(t, w, s.Clock)`,
 		``}}, []string{"rest"}, "resting-worker.txt"},
 	{"a worker without results gets tasks in advance", false, []edit{{"scheduler/task_assign.go",
-		`case s.isUntriedAdvance(t, w.Owner.(*Worker)):`,
-		`case false:`}}, []string{"rest"}, "resting-worker.txt"},
+		`case s.isUntriedAdvance(t, w.Owner.(*Worker)),`,
+		`case`}}, []string{"rest"}, "resting-worker.txt"},
 	{"a restart forgets which workers rest", false, []edit{{"scheduler/worker_health_record.go",
 		`h.streaks[w] = append(h.streaks[w], x)`,
 		``}}, []string{"replicas"}, "resting-worker.txt"},
@@ -207,20 +207,13 @@ var mutations = []mutation{
 		`s.Clock = now`}, {"replica/logtime/logtime.go",
 		`if c.calendar && c.certain {`,
 		`if c.running = false; false {`}}, []string{"clock"}, "1"},
-	{"a delayed task starts early", false, []edit{{"scheduler/step.go",
+	{"a delayed task starts early", false, []edit{{"scheduler/task_delay.go",
 		`t.NotBefore <= s.Clock;`,
 		`t.NotBefore <= s.Clock+second;`}}, []string{"delay"}, "1"},
-	{"a delayed task is lost", false, []edit{{"scheduler/step.go",
-		`		s.touch(t)
-		s.enqueue(t)
-	}
-}`,
-		`		s.touch(t)
-		if t.Namespace == "" {
-			s.enqueue(t)
-		}
-	}
-}`}}, []string{"live"}, "6"},
+	{"a delayed task is lost", false, []edit{{"scheduler/task_delay.go",
+		`		s.enqueue(t)
+`,
+		``}}, []string{"live"}, "6"},
 	{"the calendar time is never corrected", false, []edit{{"replica/logtime/logtime.go",
 		`	case low > Tolerance:`,
 		`	case true:
@@ -379,9 +372,9 @@ func (p *position) applyClaim`}}, []string{"disk"}, "1"},
 		`begun && u.While != WhileQueued && t.Attempt < 2 {`}}, []string{"unique"}, "1"},
 	{"a postponed task returns early", false, []edit{{"scheduler/task_attempt.go",
 		`	t.NotBefore = s.Clock + wait
-	if t.NotBefore > s.Clock {`,
+	if t.NotBefore > s.due() {`,
 		`	t.NotBefore = s.Clock + wait/2
-	if t.NotBefore > s.Clock {`}}, []string{"delay"}, "1"},
+	if t.NotBefore > s.due() {`}}, []string{"delay"}, "1"},
 	{"a postponed task counts as failed", false, []edit{{"scheduler/task_attempt.go",
 		`		s.snooze(t, c.Wait)`,
 		`		t.Failures++
