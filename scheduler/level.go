@@ -307,6 +307,7 @@ func (s *State) raiseLevel(c *RaiseLevel) Result {
 	}
 	before := s.Level
 	s.Level = c.Level
+	s.endEarlyCancellations()
 	if before < fairTokens && s.Level >= fairTokens {
 		s.beginTurns()
 	}

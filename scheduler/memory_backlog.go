@@ -123,16 +123,48 @@ func (s *State) reportAddsToBacklog(t *TaskRecord, children []*Submit, namespace
 	}
 	// A task that leaves a backlog makes room for any other. That must not hold near the share, to which clients fill it again.
 	makesRoom := s.memory.backlogs.of(t).bytes >= 2*s.share()
+	roomIsTaken := false
+	lastTimer := s.lastTimerOf(t)
 	for _, c := range children {
 		child := s.sketch(c, t)
-		continuesTimer := t.isTimer() && child.isTimer()
+		continuesTimer := s.continuesTimer(child, t, lastTimer)
+		isSuccessor := continuesTimer || child.backlogKey(false) == t.backlogKey(false)
 		if s.joinsBacklog(child, continuesTimer) {
 			added++
-			makesRoom = makesRoom || continuesTimer || child.backlogKey(false) == t.backlogKey(false)
+			makesRoom = makesRoom || isSuccessor
+		} else if continuesTimer {
+			roomIsTaken = true
 		}
 	}
-	if makesRoom {
+	if makesRoom && !roomIsTaken {
 		added--
 	}
 	return added > 0
+}
+
+// lastTimerOf returns the nearest timer among a task and its last ancestors, or nil. A timer can have steps without a delay: a
+// message, or a start time that has passed.
+func (s *State) lastTimerOf(t *TaskRecord) *TaskRecord {
+	for range deepestBacklog + 1 {
+		if t == nil || t.isTimer() {
+			return t
+		}
+		t = s.Task(t.Parent)
+	}
+	return nil
+}
+
+// continuesTimer reports whether a subtask is the next step of lastTimer, which can be nil. Only a direct successor of the
+// same kind is certain. The others can be the end of a pipeline that clients keep filling, so they have a limit.
+func (s *State) continuesTimer(child, parent, lastTimer *TaskRecord) bool {
+	if lastTimer == nil || !child.isTimer() {
+		return false
+	}
+	key, lastKey := child.backlogKey(true), lastTimer.backlogKey(true)
+	key.depth = lastKey.depth
+	isDirect, isSameKind := parent == lastTimer, key == lastKey
+	if s.isFarAboveLimit() {
+		return isDirect && isSameKind
+	}
+	return isDirect || isSameKind
 }

@@ -183,3 +183,64 @@ func TestRefusalHidesForeignBacklog(t *testing.T) {
 		}
 	}
 }
+
+// A dead worker's mail has used up the reserve, and the timers are a large backlog too. None of them needs more memory than it has.
+func TestTimerGoesOnThroughStepsWithoutDelay(t *testing.T) {
+	const timers, steps = 20, 6
+	for name, between := range map[string]*TaskOptions{"messages": nil, "start times that have passed": timed(Timing{At: 1})} {
+		f := newSmallFarm(t, shopMemory/2, 1)
+		for i := range timers {
+			f.must(&Submit{ID: fmt.Sprint("t", i), Kind: Run, Delay: int64(i+1) * crowdTime})
+		}
+		f.fillWith(handlerTask("", "mail"))
+		f.useReserve()
+		f.Advance(crowdTime)
+		for step := 1; step <= steps; step++ {
+			x := f.Assigned("w")[0]
+			c := success(x, 1)
+			c.Submits[0].Options = between
+			if step == steps || between == nil && step%3 == 0 {
+				c.Submits[0].Delay = second
+			}
+			f.must(c)
+			if x.State != Succeeded {
+				t.Errorf("%s: step %d is %s: %q", name, step, x.State, x.Causes)
+				break
+			}
+			f.Advance(f.Clock + second)
+		}
+	}
+}
+
+// Each delayed payment leaves a delayed mail for a dead worker, which looks like the next step of a timer.
+func TestDelayedTasksDoNotEndTheAllowance(t *testing.T) {
+	f := newSmallFarm(t, shopMemory, 1)
+	for f.Step(&Submit{ID: fmt.Sprint("pay", f.Order), Kind: Run, Delay: second}).Code == OK {
+		f.Advance(f.Clock + second)
+		for len(f.Assigned("w")) > 0 {
+			c := success(f.Assigned("w")[0], 0)
+			c.Submits = []*Submit{handlerTask(c.Task+".mail", "mail")}
+			c.Submits[0].Delay = second
+			f.must(c)
+		}
+	}
+	f.must(handlerTask("other", "search"))
+}
+
+// Each step sets its successor, and leaves work of its own kind for a missing worker.
+func TestTimerDoesNotFeedTheBacklog(t *testing.T) {
+	f := newSmallFarm(t, shopMemory, 1)
+	f.must(&Submit{ID: "first", Kind: Run})
+	for len(f.Assigned("w")) > 0 {
+		c := success(f.Assigned("w")[0], 0)
+		c.Submits = []*Submit{
+			{ID: fmt.Sprint("step", f.Order), Kind: Run, Delay: second},
+			{ID: fmt.Sprint("work", f.Order), Kind: Run, Options: &TaskOptions{Needs: []string{"label:gpu=1"}}},
+		}
+		f.must(c)
+		f.Advance(f.Clock + second)
+	}
+	if used := f.Memory().Used; !f.reserveIsUsed() || used > shopMemory*13/10 {
+		t.Errorf("the account has %d bytes, want the end of the reserve", used)
+	}
+}

@@ -22,6 +22,7 @@ const (
 	informing               // tasks that wait for one that has ended, see task_dependency.go
 	waking                  // blocked tasks, see transaction_rerun.go
 	turning                 // tasks that leave a line without a worker, so that the next one has its turn
+	avoiding                // retries that wait for a better worker, see task_fault.go
 	chores
 )
 
@@ -58,6 +59,30 @@ func (s *State) mustHold(t *TaskRecord) bool {
 	}
 	isDoomed := t.Cancelling || s.isOverdue(t) || s.awaitsSweep(t) || s.cancellationOf(t) != nil
 	return isDoomed || s.rest.wakesIn(t)
+}
+
+// endEarlyCancellations ends the cancelled tasks that wait again since a level below revokedCancellations. mustHold would keep
+// them for ever, and with them their queues.
+func (s *State) endEarlyCancellations() {
+	if s.Level >= portions {
+		waiting := s.live.where(func(t *TaskRecord) bool { return t.Cancelling && t.State == Queued })
+		s.cancelled = append(s.cancelled, waiting...)
+	}
+}
+
+// putsOffAvoiding reports whether a later entry must decide if a candidate waits for a better worker.
+func (s *State) putsOffAvoiding(t *TaskRecord) bool {
+	if s.mayDo(avoiding) {
+		return false
+	}
+	x := t.setbacks()
+	return len(x.list) > 0 && x.hold == notHeld
+}
+
+// skip passes over a task that the placement has chosen, and over those that wait behind it, until the end of assignCandidates.
+func (s *State) skip(t *TaskRecord) {
+	s.addCandidate(t)
+	s.placement.Skip(&t.placing)
 }
 
 // runningWhere returns the running tasks that it selects, the newest first. A chore that ends tasks must not leave these for

@@ -9,7 +9,7 @@ import (
 
 // rest is the work that earlier log entries have left, see portion.go. Its records exist only while there is such work:
 //
-//	L             lag and redating
+//	L             lag, redating and avoids
 //	Le/<number>   a note of ended
 //	Lw/<number>   a note of changed
 //	Lc/<number>   a note of cancelled
@@ -17,6 +17,7 @@ type rest struct {
 	rec      Records
 	lag      int64 // nanoseconds by which State.due is behind the clock
 	redating redatingRange
+	avoids   bool // see putsOffAvoiding
 	stored   bool // the record L exists
 
 	ended     noteQueue     // tasks whose dependents do not know of their end
@@ -42,14 +43,18 @@ func (r *rest) load(b []byte) error {
 	}
 	r.lag, r.stored = in.Int(), true
 	r.redating = redatingRange{by: in.Int(), behind: in.Uint(), upTo: in.Uint()}
+	r.avoids = in.Bool()
 	return in.Done()
 }
 
+func (r *rest) needsRecord() bool { return r.lag > 0 || r.redating.by != 0 || r.avoids }
+
 func (r *rest) settle() {
-	needed := r.lag > 0 || r.redating.by != 0
+	needed := r.needsRecord()
 	if needed {
 		b := wire.AppendInt(wire.AppendInt([]byte{recordVersion}, r.lag), r.redating.by)
-		r.rec.Put(restKey, wire.AppendUint(wire.AppendUint(b, r.redating.behind), r.redating.upTo))
+		b = wire.AppendUint(wire.AppendUint(b, r.redating.behind), r.redating.upTo)
+		r.rec.Put(restKey, wire.AppendBool(b, r.avoids))
 	} else if r.stored {
 		r.rec.Delete(restKey)
 	}
@@ -59,7 +64,7 @@ func (r *rest) settle() {
 // remains reports whether there is work for the next entry.
 func (r *rest) remains() bool {
 	notes := len(r.ended.list) + len(r.changed.list) + len(r.cancelled.list)
-	return r.lag > 0 || r.redating.by != 0 || notes+len(r.turns) > 0
+	return r.needsRecord() || notes+len(r.turns) > 0
 }
 
 // wakesIn reports whether a namespace of a task has yet to wake its blocked tasks. These must see the change before the task undoes it.

@@ -287,3 +287,43 @@ func TestWorkInAdvanceIsBounded(t *testing.T) {
 		}
 	}
 }
+
+// After an outage, all retries prefer a new worker to the one on which they have failed.
+func TestRetriesAvoidTheirWorkerInPortions(t *testing.T) {
+	f := newSmallFarm(t, crowdMemory, 1)
+	for i := range crowdSize {
+		f.must(&Submit{ID: fmt.Sprint("t", i), Kind: Run, Retries: 1, Options: timed(Timing{Backoff: second, BackoffMax: second})})
+		f.report(Failure)
+	}
+	f.must(&SetQueue{Name: DefaultQueue, Paused: new(true)}, &WorkerUp{Worker: "new", Incarnation: 1, Slots: 1})
+	f.must(&Submit{ID: "fresh", Kind: Run})
+	for f.Advance(2 * second); f.hasRest(); {
+		f.Advance(f.Clock)
+	}
+	for commands := []Command{&SetQueue{Name: DefaultQueue, Paused: new(false)}}; commands != nil || f.hasRest(); commands = nil {
+		before := f.settled()
+		f.State = mustLoad(maps.Clone(before))
+		if commands == nil && f.NextDeadline() != f.Clock {
+			t.Fatal("a new leader does not continue")
+		}
+		f.Advance(f.Clock)
+		f.must(commands...)
+		if changed := changedRecords(before, f.settled()); changed > crowdSize/3 {
+			t.Fatalf("one entry has changed %d records", changed)
+		}
+	}
+	if got := f.Assigned("w"); len(got) != 1 || got[0].ID != "fresh" {
+		t.Errorf("the first worker has %d tasks, want only the one that has not failed there", len(got))
+	}
+}
+
+// Below the level revokedCancellations, a cancelled task can wait again.
+func TestCancelledTaskOfEarlyLevelHoldsNoQueue(t *testing.T) {
+	f := smallFarm{mustLoad(plainRecords{}), t}
+	f.must(&Submit{ID: "old", Kind: Run})
+	f.tasks["old"].Cancelling = true
+	f.must(&RaiseLevel{NewestLevel}, &Submit{ID: "next", Kind: Run}, &WorkerUp{Worker: "w", Incarnation: 1, Slots: 1})
+	if old, next := f.Task("old").State, f.Task("next").State; old != Cancelled || next != Running {
+		t.Errorf("the tasks are %s and %s, want cancelled and running", old, next)
+	}
+}

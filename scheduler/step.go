@@ -79,6 +79,7 @@ type Effect struct {
 // clock never runs backwards. Call Advance with the time of each log entry before its commands.
 func (s *State) Advance(now int64) {
 	s.entry = portionUse{order: s.Order}
+	s.rest.avoids = false
 	s.offerTurns()
 	s.rest.lag += max(now-s.Clock, 0) // until startDelayed has caught up
 	s.Clock = max(s.Clock, now)

@@ -80,9 +80,12 @@ func (s *State) assignCandidates() (barred bool) {
 		switch w := s.preferHolder(n, t, s.placement.Take(next, prefer), prefer); {
 		case w == nil:
 		case s.mustHold(t):
-			s.addCandidate(t)
-			s.placement.Skip(next)
+			s.skip(t)
+		case s.putsOffAvoiding(t):
+			s.skip(t)
+			s.rest.avoids = true
 		case s.health.hold(t, w):
+			s.spend(avoiding, t)
 			s.touch(t)
 			s.addCandidate(t)
 		case s.isUntriedAdvance(t, w.Owner.(*Worker)), s.isExcessAdvance(w.Owner.(*Worker)):
