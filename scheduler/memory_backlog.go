@@ -94,8 +94,10 @@ func (s *State) joinsBacklog(t *TaskRecord, continuesTimer bool) bool {
 	if b.bytes < share {
 		return false
 	}
-	// In an outage each task starts at once, and joins the backlog afterwards.
-	return b.returned >= share || !s.canStartNow(t) || s.isFarAboveLimit()
+	// In an outage each task starts at once, and joins the backlog afterwards. So does a blocked task, but many of these are
+	// normal, and the new task may be the one that wakes them.
+	growsAfterStart := b.returned >= share || b.blocked >= s.memory.limit.Bytes/reservePart
+	return growsAfterStart || !s.canStartNow(t) || s.isFarAboveLimit()
 }
 
 // canStartNow reports whether a new task would wait for at most a few others.

@@ -16,7 +16,9 @@ func checkBacklogs(s *State) error {
 		b.key = key
 		b.tasks++
 		b.bytes += uint64(t.footprint())
-		if t.State == Queued && t.Attempt > 0 {
+		if t.Blocked() {
+			b.blocked += uint64(t.footprint())
+		} else if t.State == Queued && t.Attempt > 0 {
 			b.returned += uint64(t.footprint())
 		}
 		want[key] = b
@@ -242,5 +244,27 @@ func TestTimerDoesNotFeedTheBacklog(t *testing.T) {
 	}
 	if used := f.Memory().Used; !f.reserveIsUsed() || used > shopMemory*13/10 {
 		t.Errorf("the account has %d bytes, want the end of the reserve", used)
+	}
+}
+
+func TestBlockedTasksLeaveRoomForTheirWakers(t *testing.T) {
+	f := newSmallFarm(t, shopMemory, 1)
+	block := func() bool {
+		r := f.Step(&Submit{ID: fmt.Sprint("t", f.Order), Kind: Run, Namespace: "n"})
+		if r.Code == OK {
+			f.report(Blocked)
+		}
+		return r.Code == OK
+	}
+	for f.Memory().Used < 3*f.share() {
+		block()
+	}
+	f.fillWith(handlerTask("", "mail"))
+	f.must(&Submit{ID: "wakes", Kind: Run, Namespace: "n"})
+	f.report(Success)
+	for block() {
+		if f.reserveIsUsed() {
+			t.Fatal("the blocked tasks have used up the reserve")
+		}
 	}
 }

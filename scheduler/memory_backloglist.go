@@ -42,11 +42,34 @@ type backlog struct {
 	key      backlogKey
 	tasks    int
 	bytes    uint64
-	returned uint64 // the part of bytes for tasks that wait again after an attempt
+	returned uint64 // the part of bytes for tasks that wait for a further attempt
+	blocked  uint64 // the part for those that wait for a change of a namespace instead
 }
 
 // countedAs has the changing properties with which a backlogList has counted a task.
-type countedAs struct{ timer, returned bool }
+type countedAs struct {
+	timer bool
+	part  backlogPart
+}
+
+// backlogPart says for which further field of its backlog a task counts.
+type backlogPart uint8
+
+const (
+	noPart backlogPart = iota
+	returnedPart
+	blockedPart
+)
+
+func (t *TaskRecord) backlogPart() backlogPart {
+	switch {
+	case t.Blocked():
+		return blockedPart
+	case t.State == Queued && t.Attempt > 0:
+		return returnedPart
+	}
+	return noPart
+}
 
 // backlogList has the backlogs with at least one task.
 type backlogList struct {
@@ -57,18 +80,18 @@ type backlogList struct {
 // count replaces the bytes that a task has counted. They are 0 for a task that is not live.
 func (l *backlogList) count(t *TaskRecord, bytes uint64) {
 	was := t.countedAs
-	t.countedAs = countedAs{timer: t.isTimer(), returned: t.State == Queued && t.Attempt > 0}
+	t.countedAs = countedAs{timer: t.isTimer(), part: t.backlogPart()}
 	key := t.backlogKey(t.countedAs.timer)
 	if bytes > 0 {
-		l.add(key, 1, bytes, t.countedAs.returned)
+		l.add(key, 1, bytes, t.countedAs.part)
 	}
 	if t.counted > 0 {
 		key.timer = was.timer
-		l.add(key, -1, -uint64(t.counted), was.returned)
+		l.add(key, -1, -uint64(t.counted), was.part)
 	}
 }
 
-func (l *backlogList) add(key backlogKey, tasks int, bytes uint64, returned bool) {
+func (l *backlogList) add(key backlogKey, tasks int, bytes uint64, part backlogPart) {
 	if l.last == nil || l.last.key != key {
 		l.last = l.byKey[key]
 	}
@@ -81,8 +104,12 @@ func (l *backlogList) add(key backlogKey, tasks int, bytes uint64, returned bool
 	}
 	b.tasks += tasks
 	b.bytes += bytes
-	if returned {
+	switch part {
+	case noPart:
+	case returnedPart:
 		b.returned += bytes
+	case blockedPart:
+		b.blocked += bytes
 	}
 	if b.tasks == 0 {
 		delete(l.byKey, key)
