@@ -97,6 +97,13 @@ func crowdEvents() map[string]crowdEvent {
 			}},
 		"cancelled job": {before: []Command{&OpenJob{ID: "j"}}, event: &CancelJob{ID: "j"},
 			task: func(int) *Submit { return &Submit{Job: "j"} }},
+		"cancelled dependents": {before: []Command{&OpenJob{ID: "j"}, &Submit{ID: "first", Kind: Run, Job: "j"}}, event: &CancelJob{ID: "j"},
+			task: func(i int) *Submit {
+				if i < crowdSize-1 {
+					return &Submit{Job: "j"}
+				}
+				return &Submit{Job: "j", Options: after("first").Options}
+			}},
 		"cancelled fold": {before: []Command{&OpenJob{ID: "j", Fold: "sum", Ordered: true}}, event: &CancelJob{ID: "j"},
 			task: func(i int) *Submit {
 				return &Submit{Job: "j", Inputs: 1, Options: &TaskOptions{Span: Span{First: uint64(i + 1), Count: 1}}}
@@ -245,6 +252,47 @@ func TestOtherQueuePassesOverdueTasks(t *testing.T) {
 	f.must(&Submit{ID: "pay", Kind: Run, Options: &TaskOptions{Queue: "payments"}})
 	if got := f.Assigned("w"); !f.hasRest() || len(got) != 1 || got[0].ID != "pay" {
 		t.Errorf("the worker has %d tasks, want only the payment while others are overdue", len(got))
+	}
+}
+
+func TestNewTaskStaysBehindDueTimers(t *testing.T) {
+	for _, jumps := range []bool{false, true} {
+		f := newSmallFarm(t, crowdMemory, 1)
+		for i := range crowdSize {
+			f.must(&Submit{ID: fmt.Sprint("t", i), Kind: Run, Options: timed(Timing{At: crowdTime})})
+		}
+		for id, hours := range map[string]int64{"first": 2, "second": 3, "future": 5} {
+			f.must(&Submit{ID: id, Namespace: "order", Kind: Run, Options: timed(Timing{At: hours * crowdTime})})
+		}
+		if jumps {
+			f.must(&SetShift{Shift: 4 * crowdTime})
+		} else {
+			f.Advance(4 * crowdTime)
+		}
+		f.must(&Submit{ID: "pay", Namespace: "order", Kind: Run})
+		var line []string
+		for _, x := range mustLoad(f.settled()).namespaces.get("order").tasks {
+			line = append(line, x.ID)
+		}
+		if want := []string{"first", "second", "pay"}; !slices.Equal(line, want) {
+			t.Errorf("the line is %q, want %q", line, want)
+		}
+	}
+}
+
+func TestOverdueTaskHoldsNoUniqueKey(t *testing.T) {
+	f := newSmallFarm(t, crowdMemory, 1)
+	keyed := func(id string, key int, deadline int64) *Submit {
+		c := handlerTask(id, "mail")
+		c.Options.Deadline, c.Options.Unique = deadline, &UniqueKey{Key: fmt.Sprint(key), While: WhileQueued}
+		return c
+	}
+	for i := range crowdSize {
+		f.must(keyed(fmt.Sprint("t", i), i, crowdTime))
+	}
+	f.Advance(crowdTime)
+	for i := range crowdSize {
+		f.must(keyed(fmt.Sprint("again", i), i, 0))
 	}
 }
 

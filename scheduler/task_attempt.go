@@ -1,6 +1,9 @@
 package scheduler
 
 func (s *State) complete(c *Complete) Result {
+	for _, child := range c.Submits {
+		s.makeWayFor(child)
+	}
 	t := s.tasks[c.Task]
 	if t.SecondAttempt() != nil {
 		return s.completeOneOfTwo(t, c)

@@ -57,7 +57,7 @@ func (s *State) retryAfterBackoff(t *TaskRecord) {
 	s.requeueWithSuccessors(t)
 }
 
-// endBackoff lets a task in its backoff continue as if its time had come.
+// endBackoff lets a task in its backoff or delay continue as if its time had come.
 func (s *State) endBackoff(t *TaskRecord) {
 	delayed := t.isDelayed()
 	s.delayed.remove(t)

@@ -3,7 +3,10 @@ package scheduler
 import "farm/scheduler/internal/heap"
 
 // delayedTasks contains the tasks that wait for their time, see TaskRecord.NotBefore.
-type delayedTasks struct{ byTime heap.Heap[delayedTask] }
+type delayedTasks struct {
+	byTime heap.Heap[delayedTask]
+	byLine map[string][]*TaskRecord // see timersIn; nil unless more tasks are due than one entry can start
+}
 
 // delayedTask does not embed its record, because the compiler would repeat all its methods for the heap, in many packages.
 type delayedTask struct{ task *TaskRecord }
@@ -33,6 +36,7 @@ func (t *TaskRecord) isDelayed() bool { return t.delayIndex.InHeap() }
 
 func (d *delayedTasks) add(t *TaskRecord) {
 	heap.Push(&d.byTime, delayedTask{t})
+	d.index(t)
 	if !t.Blocked() { // a blocked task is counted already
 		t.placing.CountDeferred(1)
 	}
@@ -55,6 +59,26 @@ func (d *delayedTasks) first() *TaskRecord {
 		return nil
 	}
 	return d.byTime[0].task
+}
+
+// timersIn returns the tasks that will join the line of a namespace at their time, in any order. It can also return earlier such tasks.
+func (d *delayedTasks) timersIn(name string) []*TaskRecord {
+	if d.byLine == nil {
+		d.byLine = map[string][]*TaskRecord{}
+		for _, x := range d.byTime {
+			d.index(x.task)
+		}
+	}
+	return d.byLine[name]
+}
+
+func (d *delayedTasks) index(t *TaskRecord) {
+	if d.byLine == nil || t.Attempt > 0 {
+		return
+	}
+	for _, name := range t.placeNames() {
+		d.byLine[name] = append(d.byLine[name], t)
+	}
 }
 
 // dueBytes returns the footprint of the tasks whose time has come, from an index of the heap on. It stops counting above a limit.
@@ -92,7 +116,7 @@ func (s *State) startDelayed() {
 		}
 		s.endDelay(t)
 	}
-	s.rest.lag = 0
+	s.rest.lag, s.delayed.byLine = 0, nil
 }
 
 // endDelay queues a delayed task whose time has come.

@@ -310,7 +310,9 @@ func (s *State) updateDependents(end note) {
 			s.renew(t) // it is queued behind all others
 			s.enqueueWhenDue(t)
 		case conditionFailed:
-			s.failDependent(t)
+			if !s.endIfDoomed(t) {
+				s.failDependent(t)
+			}
 		}
 	}
 }

@@ -11,6 +11,7 @@ func (s *State) submit(c *Submit, by string) Result {
 		s.blobs.dropRepeatedInput(t, c)
 		return Result{Code: Duplicate, Order: t.Order}
 	}
+	s.makeWayFor(c)
 	if c.Job != "" {
 		if r := s.Job(c.Job).inputsAllowed(c); r.Code != OK {
 			return r

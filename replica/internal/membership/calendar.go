@@ -10,7 +10,6 @@ import (
 	"farm/replica/consensus"
 	"farm/replica/internal/background"
 	"farm/replica/internal/folder"
-	"farm/replica/internal/store"
 	"farm/replica/logtime"
 	"farm/scheduler"
 )
@@ -80,7 +79,7 @@ func (n *Members) checkCalendar(ctx context.Context) {
 	correction := logtime.Correction(list)
 	if correction != 0 && n.store.Level() >= scheduler.Calendar {
 		c := &scheduler.SetShift{Shift: n.store.Clock.Shift() + correction}
-		if _, err := n.store.Raft.Propose(ctx, store.Encode(c)); err != nil {
+		if err := n.store.Commit(ctx, c); err != nil {
 			n.log.Debug("the calendar was not corrected", "error", err) // the next check tries again
 			return
 		}

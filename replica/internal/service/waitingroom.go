@@ -46,8 +46,8 @@ type place struct {
 	queue, namespace string
 
 	// Only in a wait for memory, where one backlog must not hold up the other work of its queue:
-	forMemory, delayed bool
-	job, key, needs    string // empty in a namespace, whose tasks keep their order
+	delayed         bool
+	job, key, needs string // empty in a namespace, whose tasks keep their order
 }
 
 func placeOf(c *route.Call) place {
@@ -56,7 +56,7 @@ func placeOf(c *route.Call) place {
 	if !c.RoomWait.ForMemory {
 		return p
 	}
-	p.forMemory, p.delayed = true, s.Delay > 0 || s.At > 0
+	p.delayed = s.Delay > 0 || s.At > 0
 	if s.Namespace != "" {
 		return p
 	}

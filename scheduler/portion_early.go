@@ -1,0 +1,69 @@
+package scheduler
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A command can meet a task that its chore has not reached yet. Where that would change an outcome, the chore reaches this task early.
+
+// makeWayFor comes before the checks of a submission, because it can end tasks.
+func (s *State) makeWayFor(c *Submit) {
+	first := s.deadlines.first()
+	someAreOverdue := first != nil && s.isOverdue(first)
+	if u := c.Options.unique(); u != nil && (someAreOverdue || s.rest.remains()) {
+		if holder := s.tasks[s.UniqueHolder(u.Key)]; holder != nil { // the submission would be lost as its duplicate
+			s.endIfDoomed(holder)
+		}
+	}
+	timersAreBehind := s.rest.lag > 0 || s.rest.redating.by != 0
+	if timersAreBehind && c.Delay == 0 && s.mayDo(hastening) {
+		s.startTimersAhead(s.sketch(c, nil))
+	}
+}
+
+// endIfDoomed ends a queued task that a later entry would end, and reports whether it did.
+func (s *State) endIfDoomed(t *TaskRecord) bool {
+	switch cancellation := s.cancellationOf(t); {
+	case s.Level < portions || t.State != Queued:
+		return false
+	case cancellation != nil:
+		s.cancelCall(t, cancellation)
+	case s.awaitsSweep(t):
+		s.cancelTask(t)
+	case s.isOverdue(t):
+		s.failAtDeadline(t)
+	default:
+		return false
+	}
+	return true
+}
+
+// startTimersAhead queues the timers that are due in the lines of a new task, which would otherwise overtake them.
+func (s *State) startTimersAhead(t *TaskRecord) {
+	var due []*TaskRecord
+	for _, name := range t.placeNames() {
+		for _, x := range s.delayed.timersIn(name) {
+			if x.isDelayed() && x.Attempt == 0 && s.startOf(x) <= s.Clock {
+				due = append(due, x)
+			}
+		}
+	}
+	slices.SortFunc(due, func(a, b *TaskRecord) int {
+		return cmp.Or(cmp.Compare(s.startOf(a), s.startOf(b)), compare(a.Order, b.Order))
+	})
+	for _, x := range due {
+		if x.isDelayed() && s.mayDo(hastening) { // it can be in the list twice
+			s.spend(hastening, x)
+			s.endBackoff(x)
+		}
+	}
+}
+
+// startOf returns the time of a delayed task in the present calendar.
+func (s *State) startOf(t *TaskRecord) int64 {
+	if t.awaitsDate(s.due()) && s.rest.redating.contains(t) {
+		return t.NotBefore + s.rest.redating.by
+	}
+	return t.askedStart()
+}
