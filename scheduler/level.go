@@ -276,6 +276,8 @@ const (
 	ownBacklogs = 8
 	// waitingSchedules is the level from which a schedule waits for room instead of skipping a run. See schedule.go.
 	waitingSchedules = 8
+	// pausesInAllAllocations is the level from which machinePause also applies in the allocations of "farm worker --slurm".
+	pausesInAllAllocations = 8
 )
 
 // RaiseLevel raises the feature level.

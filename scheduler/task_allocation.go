@@ -28,10 +28,13 @@ const machinePause = 5 * second
 
 // pauseForAnotherMachine returns the least backoff of a task whose attempt has just failed.
 func (s *State) pauseForAnotherMachine(t *TaskRecord) int64 {
-	if s.Level < thriftyAllocations || t.Options == nil {
+	if s.Level < thriftyAllocations {
 		return 0
 	}
-	inAllocations := slices.ContainsFunc(t.Options.Needs, func(need string) bool { return isAllocationLabel(need, s.Level) })
+	inAllocations := t.Options != nil && slices.ContainsFunc(t.Options.Needs, func(need string) bool { return isAllocationLabel(need, s.Level) })
+	if w := s.workers.get(t.Worker); s.Level >= pausesInAllAllocations && w != nil && w.isAllocation() {
+		inAllocations = true
+	}
 	if j := s.talliedJob(t); inAllocations && j != nil && j.Tallies.Sum().Done == 0 {
 		return machinePause
 	}

@@ -151,3 +151,16 @@ func TestFirstFailuresInAllocationsPause(t *testing.T) {
 		s.wantState("later", Running)
 	}
 }
+
+func TestJobWithoutLabelsPausesInAnAllocation(t *testing.T) {
+	for level, want := range map[uint64]TaskState{pausesInAllAllocations - 1: Running, pausesInAllAllocations: Queued} {
+		s := newEndingScene(t, level)
+		s.startEnding("w", 60*minute, inAllocation)
+		s.do(&OpenJob{ID: "j"})
+		s.do(&Submit{ID: "first", Job: "j", Kind: Run, Inputs: 1, Retries: 1})
+		s.end("first", Failure)
+		s.wantState("first", want)
+		s.wait(machinePause)
+		s.wantState("first", Running)
+	}
+}
