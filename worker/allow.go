@@ -52,6 +52,8 @@ type Allowance struct {
 	// SlurmJob is the ID of a job for which this process runs in an allocation of Slurm. The commands of that job get the
 	// variables of the allocation, and in the folder of their client all variables of this process except farm's own.
 	SlurmJob string
+	// OneAttempt gives the whole allocation to one attempt of SlurmJob, after which Worker.Run returns. The worker must have one slot.
+	OneAttempt bool
 }
 
 // allowance is a valid Allowance.
@@ -157,7 +159,8 @@ func (w *Worker) addAllowed(cfg Setup, allowed allowance, log *slog.Logger) erro
 		if owner != nil {
 			w.ownCommands = sandbox.NewCommands(sandbox.CommandRules{Plain: true})
 		}
-		w.agent.Add(command.New(w.cells.Shared, command.Config{Worker: cfg.ID, GPUs: cfg.offer().Units["gpu"], SlurmJob: cfg.Allow.SlurmJob, Dir: w.dir,
+		w.agent.Add(command.New(w.cells.Shared, command.Config{Worker: cfg.ID, GPUs: cfg.offer().Units["gpu"], Dir: w.dir,
+			SlurmJob: cfg.Allow.SlurmJob, Whole: cfg.Allow.OneAttempt,
 			Passed: cfg.Allow.PassEnv, Grants: allowed.grants, Commands: w.commands, Plain: allowed.plain, OwnCommands: w.ownCommands, Owner: owner}))
 	}
 	return nil

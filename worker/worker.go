@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"farm/api"
 	"farm/internal/leaderstream"
 	"farm/internal/run/agent"
 	"farm/internal/run/sandbox"
@@ -56,9 +57,13 @@ func New(cfg Setup) (*Worker, error) {
 	if cfg.Parts != nil {
 		c.Chunks = crashableParts{cfg.Parts}
 	}
+	if cfg.Allow.OneAttempt { // the steps of a fold have a namespace, and need no allocation of their own
+		c.IsLast = func(a *api.Assign) bool { return a.Job == cfg.Allow.SlurmJob && a.Namespace == "" }
+	}
 	w := &Worker{agent: agent.New(c)}
 	stored := outcome.Limits{OutputBytes: l.OutputBytes, Chunks: cfg.Parts != nil, LargeResults: cfg.LargeResults}
 	shared := runner.Shared{Agent: w.agent, Worker: cfg.ID, Log: log, Stored: stored, Budget: outcome.NewBudget(l.UnsettledBytes), SlowSender: l.slowSender}
+	shared.OneAttempt = cfg.Allow.OneAttempt
 	w.cells = newCellExecutor(shared, cfg)
 	w.agent.Add(w.cells)
 	if err := w.addAllowed(cfg, allowed, log); err != nil {

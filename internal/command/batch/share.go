@@ -12,6 +12,9 @@ type Share struct {
 	GPUs   []int // positions among the GPUs of the allocation; none means that all inputs use all GPUs
 }
 
+// Whole returns the share of an input that has the allocation to itself.
+func (a *Allocation) Whole() Share { return Share{CPUs: a.cpus} }
+
 // Variables returns the variables of Slurm for an input. Those that state a size describe its share, and so srun in a script
 // takes only that share, and does not wait for the steps of other inputs.
 func (a *Allocation) Variables(s Share) []string {

@@ -46,6 +46,10 @@ type Config struct {
 	// duration reaches beyond it. The context of Run must end before. Zero means never.
 	Ends time.Time
 
+	// IsLast reports whether the agent must start no further attempt after this one. That attempt has all the time
+	// that it needs, and Run returns after its end. It can be nil, and otherwise Slots must be 1.
+	IsLast func(*api.Assign) bool
+
 	ReturnAfter  time.Duration   // time that an attempt waits for a slot before the agent returns it
 	DrainTimeout time.Duration   // time that running attempts have when Run ends, and then uploads
 	Grace        time.Duration   // time that Run waits for attempts after it has interrupted them
@@ -68,6 +72,7 @@ type Agent struct {
 	loops        sync.WaitGroup // goroutines for which Run waits
 	drainSignal  chan struct{}  // contains a token if the state changed while the agent drains
 	stopping     chan struct{}  // closed when the agent begins to drain
+	lastEnded    chan struct{}  // contains a token when the attempt of Config.IsLast has ended
 	// uploadSignals has a channel for each lane. It contains a token if uploads wait there.
 	uploadSignals [attempts.Lanes]chan struct{}
 	largeUpload   chan struct{} // contains a token during an upload of the large lane, also of a checkpoint
@@ -83,6 +88,7 @@ type Agent struct {
 	withheld  int  // slots that executors occupy without an attempt
 	held      int  // running attempts whose code has ended, see Hold
 	resized   bool // the leader has been told another number of slots
+	lastBegun bool // see Config.IsLast
 	isolation string
 	connected bool
 	awaySince time.Time // when the agent lost the leader; zero while it has one
@@ -98,7 +104,7 @@ type Agent struct {
 // New returns an agent without executors. It does nothing before Run.
 func New(cfg Config) *Agent {
 	g := &Agent{cfg: cfg, executors: map[kinds.Name]Executor{}, uses: map[kinds.Name]kindUse{}, outbox: leaderstream.NewOutbox(),
-		drainSignal: make(chan struct{}, 1), stopping: make(chan struct{}), largeUpload: make(chan struct{}, 1)}
+		drainSignal: make(chan struct{}, 1), stopping: make(chan struct{}), lastEnded: make(chan struct{}, 1), largeUpload: make(chan struct{}, 1)}
 	for lane := range g.uploadSignals {
 		g.uploadSignals[lane] = make(chan struct{}, 1)
 	}
@@ -178,6 +184,8 @@ func (g *Agent) Run(ctx context.Context) error {
 		g.discardRunning()
 		return err
 	case <-ctx.Done():
+		g.drain(g.cfg.DrainTimeout)
+	case <-g.lastEnded:
 		g.drain(g.cfg.DrainTimeout)
 	case <-g.cfg.Quit:
 		g.drain(0)

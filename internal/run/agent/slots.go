@@ -17,6 +17,7 @@ import (
 func (g *Agent) Dispatch() {
 	g.tracker.Evict(g.cfg.CacheBytes)
 	g.startAttempts()
+	g.followLast()
 	g.signalUploads()
 	g.signalDrain()
 	g.hastenTick()
@@ -71,6 +72,7 @@ func (g *Agent) start(e Executor, a *attempts.Attempt) bool {
 	g.running++
 	g.bookings.book(a)
 	g.tracker.Start(a, x, time.Now())
+	g.noteStart(a)
 	x.Start(a)
 	return true
 }

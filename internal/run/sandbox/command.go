@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"os"
+	"syscall"
 	"time"
 )
 
@@ -46,4 +47,22 @@ type Command struct {
 type Linger struct {
 	Idle time.Duration // they are stopped after this time without much use of the processor
 	Most time.Duration // and at the latest after this one
+
+	// If the first process has died of the signal Warning, the others may be saving their state. They then get at least Warned.
+	Warning syscall.Signal
+	Warned  time.Duration
+}
+
+// first returns the first period after the first process has ended with a status.
+func (l Linger) first(status syscall.WaitStatus) time.Duration {
+	if status.Signaled() && status.Signal() == l.Warning {
+		return max(l.Idle, l.Warned)
+	}
+	return l.Idle
+}
+
+// Binding describes the CPUs to which a process has bound itself. The zero value means that it can use all CPUs of the worker.
+type Binding struct {
+	First int // the lowest number
+	CPUs  int // how many they are
 }

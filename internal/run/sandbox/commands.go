@@ -295,10 +295,10 @@ type Tree struct {
 	exit    Exit
 	err     error
 
-	mu              sync.Mutex
-	pair            *pair // nil after the end
-	last            news
-	stopped, killed bool
+	mu                      sync.Mutex
+	pair                    *pair // nil after the end
+	last                    news
+	stopped, killed, warned bool
 }
 
 // follow receives the news about the command, and then gives the pair back.
@@ -324,7 +324,7 @@ func (t *Tree) follow(c *Commands, name string) {
 		if n.Ended {
 			t.exit, t.err = exitOf(n.Status), n.Fault.err(name)
 			t.exit.Usage, t.exit.Exceeded = n.Usage, limitErrors[n.Exceeded]
-			t.exit.CutShort = n.CutShort
+			t.exit.CutShort, t.exit.Warned = n.CutShort, n.Warned
 			if n.Exceeded == killLimit { // the pair would take the survivor for a part of the next command
 				p.abandon()
 				return
@@ -350,6 +350,18 @@ func (t *Tree) Stop() { t.tell(&t.stopped, order{Stop: true}) }
 
 // Kill sends SIGKILL to all processes.
 func (t *Tree) Kill() { t.tell(&t.killed, order{Kill: true}) }
+
+// Warn sends a signal to the processes that have a handler for it, or only to the first process. Later calls have no effect.
+func (t *Tree) Warn(s syscall.Signal, onlyFirst bool) {
+	t.tell(&t.warned, order{Warn: s, OnlyFirst: onlyFirst})
+}
+
+// Binding returns the CPUs to which one of its processes has bound itself, as last measured.
+func (t *Tree) Binding() Binding {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.last.Binding
+}
 
 // Usage returns the newest measurement.
 func (t *Tree) Usage() Usage {

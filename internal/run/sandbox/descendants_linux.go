@@ -107,6 +107,17 @@ func (f descendants) terminate() {
 	}
 }
 
+// warn implements family.
+func (f descendants) warn(s syscall.Signal) (found bool) {
+	for _, pid := range f.members() {
+		if Signals(procfs.StatusOf(pid).Caught).expects(s) {
+			f.signal(pid, s)
+			found = true
+		}
+	}
+	return found
+}
+
 // kill kills a descendant with its process group, in which no fork can overtake the signal.
 func (f descendants) kill(pid int) {
 	if group := f.signal(pid, unix.SIGKILL); group > 1 && group != unix.Getpgrp() {
@@ -180,7 +191,24 @@ func (f descendants) sample(folders []string, exactAbove int64) sample {
 			}
 		}
 	}
-	return sample{cpu: cpu, memory: memory, hiddenBytes: deleted.total(), processes: len(members)}
+	return sample{cpu: cpu, memory: memory, hiddenBytes: deleted.total(), processes: len(members), binding: firstBinding(members)}
+}
+
+// firstBinding returns the binding of the first process whose main thread can use fewer CPUs than this process.
+func firstBinding(pids []int) Binding {
+	var all, own unix.CPUSet
+	_ = unix.SchedGetaffinity(0, &all) // after an error, no process has fewer
+	for _, pid := range pids {
+		if unix.SchedGetaffinity(pid, &own) != nil || own.Count() == 0 || own.Count() >= all.Count() {
+			continue
+		}
+		b := Binding{CPUs: own.Count()}
+		for !own.IsSet(b.First) {
+			b.First++
+		}
+		return b
+	}
+	return Binding{}
 }
 
 // lastNumber returns the number at the end of a file, or 0.

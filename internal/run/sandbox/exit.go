@@ -50,6 +50,8 @@ type Exit struct {
 	Exceeded error
 	// CutShort reports that other processes of a command had not ended by themselves after the first one, and were stopped.
 	CutShort bool
+	// Warned reports that Tree.Warn has reached a process.
+	Warned bool
 	Usage
 }
 

@@ -10,6 +10,8 @@ import (
 type family interface {
 	// terminate asks each process once to end.
 	terminate()
+	// warn sends a signal to the processes that have a handler for it, and reports whether there were any.
+	warn(s syscall.Signal) bool
 	// killAll sends SIGKILL to the processes that it finds. round counts the earlier calls.
 	killAll(round int)
 	// await reaps a child of this process, and returns its status.
@@ -31,6 +33,7 @@ type sample struct {
 	memory      int64         // as in Usage
 	hiddenBytes int64         // of deleted files in the folders
 	processes   int
+	binding     Binding // of the first process that has one
 }
 
 // killPatience lets tests shorten KillPatience.

@@ -31,8 +31,9 @@ func (p protection) contains(path string) bool {
 }
 
 const (
-	// guardEnded is the signal that tells a supervisor about the death of its guard.
-	guardEnded = unix.SIGUSR1
+	// guardEnded is the signal that tells a supervisor about the death of its guard. Batch systems send SIGUSR1 and
+	// SIGUSR2 to all processes, but not this signal.
+	guardEnded = unix.SIGVTALRM
 	// orphanGrace is the longest time between SIGTERM and SIGKILL after the death of the worker, the guard or the
 	// supervisor. Another attempt of the task may start soon.
 	orphanGrace = time.Second

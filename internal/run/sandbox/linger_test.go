@@ -15,10 +15,10 @@ func TestRemainingProcesses(t *testing.T) {
 		linger   Linger
 		cutShort bool
 	}{
-		{"true", Linger{time.Hour, time.Hour}, false},
-		{"sleep 0.2 &", Linger{time.Hour, time.Hour}, false},
-		{"sleep 3600 &", Linger{100 * time.Millisecond, time.Hour}, true},
-		{"while :; do :; done &", Linger{100 * time.Millisecond, 300 * time.Millisecond}, true},
+		{"true", Linger{Idle: time.Hour, Most: time.Hour}, false},
+		{"sleep 0.2 &", Linger{Idle: time.Hour, Most: time.Hour}, false},
+		{"sleep 3600 &", Linger{Idle: 100 * time.Millisecond, Most: time.Hour}, true},
+		{"while :; do :; done &", Linger{Idle: 100 * time.Millisecond, Most: 300 * time.Millisecond}, true},
 	} {
 		cmd := m.script(newOutput(t), k.script)
 		cmd.Linger = k.linger

@@ -18,10 +18,12 @@ import (
 	"farm/internal/run/sandbox/procfs"
 )
 
-// order is a message to a supervisor. It ignores Stop and Kill if no command runs.
+// order is a message to a supervisor. It ignores Stop, Kill and Warn if no command runs.
 type order struct {
 	Run        *run // comes with the descriptors of standard output, standard error and any lock
 	Stop, Kill bool
+	Warn       syscall.Signal // see Tree.Warn
+	OnlyFirst  bool
 
 	output [2]int
 	lock   int
@@ -44,6 +46,8 @@ type run struct {
 type news struct {
 	Usage       Usage
 	HiddenBytes int64
+	Binding     Binding
+	Warned      bool
 	Lingers     bool // the first process has ended before the others
 	Ended       bool // no process is left, and the next fields are valid
 	Status      syscall.WaitStatus
@@ -162,6 +166,7 @@ type running struct {
 	output    [2]int
 	lock      int           // valid with HasLock
 	started   chan struct{} // closed when the first process exists, or cannot start
+	first     int           // ID of that process, or 0
 	lingering chan struct{} // closed if the first process has ended before the others
 	gone      chan struct{} // closed when all have ended, and the next two fields are valid
 	status    syscall.WaitStatus
@@ -203,7 +208,7 @@ func (s *supervisor) run(o order) (goOn bool) {
 		case <-lingering:
 			lingering, last.Lingers = nil, true
 			rest = remainder{Linger: r.Linger, since: time.Now(), cpu: last.Usage.CPU}
-			patience = time.After(r.Linger.Idle)
+			patience = time.After(r.Linger.first(r.status))
 		case <-patience:
 			patience = rest.extend(last.Usage.CPU)
 			if patience == nil {
@@ -221,6 +226,8 @@ func (s *supervisor) run(o order) (goOn bool) {
 				stop(min(r.Grace, orphanGrace))
 			} else if o.Kill {
 				kill()
+			} else if o.Warn != 0 {
+				last.Warned = r.warn(o)
 			} else {
 				stop(r.Grace)
 			}
@@ -239,6 +246,22 @@ func (s *supervisor) run(o order) (goOn bool) {
 	last.Status, last.Fault = r.status, faultOf(r.err)
 	s.finish(&last)
 	return goOn && s.link.send(last) == nil
+}
+
+// warn carries out an order with Warn, and reports whether a process has got the signal.
+func (r *running) warn(o order) bool {
+	<-r.started
+	if !o.OnlyFirst {
+		return r.family.warn(o.Warn)
+	}
+	select {
+	case <-r.lingering: // another process can have the ID by now
+		return false
+	case <-r.gone:
+		return false
+	default:
+		return r.first > 0 && unix.Kill(r.first, o.Warn) == nil
+	}
 }
 
 // remainder has the times of the processes that a command has left.
@@ -280,7 +303,7 @@ func (s *supervisor) measure(r *running, n *news) {
 	}
 	now := s.sample(r.Folders, exactAbove)
 	n.Usage = Usage{CPU: max(reaped+now.cpu, n.Usage.CPU), Memory: now.memory, Peak: max(now.memory, n.Usage.Peak)}
-	n.HiddenBytes = now.hiddenBytes
+	n.HiddenBytes, n.Binding = now.hiddenBytes, now.binding
 	if r.Memory > 0 && now.memory > r.Memory {
 		n.Exceeded = memoryLimit
 	} else if now.processes > MaxProcesses {
@@ -302,6 +325,7 @@ func (r *running) live() {
 		})
 	}
 	_, _ = unix.Close(r.output[0]), unix.Close(r.output[1])
+	r.first = first
 	close(r.started)
 	if err != nil {
 		r.err = err

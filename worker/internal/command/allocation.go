@@ -18,13 +18,16 @@ import (
 
 // This file has the commands of the job to which the worker's allocation of Slurm belongs.
 
+// slurmTemp is Slurm's default for TMPDIR, which shows no choice of the site.
+const slurmTemp = "/tmp"
+
 // ownAllocation has the parts of their environment that are the same for all inputs.
 type ownAllocation struct {
 	*batch.Allocation
 	here []string // takes the place of commonHere and of the variables that the job has stored
 
 	folders  *siteFolders
-	prolog   string       // path of batch.PrologProgram; empty if the worker could not write it
+	prolog   string       // path of batch.PrologProgram; empty if the worker needs none, or could not write it
 	attempts atomic.Int64 // that have begun
 }
 
@@ -34,12 +37,19 @@ func findOwnAllocation(cfg Config) *ownAllocation {
 		return nil
 	}
 	a := &ownAllocation{Allocation: batch.Read(os.Environ()), here: hereVariables(cfg)}
-	setForRuns := slices.Concat(threadVariables, poolVariables, gpuVariables, []string{"PWD", "TMPDIR", intelDevices})
+	setForRuns := slices.Concat(gpuVariables, []string{"PWD", "TMPDIR", intelDevices})
+	if !cfg.Whole {
+		setForRuns = slices.Concat(setForRuns, threadVariables, poolVariables)
+	}
 	host, _ := os.Hostname() // Linux always has one
 	for _, v := range a.Others(host) {
 		if name, _, _ := strings.Cut(v, "="); !slices.Contains(setForRuns, name) {
 			a.here = setVariable(a.here, len(a.here), v)
 		}
+	}
+	if cfg.Whole { // the command gets the folders of the site themselves
+		a.folders = &siteFolders{}
+		return a
 	}
 	mounts, _ := os.ReadFile("/proc/self/mountinfo") // Linux always has it
 	a.folders = findSiteFolders(a.SitePaths(), a.JobMounts(string(mounts)))
@@ -77,6 +87,41 @@ func (x *execution) ownsAllocation() bool {
 	return x.allocation != nil && x.attempt.Assign.Job == x.cfg.SlurmJob
 }
 
+// hasWholeAllocation reports whether the attempt has a job of Slurm to itself.
+func (x *execution) hasWholeAllocation() bool { return x.ownsAllocation() && x.cfg.Whole }
+
+// isBatchJob reports whether the command must find all as under sbatch, so that farm does not limit its threads.
+func (x *execution) isBatchJob() bool { return x.here != nil && x.hasWholeAllocation() }
+
+// cpus returns the number of CPUs of the attempt.
+func (x *execution) cpus() int {
+	if x.hasWholeAllocation() {
+		return x.allocation.Whole().CPUs
+	}
+	return max(int(x.attempt.Grant.CPUs), 1)
+}
+
+// tempFolder returns the value of TMPDIR.
+func (x *execution) tempFolder(folder *workdir.Folder) string {
+	if x.isBatchJob() && os.Getenv("TMPDIR") != slurmTemp {
+		return cmp.Or(os.Getenv("TMPDIR"), folder.Scratch())
+	}
+	return folder.Scratch()
+}
+
+// share returns the attempt's part of the allocation.
+func (x *execution) share() batch.Share {
+	if x.hasWholeAllocation() {
+		return x.allocation.Whole()
+	}
+	grant := x.attempt.Grant
+	share := batch.Share{CPUs: x.cpus(), Memory: grant.Memory}
+	for _, device := range grant.Units[gpuResource] {
+		share.GPUs = append(share.GPUs, slices.Index(x.cfg.GPUs, device))
+	}
+	return share
+}
+
 // copySiteFolders sets x.folders. The caller must release them, also after an error.
 func (x *execution) copySiteFolders() (err error) {
 	if x.ownsAllocation() {
@@ -91,11 +136,7 @@ func gpuAlarm(folder *workdir.Folder) string { return filepath.Join(folder.Temp(
 
 // addSlurm adds the variables of the allocation to env.
 func (x *execution) addSlurm(env []string, folder *workdir.Folder) []string {
-	grant := x.attempt.Grant
-	share := batch.Share{CPUs: max(int(grant.CPUs), 1), Memory: grant.Memory}
-	for _, device := range grant.Units[gpuResource] {
-		share.GPUs = append(share.GPUs, slices.Index(x.cfg.GPUs, device))
-	}
+	share := x.share()
 	own := len(env)
 	for _, v := range x.allocation.Variables(share) {
 		env = setVariable(env, own, v)
@@ -107,6 +148,9 @@ func (x *execution) addSlurm(env []string, folder *workdir.Folder) []string {
 	}
 	for _, v := range x.prologVariables(env, share, folder) {
 		env = setVariable(env, len(env), v)
+	}
+	if x.isBatchJob() {
+		return env
 	}
 	// Beside the variables of Slurm, Open MPI counts tasks instead of CPUs, and would refuse "mpirun -n $FARM_CPUS".
 	for _, v := range []string{"OMPI_MCA_rmaps_base_oversubscribe=1", "PRTE_MCA_rmaps_default_mapping_policy=:oversubscribe"} {
@@ -124,7 +168,7 @@ func (x *execution) prologVariables(env []string, share batch.Share, folder *wor
 	}
 	p := batch.Prolog{Program: x.allocation.prolog, Paths: map[string]string{}, Share: share, Alarm: gpuAlarm(folder)}
 	maps.Copy(p.Paths, x.folders.variables)
-	if os.Getenv("TMPDIR") != "/tmp" { // Slurm's default shows no choice of the site
+	if os.Getenv("TMPDIR") != slurmTemp {
 		p.Paths["TMPDIR"] = folder.Scratch()
 	}
 	for _, v := range env {

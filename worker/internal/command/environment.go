@@ -12,7 +12,7 @@ import (
 var (
 	folderVariables = []string{"PWD", "HOME", "TMPDIR"}
 	// threadVariables keep libraries from starting a thread for each processor of the machine.
-	threadVariables = []string{"FARM_CPUS", "OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "GOMAXPROCS"}
+	threadVariables = []string{"OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "GOMAXPROCS"}
 )
 
 const (
@@ -48,17 +48,13 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 	if x.ownsAllocation() {
 		env = x.addSlurm(env, folder)
 	}
-	env = append(env, "TMPDIR="+folder.Scratch(), "FARM_TASK="+a.Task, "FARM_ATTEMPT="+strconv.Itoa(int(a.Number)))
+	env = append(env, "TMPDIR="+x.tempFolder(folder), "FARM_TASK="+a.Task, "FARM_ATTEMPT="+strconv.Itoa(int(a.Number)))
 	if a.Assign.Job != "" {
 		env = append(env, "FARM_JOB="+a.Assign.Job)
 	}
-	for _, name := range threadVariables {
-		env = append(env, name+"="+strconv.Itoa(max(int(a.Grant.CPUs), 1)))
-	}
-	for _, v := range x.libraryVariables() {
-		if name, _, _ := strings.Cut(v, "="); !hasVariable(env, name) {
-			env = append(env, v)
-		}
+	env = append(env, "FARM_CPUS="+strconv.Itoa(x.cpus()))
+	if !x.isBatchJob() {
+		env = x.addForLibraries(env)
 	}
 	if a.Grant.Memory > 0 {
 		env = append(env, "FARM_MEMORY="+strconv.FormatInt(a.Grant.Memory, 10))
@@ -72,6 +68,19 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 	own := len(env)
 	for _, v := range a.Work.Env {
 		env = setVariable(env, own, v)
+	}
+	return env
+}
+
+// addForLibraries adds the variables that libraries read to env.
+func (x *execution) addForLibraries(env []string) []string {
+	for _, name := range threadVariables {
+		env = append(env, name+"="+strconv.Itoa(x.cpus()))
+	}
+	for _, v := range x.libraryVariables() {
+		if name, _, _ := strings.Cut(v, "="); !hasVariable(env, name) {
+			env = append(env, v)
+		}
 	}
 	return env
 }

@@ -61,6 +61,10 @@ type execution struct {
 	// The agent's lock guards these fields.
 	tree      *sandbox.Tree // nil unless the command runs
 	discarded bool
+	// These change only while the command runs.
+	warned  bool            // its steps may have got the warning of Slurm
+	binding sandbox.Binding // at the last look
+	crowded bool            // it has bound itself to the same CPUs as another command
 }
 
 // fail returns the error for which the attempt fails, instead of going back to the farm.
@@ -216,7 +220,7 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	began := time.Now()
 	defer output.Close()
 	x.Agent.Lock()
-	x.tree = tree
+	x.tree, x.running[x] = tree, true
 	x.attempt.Watch(watchedTree{tree}, output, 0)
 	if x.discarded {
 		x.Discard()
@@ -234,6 +238,7 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	x.attempt.Ran = err == nil || errors.Is(err, sandbox.ErrSupervisor)
 	x.Agent.Lock()
 	x.tree = nil
+	delete(x.running, x)
 	x.attempt.Unwatch(exit.CPU)
 	x.Agent.Unlock()
 	if exit.CutShort {
@@ -252,7 +257,7 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	if exit.Exceeded == nil || witness.Signalled() {
 		err = x.attempt.CheckSignals(x.ctx, witness, endingOf(exit), time.Since(began))
 	}
-	return cmp.Or(err, outdated, outOfMemory, x.checkExit(exit))
+	return cmp.Or(err, x.checkWarning(exit), outdated, outOfMemory, x.checkExit(exit))
 }
 
 // noteCauses adds a line to standard error for each way in which its folders or the sandbox have affected a command. It
@@ -268,6 +273,7 @@ func (x *execution) noteCauses(tree *sandbox.Tree, output *subprocess.Output, fo
 	}
 	x.noteHiddenGPUs()
 	x.noteSharing(output, folder)
+	x.noteCrowding()
 	if hint := p.hint(messages); hint != "" {
 		output.Append("farm: " + hint)
 		unexplained = ""
@@ -297,7 +303,7 @@ func (x *execution) wait(tree *sandbox.Tree, witness *sandbox.Witness) (sandbox.
 		case <-tree.Done():
 			return tree.Wait()
 		case <-signalled:
-			signalled, spared = nil, time.After(runner.SignalWait)
+			signalled, spared = nil, time.After(x.timeAfter(witness.Signal()))
 		case <-spared:
 			if !x.Stops() { // otherwise the command has the rest of the drain to clean up
 				x.stop(runner.ErrSignalled)
@@ -355,7 +361,7 @@ func (x *execution) start(folder *workdir.Folder) (*sandbox.Tree, *subprocess.Ou
 	}
 	tree, err := start(sandbox.Command{Argv: x.attempt.Work.Argv, Env: x.environment(folder),
 		Folders: []string{folder.Path(), folder.Temp()}, Stdout: theirs[0], Stderr: theirs[1], Memory: x.attempt.Grant.Memory, Grace: Grace,
-		Linger: sandbox.Linger{Idle: LingerIdle, Most: LingerMost},
+		Linger: sandbox.Linger{Idle: LingerIdle, Most: LingerMost, Warning: syscall.Signal(x.warning.Signal), Warned: x.warning.Lead},
 		Grants: x.grants})
 	if err != nil {
 		output.Close()

@@ -7,8 +7,10 @@ package command
 
 import (
 	"context"
+	"os"
 	"sync"
 
+	"farm/internal/command/batch"
 	"farm/internal/command/named"
 	"farm/internal/run/agent"
 	"farm/internal/run/agent/attempts"
@@ -23,6 +25,7 @@ type Config struct {
 	Worker   string   // ID of the worker, for messages
 	GPUs     []string // the units of the resource "gpu"
 	SlurmJob string   // see worker.Allowance
+	Whole    bool     // one attempt of SlurmJob has the whole allocation
 	Passed   []string // names of the variables that commands inherit besides the search paths; see CheckPassed
 	Dir      *workdir.Dir
 	Grants   sandbox.Grants // all that the worker offers
@@ -44,12 +47,15 @@ type Executor struct {
 	drivers            gpuDrivers
 	watcher            named.Watcher
 	warnOfOwn          sync.Once
+	warning            batch.Warning
+	running            map[*execution]bool // those with a tree; the agent's lock guards it
 }
 
 // New returns an executor. The caller must add it to the agent.
 func New(shared runner.Shared, cfg Config) *Executor {
 	return &Executor{Base: runner.New(kinds.Command, shared), cfg: cfg, common: commonVariables(cfg), commonHere: hereVariables(cfg),
-		allocation: findOwnAllocation(cfg), drivers: findGPUDrivers()}
+		allocation: findOwnAllocation(cfg), drivers: findGPUDrivers(),
+		warning: batch.ReadWarning(os.Getenv(batch.WarningVariable)), running: map[*execution]bool{}}
 }
 
 // Capabilities implements agent.Executor.
@@ -67,6 +73,14 @@ func (e *Executor) Prepare(*attempts.Attempt) agent.Execution {
 
 // Run implements agent.Service. When ctx ends, it ends all commands.
 func (e *Executor) Run(ctx context.Context) {
+	var watches sync.WaitGroup
+	defer watches.Wait()
+	if e.warning.Signal != 0 {
+		watches.Go(func() { e.relayWarnings(ctx) })
+	}
+	if os.Getenv("SLURM_JOB_ID") != "" {
+		watches.Go(func() { e.watchBindings(ctx) })
+	}
 	<-ctx.Done()
 	e.Close(nil)
 	e.watcher.Close()

@@ -29,7 +29,7 @@ func inheritedGPUVariables(cfg Config) []string {
 // visibleGPUs returns the devices of the attempt. In the allocation of its job, an attempt that asks for none sees all, like a batch script.
 func (x *execution) visibleGPUs() []string {
 	devices := x.attempt.Grant.Units[gpuResource]
-	if len(devices) == 0 && x.ownsAllocation() {
+	if x.ownsAllocation() && (len(devices) == 0 || x.cfg.Whole) {
 		return x.cfg.GPUs
 	}
 	return devices

@@ -90,7 +90,7 @@ func hasEntry(folder, suffix string) bool {
 // libraryVariables returns the variables of this file for the attempt.
 func (x *execution) libraryVariables() []string {
 	work := x.attempt.Work
-	env := poolLimits(int(x.attempt.Grant.CPUs))
+	env := poolLimits(x.cpus())
 	if x.here == nil && !hasVariable(work.Env, "HOME") {
 		env = append(env, x.libraries...)
 	}

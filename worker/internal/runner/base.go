@@ -26,6 +26,8 @@ type Shared struct {
 	Budget *outcome.Budget // memory for large results
 	// SlowSender is the least wait of Attempt.CheckSignals. It lets tests send signals at any pace.
 	SlowSender time.Duration
+	// OneAttempt means that the worker ends after one attempt, and so cannot count the faults of a task.
+	OneAttempt bool
 }
 
 // Base keeps the running attempts of one executor, and measures them.

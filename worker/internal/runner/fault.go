@@ -121,6 +121,8 @@ func (r *Attempt) lasts(err error) bool {
 		return true
 	case c == passing && !r.Ran, r.base.Stops():
 		return false
+	case r.Ran && r.base.OneAttempt: // the task would otherwise use allocations for ever
+		return true
 	}
 	return r.base.doubts.add(r.Task)
 }

@@ -30,6 +30,9 @@ const (
 // ErrSignalled reports that a signal to all processes of the worker has disturbed an attempt.
 var ErrSignalled = errors.New("the machine has signalled the processes of the worker")
 
+// ErrWarned reports that an attempt has got the warning before the time limit of its allocation.
+var ErrWarned = errors.New("the warning of Slurm has reached the command")
+
 // Ending is the way in which the code of an attempt has ended, without a request of the worker.
 type Ending int
 

@@ -1,0 +1,23 @@
+package agent
+
+import "farm/internal/run/agent/attempts"
+
+// This file has the rules of Config.IsLast. The caller of each function must hold the lock.
+
+// noteStart refuses all further attempts if the one that starts is the last.
+func (g *Agent) noteStart(a *attempts.Attempt) {
+	if g.cfg.IsLast == nil || !g.cfg.IsLast(a.Assign) {
+		return
+	}
+	g.lastBegun, g.tracker.Draining = true, true
+	g.sendDraining()
+	g.ReturnWaiting()
+}
+
+// followLast ends Run when the leader has answered the report of the last attempt. A drain would give a large upload or an
+// election only a limited time.
+func (g *Agent) followLast() {
+	if g.lastBegun && g.idle() && g.tracker.Count(attempts.Reported) == 0 {
+		signal(g.lastEnded)
+	}
+}
