@@ -51,6 +51,7 @@ func TestWrongUsage(t *testing.T) {
 		"submit":                                     "give one of",
 		"submit x.go y.go":                           "usage: farm submit",
 		"submit -c 1 x.go":                           "give one of",
+		"run --own-allocation -- true":               "--own-allocation needs --slurm",
 		"queue set mail":                             "set at least one of",
 		"queue set --rate 10 mail":                   "is not a rate",
 		"queue set --burst 3 mail":                   "--burst needs --rate",

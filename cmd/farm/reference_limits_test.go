@@ -289,6 +289,7 @@ var limitTables = []struct {
 		{"refused logins in a row to a host that has had a worker", "internal/front/remote.maxRefusals", "number"},
 		{"allocations of `--slurm`", "internal/front/remote/slurm.MaxAllocations", "number"},
 		{"options of `--slurm`", "internal/front/remote/slurm.maxOptionBytes", "bytes"},
+		{"shortened allocations that one input can outlast", "internal/front/remote/slurm.maxShortAllocations", "number"},
 		{"generations of useless allocations in a row", "internal/front/remote/slurm.maxUselessRounds", "number"},
 		{"silence after which a worker gives up its allocation", "internal/front/remote/tunnel.maxAllocationSilence", "time"},
 		{"time for which the token of `--ssh` stays valid without a renewal", "scheduler.RenewedLifetime", "time"},

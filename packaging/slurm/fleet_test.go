@@ -264,6 +264,8 @@ func testFleets(c cluster) {
 		"fold": testFold, "cells": testCells, "kmeans": testKMeans, "neighbours": testNeighbours, "subtasks": testSubtasks,
 		"sick": testOnlyBrokenMachine, "lone": testNoOtherMachine, "solver": testRestartFile, "staggered": testStaggered, "unfit": testUnfitOptions,
 		"inside": testInsideSbatch, "sbatch": testLikeSbatch, "sharing": testSharing, "secrets": testSecrets, "retry": testRetryOnSharedWorker,
+		"own": testOwnLikeSbatch, "own-life": testOwnAcrossCommands, "own-map": testOwnMap, "own-sick": testOwnOnBrokenMachine, "worker-sick": testWorkerOnBrokenMachine,
+		"signal": testWarningSignal, "binding": testBinding, "backfill": testBackfill,
 	} {
 		c.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -93,3 +93,32 @@ func testInsideSbatch(u user) {
 	}
 	u.awaitEmptyQueue()
 }
+
+// The job has no label of Slurm, and only one retry.
+func testWorkerOnBrokenMachine(u user) {
+	u.dev()
+	p := u.start(`exec farm worker --slurm "-J $JOB -p pair3 -c 2" --allow commands --log-level warn`)
+	u.sh(`farm run --detach --id night --retries 1 --backoff 0 --grid n=1..8 -- sh -c '[ $(uname -n) = spare ] && echo $0' {n}`)
+	if got := u.sh("farm job results night"); got != u.sh("seq 8") {
+		u.Errorf("the output is %q", got)
+	}
+	u.awaitText(p.errs, "sick3: job night")
+}
+
+// Each worker ends early, and the administrator shortens the first three allocations, as the backfill scheduler would.
+func testBackfill(u user) {
+	u.dev()
+	p := u.start(`FARM_WORKER_LIFETIME=12s exec farm run --slurm "-J $JOB -p spare --hold --time-min=1 -t 10" --allocations 1 -- sleep 600`)
+	for _, minutes := range []string{"2", "2", "2", "10"} {
+		u.await("an allocation is held", func() bool { return slices.Contains(u.jobs("pending", "%r"), "JobHeldUser") })
+		id := u.jobs("pending", "%A")[0]
+		u.run("scontrol", "update", "job="+id, "TimeLimit="+minutes)
+		u.run("scontrol", "release", id)
+	}
+	u.await("the job has stopped", func() bool {
+		for _, id := range u.jobs("pending", "%A") { // the input can have begun too late for a proof
+			u.sh("scontrol release " + id + "; true")
+		}
+		return strings.Contains(read(p.errs), "outlasts every allocation")
+	})
+}

@@ -120,6 +120,12 @@ func software(c cluster) string {
 	return fmt.Sprintf("export CONDA='%s' PATH=\"$PATH:%s\"\n", filepath.Dir(filepath.Dir(apptainer)), filepath.Dir(micromamba))
 }
 
+// script writes a script for bash.
+func (u user) script(name, text string) {
+	u.Helper()
+	u.must(os.WriteFile(filepath.Join(u.folder, name), []byte("#!/bin/bash\n"+text+"\n"), 0o755))
+}
+
 // Each script prints the same for two inputs under farm as in two jobs of sbatch.
 func testLikeSbatch(u user) {
 	u.dev()
@@ -128,7 +134,7 @@ func testLikeSbatch(u user) {
 	for _, s := range jobScripts {
 		u.Run(s.name, func(t *testing.T) {
 			u := user{cluster{t, u.dir}, u.name, u.folder}
-			u.must(os.WriteFile(filepath.Join(u.folder, s.name), []byte("#!/bin/bash\n"+s.text+"\n"), 0o755))
+			u.script(s.name, s.text)
 			want := u.output(u.bash(fmt.Sprintf("%s\nexport MEETING=$PWD/want-%s\n"+
 				`for n in 1 2; do sbatch -Q -W -J $JOB %s -o $MEETING.out$n -e $MEETING.err ./%[2]s $n & done; wait; cat $MEETING.out?; cat $MEETING.err >&2`, s.shell, s.name, s.one)))
 			if !strings.Contains(want, s.has) {
@@ -163,7 +169,10 @@ func testSharing(u user) {
 			c.site, name, c.options, c.flags))
 		u.output(run)
 		errs := read(run.errs)
-		if warns := strings.Contains(errs, "warning"); warns != (c.warning != "") || !strings.Contains(errs, c.warning) {
+		if strings.Count(errs, "share its SLURM_JOB_ID") != 1 {
+			u.Errorf("%s: farm must say once what all inputs share:\n%s", name, errs)
+		}
+		if warns := strings.Count(errs, "warning") > 1; warns != (c.warning != "") || !strings.Contains(errs, c.warning) {
 			u.Errorf("%s: want the warning %q:\n%s", name, c.warning, errs)
 		}
 	}

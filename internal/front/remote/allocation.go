@@ -27,11 +27,13 @@ type allocation struct {
 	joined    bool      // the farm lists its worker
 	dismissed bool      // its machine is broken or doubted
 	drained   bool      // its machine is doubted
+	counted   bool      // judgeMachines has seen the end of its attempt
 	ends      time.Time // of the lifetime of its worker; zero without one
 
 	// serve sets these fields.
 	err     error
 	limits  slurm.Limits
+	length  time.Duration // see slurm.Life; valid once it is ready
 	readyAt time.Time
 	yield   slurm.Yield
 	revoked bool // a preemption or a cancellation has ended it
@@ -49,7 +51,7 @@ func (f *Fleet) serve(ctx context.Context, a *allocation) {
 		}
 	}()
 	a.err = a.Await(ctx)
-	if a.err == nil && a.Node() == f.doubtedNode() { // its worker would take the retries at once
+	if _, isShunned := f.shunned.Load(a.Node()); a.err == nil && isShunned { // its worker would take the retries at once
 		a.err = errDoubted
 	}
 	if a.err != nil {
@@ -62,7 +64,11 @@ func (f *Fleet) serve(ctx context.Context, a *allocation) {
 		h.tell(slog.LevelWarn, "its worker may not know the end and the memory of allocation %s: %v", a.ID(), err)
 	}
 	a.limits = limits
-	h.process = func(ctx context.Context) *exec.Cmd { return a.Step(ctx, limits, f.binary.command()) }
+	if !limits.End.IsZero() {
+		a.length = time.Until(limits.End)
+	}
+	warning, _ := f.cfg.Slurm.Options.Warning()
+	h.process = func(ctx context.Context) *exec.Cmd { return a.Step(ctx, limits, warning, f.binary.command()) }
 	ended, yield := make(chan struct{}), make(chan slurm.Yield)
 	go func() { yield <- slurm.Watch(f.draining, f.nodes.client, a.worker(), ended) }()
 	last, err := h.session()

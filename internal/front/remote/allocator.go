@@ -32,6 +32,10 @@ const (
 	// OptionsLabel keeps a job out of the allocations of other jobs.
 	// The scheduler knows this name, see its file task_allocation.go.
 	OptionsLabel = label.Allocation
+	// OwnLabel has the value OwnValue with SlurmConfig.OneAttempt. It keeps such a job from the workers of "farm worker --slurm",
+	// and from the reuse of results that come from shared allocations.
+	OwnLabel = "slurm-allocation"
+	OwnValue = "own"
 )
 
 // SlurmConfig describes the allocations of a Fleet.
@@ -41,30 +45,47 @@ type SlurmConfig struct {
 	Labels  map[string]string // that Config.Flags gives the workers
 	Job     string            // only this job causes allocations; empty: all work does
 	Inputs  int64             // of the job; 0 if their number is unknown
+
+	OneAttempt   bool // each allocation runs only one attempt of Job
+	OnlyCommands bool // the workers allow commands, and no programs
+}
+
+// submitted returns the options for salloc. A worker passes the warning of --signal on only to commands.
+func (c *SlurmConfig) submitted() slurm.Options {
+	if warning, relayed := c.Options.Warning(); c.OnlyCommands || warning.ToScript {
+		return relayed
+	}
+	return c.Options
 }
 
 // allocator keeps as many allocations as the waiting work needs. Only the goroutine of run uses it.
 type allocator struct {
 	*Fleet
-	farm   *tasks.Client
-	policy slurm.Policy
-	shape  slurm.Shape
-	live   []*allocation // the oldest first
-	over   chan *allocation
+	farm    *tasks.Client
+	policy  slurm.Policy
+	shape   slurm.Shape
+	lengths slurm.Lengths
+	live    []*allocation // the oldest first
+	over    chan *allocation
 
 	needed  int       // see slurm.Count
 	askedAt time.Time // for the reason of a pending allocation
 	told    map[string]time.Time
-	broken  []string // machines on which the job only fails
 
-	hasDoubted bool // see doubt.go
+	broken   []string               // machines on which a job only fails
+	failing  map[string]*failingJob // by ID
+	machines slurm.Machines         // with OneAttempt
 }
 
 // startAllocations begins to submit allocations.
 func (f *Fleet) startAllocations() {
 	cfg := f.cfg.Slurm
 	x := &allocator{Fleet: f, farm: f.nodes.client, policy: slurm.Policy{Max: cfg.Max}, over: make(chan *allocation), told: map[string]time.Time{},
-		shape: slurm.Shape{Options: cfg.Options, Labels: cfg.Labels, Slots: cfg.Options.LeastCPUs()}}
+		shape:   slurm.Shape{Options: cfg.Options, Labels: cfg.Labels, Slots: cfg.Options.LeastCPUs()},
+		lengths: slurm.Lengths{Options: cfg.Options}, failing: map[string]*failingJob{}}
+	if cfg.OneAttempt {
+		x.shape.Slots = 1
+	}
 	if text := slurm.IgnoredCluster(); text != "" {
 		x.tell(slog.LevelWarn, "%s", text)
 	}
@@ -87,6 +108,9 @@ func (x *allocator) run() error {
 		case <-ticks.C:
 			x.plan()
 		case a := <-x.over:
+			if x.cfg.Slurm.OneAttempt && !a.counted { // it can end between two plans
+				x.judgeMachines()
+			}
 			x.live = slices.DeleteFunc(x.live, func(o *allocation) bool { return o == a })
 			x.judge(a)
 		}
@@ -156,6 +180,7 @@ func (x *allocator) measure() error {
 	if x.cfg.Slurm.Job != "" {
 		return x.measureJob(ctx)
 	}
+	x.followFailingJobs(ctx)
 	demand, err := slurm.Measure(ctx, x.farm, &x.shape)
 	x.noteDemand(demand)
 	if demand.Misfit != "" {
@@ -169,10 +194,11 @@ func (x *allocator) measureJob(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	x.findBroken(ctx, j)
-	x.dismissBroken(ctx, j)
-	x.findDoubted(ctx, j)
-	x.followDoubt(ctx, j)
+	if x.cfg.Slurm.OneAttempt {
+		x.judgeMachines()
+	} else {
+		x.leaveBroken(ctx, j)
+	}
 	demand, err := slurm.MeasureJob(ctx, x.farm, &x.shape, j, x.cfg.Slurm.Inputs)
 	x.noteDemand(demand)
 	if demand.Misfit != "" && j.Running == 0 {
@@ -202,6 +228,7 @@ func (x *allocator) learnWorkers(ctx context.Context) error {
 	for _, w := range status.Workers {
 		if a := x.allocationOf(w.ID); a != nil && isNew(a) && w.Offers.CPUs > 0 {
 			a.joined, a.ends = true, w.Ends
+			x.lengths.Learn(a.length)
 			x.shape.Learn(w, time.Now())
 		}
 	}
@@ -219,7 +246,7 @@ func (x *allocator) allocationOf(worker string) *allocation {
 func (x *allocator) submit() {
 	now := time.Now()
 	avoided := x.policy.Avoided(now)
-	job, err := slurm.Submit(x.cfg.Slurm.Options, avoided)
+	job, err := slurm.Submit(x.cfg.Slurm.submitted(), avoided)
 	if err != nil {
 		x.noteRefusal(err)
 		return
@@ -244,18 +271,18 @@ func (x *allocator) noteRefusal(err error) {
 // judge tells the policy how an allocation has ended.
 func (x *allocator) judge(a *allocation) {
 	x.noteAccepted(a)
-	outlasting := a.yield.Outlasting(a.readyAt, cmp.Or(a.ends, a.limits.End), a.revoked)
+	outlasting := x.lengths.Judge(a.yield, slurm.Life{Length: a.length, Ready: a.readyAt, End: cmp.Or(a.ends, a.limits.End), Revoked: a.revoked})
+	isOwn := x.cfg.Slurm.OneAttempt
 	switch {
 	case x.draining.Err() != nil, errors.Is(a.err, context.Canceled), errors.Is(a.err, errDoubted), a.dismissed, a.drained:
 	case errors.Is(a.err, slurm.ErrSeveralNodes):
 		x.policy.Stop(a.err)
-	case a.Node() == "" && a.excludes && len(x.live) == 0:
+	case a.Node() == "" && a.excludes && (len(x.live) == 0 || isOwn): // with OneAttempt, the live ones take no further input
 		x.policy.AvoidNone()
 	case a.Node() == "", errors.Is(a.err, slurm.ErrUnclaimed):
 		x.noteRefusal(a.err)
-	case outlasting != "":
-		x.policy.Stop(fmt.Errorf("task %s outlasts every allocation: give Slurm a longer --time; if the task continues from a restart file of its own, "+
-			"submit it with --fail-after-losses N to permit N allocations", outlasting))
+	case outlasting != nil:
+		x.policy.Stop(outlasting)
 	case a.yield.Finished, a.yield.Began && a.err == nil:
 		x.policy.Useful()
 		if a.err != nil {

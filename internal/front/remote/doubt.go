@@ -11,7 +11,7 @@ import (
 )
 
 // Slurm packs small allocations onto one machine. If a job only fails there, no healthy machine shows whether the job or the
-// machine is broken. So the allocator doubts that machine, once: it drains its workers, and the retries wait for another machine.
+// machine is broken. So the allocator doubts that machine, once for each job: it drains its workers, and the retries wait for another machine.
 // The attempts that run continue, and one success among them ends the doubt.
 
 const (
@@ -28,7 +28,8 @@ var errDoubted = errors.New("the job has only failed on this machine")
 // findDoubted doubts the machine of all workers, if the job only fails there and would use up its retries.
 func (x *allocator) findDoubted(ctx context.Context, j *tasks.Job) {
 	i := slices.IndexFunc(x.live, func(a *allocation) bool { return onlyFails(j, a) })
-	if i < 0 || x.hasDoubted || j.Computed() > 0 {
+	state := x.failing[j.ID]
+	if i < 0 || state.hasDoubted || j.Computed() > 0 {
 		return
 	}
 	node := x.live[i].Node()
@@ -36,10 +37,10 @@ func (x *allocator) findDoubted(ctx context.Context, j *tasks.Job) {
 	if worksElsewhere || !x.cfg.Slurm.Options.CanExclude() || !x.needsAnotherMachine(ctx, j) {
 		return
 	}
-	x.hasDoubted = true
-	x.doubted.Store(node)
+	state.hasDoubted, state.doubted = true, node
+	x.shunned.Store(node, true)
 	x.policy.Avoid(node, time.Now())
-	x.tell(slog.LevelWarn, "%s: the job has only failed so far, so its retries wait for another machine", node)
+	x.tell(slog.LevelWarn, "%s: %s has only failed so far, so its retries wait for another machine", node, x.nameOf(j))
 }
 
 // needsAnotherMachine reports whether an input waits for its last retry, or has had triesBeforeDoubt attempts.
@@ -57,29 +58,32 @@ func (x *allocator) needsAnotherMachine(ctx context.Context, j *tasks.Job) bool 
 	return slices.ContainsFunc(retrying, func(t *tasks.Info) bool { return t.Attempt >= tries })
 }
 
-// doubtedNode returns the doubted machine, or "".
-func (f *Fleet) doubtedNode() string {
-	node, _ := f.doubted.Load().(string)
-	return node
+// allocationsOn returns the allocations on a machine that are not dismissed.
+func (x *allocator) allocationsOn(node string) []*allocation {
+	return slices.DeleteFunc(slices.Clone(x.live), func(a *allocation) bool { return a.Node() != node || a.dismissed })
+}
+
+// hasResultsOn reports whether a job has results from a live allocation on a machine.
+func (x *allocator) hasResultsOn(j *tasks.Job, node string) bool {
+	return slices.ContainsFunc(j.Workers(), func(w tasks.JobWorker) bool {
+		a := x.allocationOf(w.ID)
+		return w.Done > 0 && a != nil && a.Node() == node
+	})
 }
 
 // followDoubt takes the allocations on the doubted machine out of use, or ends the doubt.
 func (x *allocator) followDoubt(ctx context.Context, j *tasks.Job) {
-	node := x.doubtedNode()
+	state := x.failing[j.ID]
+	node := state.doubted
 	if node == "" {
 		return
 	}
-	there := slices.DeleteFunc(slices.Clone(x.live), func(a *allocation) bool { return a.Node() != node || a.dismissed })
-	hasResults := slices.ContainsFunc(j.Workers(), func(w tasks.JobWorker) bool {
-		a := x.allocationOf(w.ID)
-		return w.Done > 0 && a != nil && a.Node() == node
-	})
 	// The policy forgets the machine if Slurm has no other one.
-	if hasResults || !slices.Contains(x.policy.Avoided(time.Now()), node) {
-		x.endDoubt(ctx, node, there)
+	if x.hasResultsOn(j, node) || !slices.Contains(x.policy.Avoided(time.Now()), node) {
+		x.endDoubt(ctx, state)
 		return
 	}
-	for _, a := range there {
+	for _, a := range x.allocationsOn(node) {
 		x.retire(ctx, a)
 	}
 }
@@ -101,8 +105,9 @@ func (x *allocator) retire(ctx context.Context, a *allocation) {
 }
 
 // endDoubt uses a machine and its allocations again.
-func (x *allocator) endDoubt(ctx context.Context, node string, there []*allocation) {
-	for _, a := range there {
+func (x *allocator) endDoubt(ctx context.Context, state *failingJob) {
+	node := state.doubted
+	for _, a := range x.allocationsOn(node) {
 		if !a.drained {
 			continue
 		}
@@ -111,7 +116,8 @@ func (x *allocator) endDoubt(ctx context.Context, node string, there []*allocati
 		}
 		a.drained = false
 	}
-	x.doubted.Store("")
+	state.doubted = ""
+	x.shunned.Delete(node)
 	x.policy.Pardon(node)
 	x.tell(slog.LevelInfo, "%s: farm uses this machine again", node)
 }

@@ -93,7 +93,7 @@ type Fleet struct {
 	ended     chan struct{} // closed when no host has a worker any more
 	err       error         // see Err
 	reason    atomic.Value  // see PendingReason
-	doubted   atomic.Value  // see doubtedNode
+	shunned   sync.Map      // has the machines on which a granted allocation gets no worker
 }
 
 // Start begins to start the workers. They run until Close, even if ctx ends.
@@ -182,14 +182,18 @@ func (f *Fleet) workerArgs(name string) []string {
 	if f.UsesSlurm() && f.cfg.Slurm.Job != "" {
 		own = append(own, "--"+JobFlag+"="+f.cfg.Slurm.Job)
 	}
+	if f.UsesSlurm() && f.cfg.Slurm.OneAttempt {
+		own = append(own, "--"+OneAttemptFlag, "--slots=1")
+	}
 	return slices.Concat(own, f.secrets, f.cfg.Flags)
 }
 
 // The hidden flags of the workers.
 const (
-	ConfigFlag    = "client-config"  // the configuration folder of the client
-	NoSandboxFlag = "no-sandbox-for" // the token of the client
-	JobFlag       = "slurm-job"      // the job to which the allocation belongs
+	ConfigFlag     = "client-config"     // the configuration folder of the client
+	NoSandboxFlag  = "no-sandbox-for"    // the token of the client
+	JobFlag        = "slurm-job"         // the job to which the allocation belongs
+	OneAttemptFlag = "slurm-one-attempt" // see SlurmConfig
 )
 
 // secretFlags returns the flags with which a worker hides what one on this machine would hide. A host can share these

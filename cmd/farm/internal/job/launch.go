@@ -64,7 +64,7 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) er
 	if err := o.labelAllocations(ctx, conn); err != nil {
 		return err
 	}
-	run, err := o.prepare(ctx, conn, a.checkVariables(conn, o, in.Lines), in.Total)
+	run, err := o.prepare(ctx, conn, a.checkVariables(conn, o, a.tellOfSharing(o, in.Lines)), in.Total)
 	if err != nil {
 		return err
 	}

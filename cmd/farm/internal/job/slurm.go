@@ -6,6 +6,8 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
+	"iter"
 	"maps"
 	"slices"
 	"sync"
@@ -29,7 +31,7 @@ const sharingPause = 30 * time.Second
 
 // requireSlurm lets a job with --slurm require the labels of its workers, so that the login machine runs no input.
 func (o *jobOptions) requireSlurm() error {
-	if err := o.slurm.Check(o.verb, o.hosts); err != nil || !o.slurm.Used {
+	if err := cmp.Or(o.slurm.Check(o.verb, o.hosts), o.checkOwnAllocation()); err != nil || !o.slurm.Used {
 		return err
 	}
 	labels := o.slurm.Labels()
@@ -41,10 +43,54 @@ func (o *jobOptions) requireSlurm() error {
 	return nil
 }
 
+// checkOwnAllocation returns an error for flags that do not go with --own-allocation.
+func (o *jobOptions) checkOwnAllocation() error {
+	switch {
+	case !o.ownAllocation:
+	case !o.slurm.Used:
+		return cmdline.UsageErrorf("%s: --own-allocation needs --slurm", o.verb)
+	case o.Speculate != nil && *o.Speculate:
+		return cmdline.UsageErrorf("%s: --speculate needs idle workers, and --own-allocation keeps none; --timeout with --retries repeats a slow input", o.verb)
+	}
+	return nil
+}
+
+// useOwnAllocations prepares a job in which each attempt has an allocation to itself.
+func (o *jobOptions) useOwnAllocations() {
+	o.ownAllocation = true
+	o.Labels[remote.OwnLabel] = remote.OwnValue
+	if o.kind() != kinds.Command { // batches would otherwise grow
+		o.Chunk = max(o.Chunk, 1)
+	}
+}
+
+// tellOfSharing returns the inputs. When a job script gets its second input, it says once what the inputs do not have to themselves.
+func (a *actions) tellOfSharing(o *jobOptions, inputs iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
+	if !o.slurm.Used || !o.Here || o.ownAllocation {
+		return inputs
+	}
+	tell := sync.OnceFunc(func() {
+		a.io.Message("warning: the inputs in an allocation share its SLURM_JOB_ID, its cores and its signals; if a script, module or library " +
+			"derives a path or a seed from that ID, or binds threads to cores, add --own-allocation")
+	})
+	return func(yield func(json.RawMessage, error) bool) {
+		isFirst := true
+		for input, err := range inputs {
+			if !isFirst && err == nil {
+				tell()
+			}
+			isFirst = false
+			if !yield(input, err) {
+				return
+			}
+		}
+	}
+}
+
 // startAllocations lets Slurm start workers for a job with a total number of inputs, and waits until Slurm has accepted the
 // options. The returned context ends when no further worker will come. The caller must close a.fleet.
 func (a *actions) startAllocations(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, total int64) (context.Context, error) {
-	if text := o.slurm.GPUWarning(o.CPUs, o.Resources["gpu"]); text != "" && o.kind() == kinds.Command {
+	if text := o.slurm.GPUWarning(o.CPUs, o.Resources["gpu"]); text != "" && o.kind() == kinds.Command && !o.ownAllocation {
 		a.io.Message("warning: %s", text)
 	}
 	a.warnOfSharedWorkers(ctx, conn, o)
@@ -52,6 +98,7 @@ func (a *actions) startAllocations(ctx context.Context, conn *connect.Connection
 	cfg.Flags = append(cfg.Flags, "--idle-exit="+jobIdleExit)
 	cfg.Slurm = o.slurm.Config(o.Labels)
 	cfg.Slurm.Job, cfg.Slurm.Inputs = job, total
+	cfg.Slurm.OneAttempt, cfg.Slurm.OnlyCommands = o.ownAllocation, o.kind() == kinds.Command
 	fleet, err := remote.Start(ctx, conn.Client, cfg)
 	if err != nil {
 		return nil, err
@@ -84,6 +131,11 @@ func (o *jobOptions) labelAllocations(ctx context.Context, conn *connect.Connect
 	if feature.OwnAllocations.In(uint64(s.Level)) { // otherwise "farm worker --slurm" could not serve a retry
 		mark := sha256.Sum256([]byte(cmp.Or(o.ID, rand.Text())))
 		o.Labels[remote.OptionsLabel] = label.ForJob(o.Labels[remote.OptionsLabel], hex.EncodeToString(mark[:8]))
+	} else if o.ownAllocation { // other jobs could use its allocations
+		return cmdline.UsageErrorf("%s: --own-allocation needs feature level %d, but the farm has level %d: upgrade its nodes", o.verb, feature.OwnAllocations.Level(), s.Level)
+	}
+	if o.ownAllocation {
+		o.useOwnAllocations()
 	}
 	if o.ID == "" {
 		return nil
@@ -91,12 +143,17 @@ func (o *jobOptions) labelAllocations(ctx context.Context, conn *connect.Connect
 	return o.continueInSlurm(ctx, conn, s)
 }
 
-// continueInSlurm takes the label of the allocations from an existing job. It refuses a job that began without --slurm, if the nodes of
+// continueInSlurm takes the labels of the allocations from an existing job. It refuses a job that began without --slurm, if the nodes of
 // the farm would run its inputs.
 func (o *jobOptions) continueInSlurm(ctx context.Context, conn *connect.Connection, s *tasks.Status) error {
 	first, _ := conn.MapOptions(ctx, o.ID) // the job need not exist
 	if first == nil {
 		return nil
+	}
+	if first.Labels[remote.OwnLabel] == remote.OwnValue {
+		o.useOwnAllocations()
+	} else if o.ownAllocation {
+		return cmdline.UsageErrorf("%s: job %s began without --own-allocation, and would keep its results from shared workers: use another --id", o.verb, o.ID)
 	}
 	if hash, has := first.Labels[remote.OptionsLabel]; has {
 		o.Labels[remote.OptionsLabel] = hash
@@ -138,7 +195,7 @@ func (a *actions) watchSharedWorkers(ctx context.Context, conn *connect.Connecti
 func (a *actions) warnOfSharedWorkers(ctx context.Context, conn *connect.Connection, o *jobOptions) {
 	hash, hasMark := label.Shared(remote.OptionsLabel, o.Labels[remote.OptionsLabel])
 	mayBeOwn := !hasMark && a.fleet != nil
-	if o.kind() != kinds.Command || o.toldOfSharing || mayBeOwn {
+	if o.kind() != kinds.Command || o.toldOfSharing || mayBeOwn || o.ownAllocation {
 		return
 	}
 	s, err := conn.PeekStatus(ctx, false)
@@ -158,7 +215,9 @@ func (a *actions) tellOfBatchEnvironment(ctx context.Context, conn *connect.Conn
 	if first == nil {
 		return
 	}
-	if _, hasMark := label.Shared(remote.OptionsLabel, first.Labels[remote.OptionsLabel]); hasMark {
+	if first.Labels[remote.OwnLabel] == remote.OwnValue {
+		a.io.Message(`job %s began with --own-allocation, so repeat its command with "--id %[1]s"`, id)
+	} else if _, hasMark := label.Shared(remote.OptionsLabel, first.Labels[remote.OptionsLabel]); hasMark {
 		a.io.Message(`job %s began with --slurm, so repeat its command with "--id %[1]s"; "farm worker --slurm" would run its inputs without your environment`, id)
 	}
 }

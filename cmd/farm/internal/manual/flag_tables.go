@@ -28,7 +28,7 @@ var flagGroups = []struct{ commands, title, flags string }{
 	{jobs, "Detaching and continuing", "detach id reuse ignore-changes"},
 	{singleTasks, "Starting and waiting", "detach delay at after after-all after-any after-finished"},
 	{singleTasks, "Duplicates", "id unique unique-while"},
-	{allWork, "Placement", "addr ssh slurm allocations jobs speculate chunk cpus memory resource label duration use no-sandbox"},
+	{allWork, "Placement", "addr ssh slurm allocations own-allocation jobs speculate chunk cpus memory resource label duration use no-sandbox"},
 	{allWork, "Queues", "queue key priority wait-for-room"},
 	{jobs + ", set, scatter", "Formats of inputs", "format sheet encoding separator decimal dates header missing no-quotes keep-spaces strict"},
 

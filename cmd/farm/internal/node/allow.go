@@ -34,6 +34,7 @@ func allowFlags(a *worker.Allowance) []cli.Flag {
 			Usage: "if this system has no sandbox, run the programs and commands of the token `NAME` without it, and refuse all others"},
 		&cli.StringFlag{Name: remote.NoSandboxFlag, Hidden: true, Destination: &a.NoSandboxFor},
 		&cli.StringFlag{Name: remote.JobFlag, Hidden: true, Destination: &a.SlurmJob},
+		&cli.BoolFlag{Name: remote.OneAttemptFlag, Hidden: true, Destination: &a.OneAttempt},
 		cmdline.GrantFlag(&a.Grants),
 		cmdline.PassEnvFlag(&a.PassEnv),
 		cmdline.RepeatedFlag("hide", "keep the file or folder at `PATH` from commands, like farm's own data and tokens; may be repeated", &a.Hidden),

@@ -17,6 +17,7 @@ import (
 	"farm/internal/front/console"
 	"farm/internal/front/remote"
 	"farm/internal/front/remote/tunnel"
+	"farm/internal/work/kinds"
 )
 
 // sshOptions are the settings of "farm worker --ssh" and "farm worker --slurm", and of the workers that they start.
@@ -111,6 +112,8 @@ func (o *workerOptions) addSlurm(c *cli.Context, cfg *remote.Config) {
 		cfg.Flags = append(cfg.Flags, "--idle-exit="+slurmIdleExit.String())
 	}
 	cfg.Slurm = o.slurm.Config(labels)
+	allowed, _ := kinds.ParseAllowed(o.allow.Kinds) // the workers report a wrong kind
+	cfg.Slurm.OnlyCommands = slices.Equal(allowed, []kinds.Name{kinds.Command})
 }
 
 // keepHosts runs the workers until all have ended. The first signal lets them drain, and Ctrl-C then ends them.

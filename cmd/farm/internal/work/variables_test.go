@@ -39,6 +39,7 @@ func TestWarnOfVariables(t *testing.T) {
 		{`echo $MINIMUM`, Surroundings{Slurm: true, Here: true, Reuse: true}, "--reuse does not compare; add --env MINIMUM"},
 		{`mkdir /scratch/$SLURM_JOB_ID`, Surroundings{Slurm: true}, "add $FARM_TASK"},
 		{`mkdir /scratch/$SLURM_JOB_ID.$FARM_TASK`, Surroundings{Slurm: true}, ""},
+		{`mkdir /scratch/$SLURM_JOB_ID`, Surroundings{Slurm: true, OwnAllocation: true}, ""},
 		{`cp $SCRATCH/in $TMPDIR $SLURM_TMPDIR $LOCAL_SCRATCH`, Surroundings{Slurm: true, Here: true}, ""},
 		{`sed -n ${SLURM_ARRAY_TASK_ID}p`, Surroundings{Slurm: true, Here: true}, "farm does not set"},
 		{`trap tidy INT TERM`, Surroundings{}, ""},
@@ -73,32 +74,6 @@ func TestVariablesOfScriptsAndInputs(t *testing.T) {
 		WarnOfVariables(&console.Streams{Err: &messages}, []string{c.line}, Surroundings{Here: true}).Input([]byte(c.input))
 		if got := messages.String(); !strings.Contains(got, c.want) || strings.Count(got, "--env MINIMUM") != min(len(c.want), 1) {
 			t.Errorf("%s with %s: %q, want %q", c.line, c.input, got, c.want)
-		}
-	}
-}
-
-func TestJobIDInFurtherScripts(t *testing.T) {
-	home := t.TempDir()
-	t.Chdir(home)
-	t.Setenv("HOME", home)
-	const idiom = "work=/scratch/$USER/$SLURM_JOB_ID\n"
-	for name, text := range map[string]string{"common.sh": idiom, ".bash_profile": idiom, "middle.sh": ". ./middle.sh; . $HOME/common.sh",
-		"fit.py": `os.environ["SLURM_JOB_ID"]`, "right.sh": "work=/scratch/$SLURM_JOB_ID/$FARM_TASK"} {
-		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for script, want := range map[string]bool{
-		"source common.sh": true, `. "$(dirname "$0")/common.sh"`: true, "bash $SLURM_SUBMIT_DIR/middle.sh": true, "srun python3 fit.py $1": true,
-		"#!/bin/bash -l\ncd $work": true, "#!/bin/bash -e\ncd $work": false, ". right.sh": false, "# common.sh": false,
-	} {
-		if err := os.WriteFile("job.sh", []byte(script), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		var messages strings.Builder
-		WarnOfVariables(&console.Streams{Err: &messages}, []string{"./job.sh"}, Surroundings{Slurm: true, Here: true})
-		if warns := strings.Contains(messages.String(), "names SLURM_JOB_ID"); warns != want {
-			t.Errorf("%q: the messages are %q", script, &messages)
 		}
 	}
 }

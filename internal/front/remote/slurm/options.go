@@ -103,6 +103,17 @@ func (o Options) value(long, short string) (value string, has bool) {
 	return "", false
 }
 
+// without returns the options without a long one that has a value.
+func (o Options) without(long string) (rest Options) {
+	for i, word := range o {
+		isValue := i > 0 && o[i-1] == long
+		if word != long && !isValue && !strings.HasPrefix(word, long+"=") {
+			rest = append(rest, word)
+		}
+	}
+	return rest
+}
+
 // Hash returns a short text that tells different options apart.
 func (o Options) Hash() string {
 	return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(strings.Join(o, "\x00"))))

@@ -23,7 +23,7 @@ func salloc(o Options, argv ...string) *exec.Cmd {
 
 // Step returns the process that runs a line for sh with all resources of the allocation, until ctx ends. Without
 // --unbuffered, srun would hold back output that is no whole line.
-func (a *Allocation) Step(ctx context.Context, limits Limits, line string) *exec.Cmd {
+func (a *Allocation) Step(ctx context.Context, limits Limits, warning batch.Warning, line string) *exec.Cmd {
 	options := []string{"--jobid=" + a.ID(), "--job-name=farm", "--nodes=1", "--ntasks=1", "--unbuffered", "--quiet", "--cpu-bind=none", "--mpi=none", "--export=ALL"}
 	a.mu.Lock()
 	ofJob := slices.Clone(a.variables)
@@ -31,7 +31,7 @@ func (a *Allocation) Step(ctx context.Context, limits Limits, line string) *exec
 	cmd := command(ctx, "srun", slices.Concat(options, allGPUs(ofJob), []string{"/usr/bin/env"}, limits.variables(), []string{"/bin/sh", "-c", line})...)
 	// The steps of the commands would otherwise wait for this one. A Slurm that lacks --overlap ignores the variable.
 	cmd.Env = append(cmd.Env, "SLURM_OVERLAP=1")
-	cmd.Env = append(cmd.Env, batch.Known(os.Environ()))
+	cmd.Env = append(cmd.Env, batch.Known(os.Environ()), warning.Variable())
 	cmd.Env = append(cmd.Env, batch.Wrap(append(lostVariables(os.Environ()), ofJob...))...)
 	return cmd
 }

@@ -14,10 +14,6 @@ const (
 	leastWork = 2 * time.Second
 	// watchedTasks is the number of the oldest tasks of a worker that Watch follows.
 	watchedTasks = 16
-	// endMargin is the time before the end of an allocation in which its worker returns its attempts.
-	endMargin = 30 * time.Second
-	// An attempt has had a whole allocation if it has begun in the first fiftieth of it, within these limits.
-	leastStartMargin, longestStartMargin = time.Second, 30 * time.Second
 )
 
 // Yield is the use that a farm has had of a worker.
@@ -29,26 +25,11 @@ type Yield struct {
 	cut   []cutAttempt
 }
 
-// cutAttempt is the last attempt of a task that keeps starting again, and that may not do so any longer.
+// cutAttempt is the last attempt of a task that keeps starting again.
 type cutAttempt struct {
-	task    string
-	started time.Time // by the clock of this machine
-}
-
-// Outlasting returns a task for which the whole lifetime of the worker was not enough, or "". The end is zero without a limit.
-func (y Yield) Outlasting(ready, end time.Time, revoked bool) string {
-	early := end.Sub(y.ended)
-	isPreempted := revoked && early > 0 // that says nothing about the length of a task
-	if end.IsZero() || early > endMargin || isPreempted {
-		return ""
-	}
-	margin := min(max(end.Sub(ready)/50, leastStartMargin), longestStartMargin)
-	for _, a := range y.cut {
-		if a.started.Sub(ready) <= margin {
-			return a.task
-		}
-	}
-	return ""
+	task      string
+	started   time.Time // by the clock of this machine
+	permitted int       // as in tasks.Task.FailAfterLosses
 }
 
 // Watch follows a worker until the channel is closed. The farm does not list the attempts that a worker has returned, so Watch looks
@@ -84,9 +65,15 @@ func yieldOf(ctx context.Context, farm *tasks.Client, worker string, long []*tas
 	skew := time.Since(timeline.Time)
 	y.Finished = slices.ContainsFunc(timeline.Attempts, func(a tasks.AttemptSpan) bool { return a.Outcome != "running" && a.Outcome != "lost" })
 	for _, seen := range long {
-		if t, err := farm.Get(ctx, seen.ID); err == nil && isCircling(t) && !mayGoOn(t, seen.Attempt) {
-			y.cut = append(y.cut, cutAttempt{seen.ID, seen.Started.Add(skew)})
+		t, err := farm.Get(ctx, seen.ID)
+		if err != nil || !isCircling(t) {
+			continue
 		}
+		cut := cutAttempt{task: seen.ID, started: seen.Started.Add(skew)}
+		if t.Options != nil {
+			cut.permitted = t.Options.FailAfterLosses
+		}
+		y.cut = append(y.cut, cut)
 	}
 	return y
 }
@@ -94,9 +81,4 @@ func yieldOf(ctx context.Context, farm *tasks.Client, worker string, long []*tas
 // isCircling reports whether the scheduler has counted several attempts of a task that were cut short without a checkpoint.
 func isCircling(t *tasks.Info) bool {
 	return t.Finished.IsZero() && wording.Circling(wording.LastCause(t.Causes))
-}
-
-// mayGoOn reports whether the user has permitted a task to use a further worker after some attempts.
-func mayGoOn(t *tasks.Info, attempts int) bool {
-	return t.Options != nil && (t.Options.FailAfterLosses == tasks.NeverFail || attempts < t.Options.FailAfterLosses)
 }

@@ -1,0 +1,58 @@
+package remote
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"farm/tasks"
+)
+
+// judgeMachines takes the place of leaveBroken with OneAttempt. A broken machine ends each allocation soon, so Slurm would
+// give it most inputs and their retries.
+func (x *allocator) judgeMachines() {
+	if !x.cfg.Slurm.Options.CanExclude() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(x.draining, callTimeout)
+	defer cancel()
+	for _, span := range x.recentAttempts(ctx) {
+		switch a := x.allocationOf(span.Worker); {
+		case a.counted, span.Namespace != "":
+		case span.Outcome == "succeeded":
+			a.counted = true
+			x.machines.Succeeded(a.Node())
+			x.policy.Pardon(a.Node())
+		case span.Outcome == "failed":
+			a.counted = true
+			x.noteFailure(ctx, a.Node(), span)
+		}
+	}
+	avoided := x.policy.Avoided(time.Now())
+	for key := range x.shunned.Range {
+		node, _ := key.(string)
+		if !slices.Contains(avoided, node) {
+			x.shunned.Delete(node)
+			continue
+		}
+		for _, a := range x.allocationsOn(node) {
+			if !a.counted { // its worker could take a retry
+				x.retire(ctx, a)
+			}
+		}
+	}
+}
+
+// noteFailure avoids a machine on which an attempt has failed, unless the input is the more likely cause.
+func (x *allocator) noteFailure(ctx context.Context, node string, span tasks.AttemptSpan) {
+	t, err := x.farm.Get(ctx, span.Task)
+	hasRetry := err == nil && (t.Finished.IsZero() || t.Attempt > span.Number)
+	leave, acquitted := x.machines.Failed(node, span.Task, hasRetry)
+	x.policy.Pardon(acquitted)
+	if leave {
+		x.policy.Avoid(node, time.Now())
+		x.shunned.Store(node, true)
+		x.tell(slog.LevelWarn, "%s: the job fails there, so farm asks Slurm for another machine", node)
+	}
+}

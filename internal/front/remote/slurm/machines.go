@@ -1,0 +1,44 @@
+package slurm
+
+import "slices"
+
+// failuresWithoutRetry is the number of inputs that must fail in a row on a machine before it counts as broken without a retry.
+const failuresWithoutRetry = 3
+
+// Machines judges the machines of a job whose workers each run one attempt. The scheduler cannot do that, because it forgets
+// the failures of a worker that has left.
+type Machines struct {
+	failed    map[string][]string // the newest tasks that have failed on each machine since its last success
+	succeeded map[string]bool
+}
+
+// Succeeded records a success.
+func (m *Machines) Succeeded(node string) {
+	if m.succeeded == nil {
+		m.succeeded = map[string]bool{}
+	}
+	m.succeeded[node] = true
+	delete(m.failed, node)
+}
+
+// Failed records a failure, and reports whether the job should leave the machine. A task that has also failed on another
+// machine is bad itself, and Failed then returns that machine as acquitted if no other task has failed there.
+func (m *Machines) Failed(node, task string, hasRetry bool) (leave bool, acquitted string) {
+	for other, list := range m.failed {
+		if other != node && slices.Contains(list, task) {
+			m.failed[other] = slices.DeleteFunc(list, func(id string) bool { return id == task })
+			if len(m.failed[other]) == 0 {
+				acquitted = other
+			}
+			return false, acquitted
+		}
+	}
+	if m.failed == nil {
+		m.failed = map[string][]string{}
+	}
+	list := m.failed[node]
+	m.failed[node] = append(list[max(len(list)+1-MaxAllocations, 0):], task)
+	isUnproven := hasRetry && !m.succeeded[node]
+	keepsFailing := len(m.failed[node]) >= failuresWithoutRetry && len(m.succeeded) > 0
+	return isUnproven || keepsFailing, ""
+}

@@ -1,0 +1,84 @@
+package slurm
+
+import (
+	"fmt"
+	"time"
+
+	"farm/tasks"
+)
+
+const (
+	// endMargin is the time before the end of an allocation in which its worker returns its attempts.
+	endMargin = 30 * time.Second
+	// An attempt has had a whole allocation if it has begun in the first fiftieth of it, within these limits.
+	leastStartMargin, longestStartMargin = time.Second, 30 * time.Second
+	// lengthMargin is the time by which two allocations with the same limit can seem to differ, up to a fifth of their length.
+	lengthMargin = 50 * time.Second
+	// cutsBeforeCircling is the number of attempts that are cut short before the one after which isCircling is true.
+	cutsBeforeCircling = 2
+	// maxShortAllocations is the number of allocations after which a task stops waiting for one with the full time.
+	maxShortAllocations = 20
+	// maxCutTasks limits the tasks whose allocations a Lengths counts.
+	maxCutTasks = 16_384
+)
+
+// Life has the times of an allocation that has ended.
+type Life struct {
+	Length     time.Duration // from the grant to the time limit; 0 if it is unknown
+	Ready, End time.Time     // of its worker; End is zero without a limit
+	Revoked    bool          // see Allocation.Revoked
+}
+
+// Lengths finds the tasks that no allocation can finish. Slurm fills gaps in its plan with shorter allocations, which prove nothing.
+type Lengths struct {
+	Options Options
+
+	longest time.Duration
+	cuts    map[string]int // for each circling task; the numbers of its attempts would include those that have never begun
+}
+
+// Learn records the length of an allocation.
+func (l *Lengths) Learn(length time.Duration) { l.longest = max(l.longest, length) }
+
+// isShort reports whether a later allocation may be longer than one with the given length.
+func (l *Lengths) isShort(length time.Duration) bool {
+	full := l.longest
+	if l.Options.hasAny("--time-min") {
+		if l.Options.timeLimit() == 0 { // only Slurm knows the default of the partition
+			return true
+		}
+		full = max(full, l.Options.timeLimit())
+	}
+	return length > 0 && length < full-min(full/5, lengthMargin)
+}
+
+// Judge records the end of an allocation. It returns an error if further allocations would be of no use for one of its tasks.
+func (l *Lengths) Judge(y Yield, life Life) (err error) {
+	const restarts = "if the task continues from a restart file of its own, submit it with --fail-after-losses N to permit N allocations"
+	l.Learn(life.Length)
+	if l.cuts == nil || len(l.cuts) >= maxCutTasks {
+		l.cuts = map[string]int{}
+	}
+	for _, a := range y.cut {
+		l.cuts[a.task]++
+		switch used := l.cuts[a.task] + cutsBeforeCircling; {
+		case a.permitted == tasks.NeverFail, used < a.permitted, !life.isFilledBy(a.started, y.ended):
+		case !l.isShort(life.Length):
+			err = fmt.Errorf("task %s outlasts every allocation: give Slurm a longer --time; %s", a.task, restarts)
+		case used >= maxShortAllocations:
+			err = fmt.Errorf("%d allocations were too short for task %s: give Slurm a longer --time-min or --time; %s", used, a.task, restarts)
+		}
+	}
+	return err
+}
+
+// isFilledBy reports whether an attempt has had the whole lifetime of the worker.
+func (l Life) isFilledBy(started, ended time.Time) bool {
+	early := l.End.Sub(ended)
+	isPreempted := l.Revoked && early > 0 // that says nothing about the length of a task
+	if l.End.IsZero() || early > endMargin || isPreempted {
+		return false
+	}
+	margin := min(max(l.End.Sub(l.Ready)/50, leastStartMargin), longestStartMargin)
+	return started.Sub(l.Ready) <= margin
+}

@@ -1,0 +1,46 @@
+package slurm
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"farm/internal/command/batch"
+)
+
+// signalText matches the value of --signal in capitals. The groups are the flags, the signal and the seconds.
+var signalText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^((?:[RB]{1,2}:){0,2})(?:SIG)?([A-Z]\w*|[1-5]?\d|6[0-4])(?:@(\d{1,5}))?$`)
+})
+
+// defaultLead is the number of seconds for a --signal without a time.
+const defaultLead = "60"
+
+// Warning returns the meaning of --signal, and options with which Slurm sends batch.CarrierSignal in its place. It leaves a value
+// to Slurm that it cannot read, or whose signal no process can catch.
+func (o Options) Warning() (batch.Warning, Options) {
+	m := signalText().FindStringSubmatch(strings.ToUpper(o.setting("--signal", "", "SIGNAL")))
+	if m == nil {
+		return batch.Warning{}, o
+	}
+	number, _ := strconv.Atoi(m[2]) // a name gives 0
+	s := cmp.Or(syscall.Signal(number), unix.SignalNum("SIG"+m[2]))
+	if s == 0 || s == syscall.SIGKILL || s == syscall.SIGSTOP {
+		return batch.Warning{}, o
+	}
+	seconds, _ := strconv.Atoi(cmp.Or(m[3], defaultLead)) // it has only digits
+	carrier := fmt.Sprintf("%d@%d", batch.CarrierSignal, seconds)
+	if strings.Contains(m[1], "R") {
+		carrier = "R:" + carrier
+	}
+	w := batch.Warning{Signal: int(s), Lead: time.Duration(seconds) * time.Second, ToScript: strings.Contains(m[1], "B")}
+	// salloc refuses "B:" even in an option that a later one replaces.
+	return w, append(o.without("--signal"), "--signal="+carrier)
+}
