@@ -140,13 +140,17 @@ func testLikeSbatch(u user) {
 			if !strings.Contains(want, s.has) {
 				t.Fatalf("under sbatch, the output lacks %q:\n%s", s.has, want)
 			}
-			run := u.bash(fmt.Sprintf("%s\nexport MEETING=$PWD/got-%s\n"+
-				`exec farm run --slurm "-J $JOB %s" --allocations 1 --here %s --grid n=1,2 -- ./%[2]s {n}`, s.shell, s.name, cmp.Or(s.all, s.one), s.flags))
-			if got := u.output(run); got != want {
-				t.Errorf("under farm:\n%s\nunder sbatch:\n%s", got, want)
-			}
-			if errs := read(run.errs); strings.Contains(errs, "an input has changed") {
-				t.Errorf("farm warns of a right script:\n%s", errs)
+			for mode, flags := range map[string]string{
+				"shared": fmt.Sprintf(`--slurm "-J $JOB %s" --allocations 1`, cmp.Or(s.all, s.one)),
+				"own":    fmt.Sprintf(`--slurm "-J $JOB %s" --own-allocation`, s.one),
+			} {
+				run := u.bash(fmt.Sprintf("%s\nexport MEETING=$PWD/%s-%s\nexec farm run %s --here %s --grid n=1,2 -- ./%[3]s {n}", s.shell, mode, s.name, flags, s.flags))
+				if got := u.output(run); got != want {
+					t.Errorf("in %s allocations:\n%s\nunder sbatch:\n%s", mode, got, want)
+				}
+				if errs := read(run.errs); strings.Contains(errs, "an input has changed") {
+					t.Errorf("farm warns of a right script:\n%s", errs)
+				}
 			}
 		})
 	}
