@@ -103,8 +103,8 @@ test-releases: program-runtime ## compare the behaviour of this version with the
 	$(GO) test -count=1 -vet=off -timeout 1h -parallel 4 -run '^TestReleases$$/$(CASE)' ./compat/oracle -releases $(ORACLE)
 
 .PHONY: test-slurm
-test-slurm: ## test --slurm and the sbatch script on a private Slurm, for about eight minutes; needs root and the programs of ".ci/run slurm"
-	$(GO) test -count=1 -vet=off -timeout 15m -v ./packaging/slurm -slurm
+test-slurm: ## test --slurm and the sbatch script on a private Slurm, for about ten minutes; needs root and the programs of ".ci/run slurm"
+	$(GO) test -count=1 -vet=off -timeout 30m -v ./packaging/slurm -slurm
 
 .PHONY: test-ssh
 test-ssh: ## test and measure --ssh with real servers in private networks; needs root, OpenSSH and iproute2

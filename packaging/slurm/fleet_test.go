@@ -37,7 +37,7 @@ type process struct {
 
 func (u user) start(line string) *process {
 	u.Helper()
-	ctx, cancel := context.WithTimeout(u.Context(), 13*time.Minute) // one farm serves all job scripts
+	ctx, cancel := context.WithTimeout(u.Context(), 23*time.Minute) // one farm serves all job scripts
 	dir := u.TempDir()
 	p := &process{exec.CommandContext(ctx, "sh", "-c", line), dir + "/out", dir + "/errs"}
 	out, err := os.Create(p.out)

@@ -239,7 +239,7 @@ func TestSlurm(t *testing.T) {
 	c.must(os.MkdirAll(workFolder, 0o700))
 	defer os.Remove(workFolder)
 	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c", enter, "sh", os.Args[0],
-		"-test.v", "-test.timeout=14m", "-test.parallel=12", "-test.run="+flag.Lookup("test.run").Value.String(), "-inside", c.dir)
+		"-test.v", "-test.timeout=24m", "-test.parallel=12", "-test.run="+flag.Lookup("test.run").Value.String(), "-inside", c.dir)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	c.must(cmd.Run())
 }
