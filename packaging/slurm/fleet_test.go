@@ -37,7 +37,7 @@ type process struct {
 
 func (u user) start(line string) *process {
 	u.Helper()
-	ctx, cancel := context.WithTimeout(u.Context(), 13*time.Minute) // one farm serves all job scripts
+	ctx, cancel := context.WithTimeout(u.Context(), 23*time.Minute) // one farm serves all job scripts
 	dir := u.TempDir()
 	p := &process{exec.CommandContext(ctx, "sh", "-c", line), dir + "/out", dir + "/errs"}
 	out, err := os.Create(p.out)
@@ -264,6 +264,8 @@ func testFleets(c cluster) {
 		"fold": testFold, "cells": testCells, "kmeans": testKMeans, "neighbours": testNeighbours, "subtasks": testSubtasks,
 		"sick": testOnlyBrokenMachine, "lone": testNoOtherMachine, "solver": testRestartFile, "staggered": testStaggered, "unfit": testUnfitOptions,
 		"inside": testInsideSbatch, "sbatch": testLikeSbatch, "sharing": testSharing, "secrets": testSecrets, "retry": testRetryOnSharedWorker,
+		"own": testOwnLikeSbatch, "own-life": testOwnAcrossCommands, "own-map": testOwnMap, "own-sick": testOwnOnBrokenMachine, "worker-sick": testWorkerOnBrokenMachine,
+		"signal": testWarningSignal, "binding": testBinding, "backfill": testBackfill,
 	} {
 		c.Run(name, func(t *testing.T) {
 			t.Parallel()
