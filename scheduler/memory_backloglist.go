@@ -141,7 +141,8 @@ func (l *backlogList) largest() (most backlog) {
 		key.depth = 0
 		sum := backlog{key: key, tasks: sums[key].tasks + b.tasks, bytes: sums[key].bytes + b.bytes}
 		sums[key] = sum
-		if sum.bytes > most.bytes || sum.bytes == most.bytes && sum.String() < most.String() {
+		winsTie := sum.bytes == most.bytes && sum.String() < most.String()
+		if sum.bytes > most.bytes || winsTie {
 			most = sum
 		}
 	}

@@ -12,7 +12,9 @@ import (
 // hasRest reports whether later entries must continue a chore.
 func (s *State) hasRest() bool {
 	first := s.deadlines.first()
-	return s.Level >= portions && (s.rest.remains() || len(s.folding) > 0 || first != nil && s.isOverdue(first))
+	someAreOverdue := first != nil && s.isOverdue(first)
+	remains := s.rest.remains() || len(s.folding) > 0 || someAreOverdue
+	return s.Level >= portions && remains
 }
 
 // useUpPortions lets the rest of the entry do no chore.
@@ -26,7 +28,8 @@ func (s *State) useUpPortions() {
 func checkDoomed(s *State) error {
 	for id, t := range s.tasks {
 		j := s.jobs[t.Job]
-		isDoomed := s.isOverdue(t) || s.cancellationOf(t) != nil || j != nil && j.Cancelled && !t.Cancelling
+		missedCancel := j != nil && j.Cancelled && !t.Cancelling
+		isDoomed := s.isOverdue(t) || s.cancellationOf(t) != nil || missedCancel
 		if s.Level >= portions && t.State == Running && isDoomed {
 			return fmt.Errorf("task %s runs although it must end", id)
 		}
@@ -188,7 +191,8 @@ func (e crowdEvent) play(t *testing.T, level uint64) (fates []string, mostChange
 	}
 	other := &Submit{ID: "other", Namespace: "other", Kind: Run, Options: &TaskOptions{Queue: "other"}, Priority: 1}
 	commands := []Command{e.event, other, &WorkerUp{Worker: "w", Incarnation: 2, Slots: 1, Has: runsEverything}}
-	for now := max(e.now, 1); commands != nil || f.NextDeadline() != 0 && f.NextDeadline() <= now; now++ {
+	asksForEntry := func(now int64) bool { return f.NextDeadline() != 0 && f.NextDeadline() <= now }
+	for now := max(e.now, 1); commands != nil || asksForEntry(now); now++ {
 		before := f.settled()
 		loaded := smallFarm{mustLoad(maps.Clone(before)), t}
 		for _, s := range []smallFarm{f, loaded} {

@@ -344,7 +344,8 @@ func playHistory(t *rapid.T, g *traffic, next func() Command) {
 	steps := rapid.IntRange(1, seeds.Count(150, 400)).Draw(t, "steps")
 	for i := range steps {
 		step(t, g, next, h, twins)
-		if g.one(40) || s.hasRest() && g.one(2+len(twins)) {
+		loadsRest := s.hasRest() && g.one(2+len(twins))
+		if g.one(40) || loadsRest {
 			twins = append(twins, s.twin())
 		}
 		if g.one(20) {
