@@ -189,7 +189,7 @@ func commonExample[T any](values []T, exampleOf func(T) string) string {
 
 // GatherJSON returns the elements of a slice that is distributed over the namespaces of a view, in
 // the order of the view. It returns all elements or an error, such as ErrInvalid if a variable is
-// not a slice or array.
+// not a slice or array. It logs a Variable.Warning, such as one about a field that JSON omits, once with log/slog.
 func (v *View) GatherJSON(ctx context.Context, key string) ([]json.RawMessage, error) {
 	runs := make([][]json.RawMessage, len(v.names))
 	err := v.eachValue(ctx, key, func(i int, n *Namespace) error {
@@ -197,6 +197,9 @@ func (v *View) GatherJSON(ctx context.Context, key string) ([]json.RawMessage, e
 		x, err := n.Variable(ctx, key)
 		if err != nil {
 			return err
+		}
+		if x.Warning != "" {
+			warnOnce(key + ": " + x.Warning)
 		}
 		if err := json.Unmarshal(x.JSON, &runs[i]); err != nil {
 			return fmt.Errorf("%w: %s has type %s, which is not a slice or array", ErrInvalid, key, x.Type)

@@ -43,7 +43,7 @@ func (a *actions) runGather(ctx context.Context, conn *connect.Connection, o *ga
 	if o.stale {
 		v = v.Stale()
 	}
-	list, err := v.GatherJSON(ctx, o.key)
+	list, err := a.gatherElements(ctx, v, o.key)
 	if err != nil {
 		var failed *tasks.ViewError
 		if errors.As(err, &failed) {
