@@ -169,6 +169,9 @@ func (x Given) Set(items Items, name string) (Delta, error) {
 		return Delta{}, fmt.Errorf("%w: %s shares memory with other variables (%s); %s", ErrNeedsEngine, name, others, remedy)
 	default:
 		a, err = x.next(items, name, v)
+		if err != nil {
+			err = x.adviseFloats(err, items, name, v.Type)
+		}
 		if err == nil && !x.Unit && !x.isExact() {
 			err = checkForeignJSON(items, name, v, x.Value, a.data)
 		}
@@ -194,6 +197,20 @@ func (x Given) Set(items Items, name string) (Delta, error) {
 		return d, nil
 	}
 	return deleteUnusedLiterals(items, d)
+}
+
+// adviseFloats adds a remedy to the refusal of fractions, if the variable has a type that whole numbers give to a new variable.
+func (x Given) adviseFloats(refusal error, items Items, name, typ string) error {
+	_, isMisfit := errors.AsType[*value.JSONError](refusal)
+	holdsInts := typ == "int" || typ == "[]int" || typ == "map[string]int"
+	if !isMisfit || !holdsInts {
+		return refusal
+	}
+	wider := strings.TrimSuffix(typ, "int") + "float64"
+	if fresh, err := x.first(items, name); err == nil && fresh.typ == wider {
+		return fmt.Errorf(`%w; a variable keeps its type, so first run the cell "var %s %s", or change the type in the program that declares it`, refusal, name, wider)
+	}
+	return refusal
 }
 
 // deleteUnusedLiterals extends a delta: it also deletes the function literals that no variable

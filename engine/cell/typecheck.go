@@ -146,7 +146,7 @@ func (c *Compiler) checkError(list []types.Error, info *types.Info, f *ast.File)
 	if err := cmp.Or(c.hiddenMember(info, f), missingImports(info)); err != nil {
 		return err
 	}
-	return c.typeErrors(list)
+	return c.typeErrors(c.adviseImports(list, info, f))
 }
 
 // typeErrors combines errors of the type checker into one, ordered by position.

@@ -22,6 +22,7 @@ var textExceptions = map[string]string{
 	"cmd/farm/internal/cmdline.FlagError":   "package flag",
 	"internal/front/httpapi.decode":         "encoding/json",
 	"internal/front/assist.FindMissing":     "go/scanner",
+	"engine/cell.adviseImports":             "go/types",
 	"engine/cell.allowUnexported":           "go/types",
 	"engine/cell.dropBindingErrors":         "go/types",
 	"engine/cell.sortErrors":                "go/types",
