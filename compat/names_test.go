@@ -29,6 +29,7 @@ var needed = map[string][]string{
 	"the parts of a node are packages of their own, and read the state through these names": {
 		"scheduler.State.LargestBacklog", "scheduler.State.RoomFor", "scheduler.State.StillCancels",
 	},
+	"the Jupyter kernel moves single values with the codec of a loaded namespace": {"namespace/live.Loaded.Unwrap", "namespace/live.Loaded.Wrap"},
 }
 
 // checkNewNames compares the new exported names outside the packages for users with the list of reasons.

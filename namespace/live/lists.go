@@ -13,7 +13,7 @@ import (
 )
 
 // Lists travel between namespaces in parts. A part is a slice in the encoding of package value, so it keeps all that a
-// variable keeps, except functions and the capacity of slices. Split and Join run no code of the namespace.
+// variable keeps, except functions and the capacity of slices. Making and reading parts runs no code of the namespace.
 
 // Split divides a variable that is a slice or an array into n parts, of which the first ones are longer by one
 // element if necessary. If n is 0, each element is a part.
@@ -48,11 +48,48 @@ func (l *Loaded) Split(name string, n int) ([][]byte, error) {
 // Join returns one part with the elements of all parts. listType is its slice type in the source of the namespace.
 // The parts can come from other namespaces with the same types.
 func (l *Loaded) Join(listType string, parts [][]byte) ([]byte, error) {
+	codec, list, err := l.decodeParts(listType, parts)
+	if err != nil {
+		return nil, err
+	}
+	return encodePart(codec, list)
+}
+
+// Wrap returns a part whose only element is the value of a variable.
+func (l *Loaded) Wrap(name string) ([]byte, error) {
+	t, u, err := l.loadWithoutRun("", name)
+	if err != nil {
+		return nil, err
+	}
+	v, known := u.types[name]
+	if !known {
+		return nil, fmt.Errorf("%w: %s", ns.ErrNoVariable, name)
+	}
+	element := t.inst.vars[name].v
+	part := reflect.New(reflect.SliceOf(element.Type())).Elem()
+	part.Set(reflect.Append(part, element))
+	return encodePart(t.partCodec(), value.Root{Name: name, Type: types.NewSlice(v.Type), Value: part})
+}
+
+// Unwrap returns the encoded element of a part that Wrap has made. typ is its type in the source of the namespace.
+func (l *Loaded) Unwrap(typ string, part []byte) ([]byte, error) {
+	codec, list, err := l.decodeParts("[]"+typ, [][]byte{part})
+	if err != nil {
+		return nil, err
+	}
+	if list.Value.Len() != 1 {
+		return nil, fmt.Errorf("%w: the part has %d elements instead of one", ns.ErrBadValue, list.Value.Len())
+	}
+	return encodePart(codec, value.Root{Name: "value", Type: list.Type.(*types.Slice).Elem(), Value: list.Value.Index(0)})
+}
+
+// decodeParts returns a list with the elements of all parts, and the codec for it.
+func (l *Loaded) decodeParts(listType string, parts [][]byte) (value.Codec, value.Root, error) {
 	var declared []string
 	for _, part := range parts {
 		names, err := value.DeclaredTypes(part)
 		if err != nil {
-			return nil, fmt.Errorf("%w: %w", ns.ErrBadValue, err)
+			return value.Codec{}, value.Root{}, fmt.Errorf("%w: %w", ns.ErrBadValue, err)
 		}
 		for _, name := range names {
 			if !slices.Contains(declared, name) {
@@ -62,17 +99,17 @@ func (l *Loaded) Join(listType string, parts [][]byte) ([]byte, error) {
 	}
 	t, u, err := l.loadWithoutRun("("+listType+")(nil)", declared...)
 	if err != nil {
-		return nil, err
+		return value.Codec{}, value.Root{}, err
 	}
 	if len(u.Out) != 1 || t.inst.vars[u.Out[0].Name].v.Kind() != reflect.Slice {
-		return nil, fmt.Errorf("%w: %s is not a list that a namespace can keep", ns.ErrBadValue, listType)
+		return value.Codec{}, value.Root{}, fmt.Errorf("%w: %s is not a list that a namespace can keep", ns.ErrBadValue, listType)
 	}
 	typ, rt, codec := u.Out[0].Type, t.inst.vars[u.Out[0].Name].v.Type(), t.partCodec()
 	list := reflect.New(rt).Elem()
 	for _, data := range parts {
 		part := reflect.New(rt).Elem()
 		if err := codec.Decode(data, []value.Root{{Name: "part", Type: typ, Value: part}}); err != nil {
-			return nil, fmt.Errorf("%w: %w", ns.ErrBadValue, err)
+			return value.Codec{}, value.Root{}, fmt.Errorf("%w: %w", ns.ErrBadValue, err)
 		}
 		if list.IsNil() {
 			list.Set(part)
@@ -80,7 +117,7 @@ func (l *Loaded) Join(listType string, parts [][]byte) ([]byte, error) {
 			list.Set(reflect.AppendSlice(list, part))
 		}
 	}
-	return encodePart(codec, value.Root{Name: "list", Type: typ, Value: list})
+	return codec, value.Root{Name: "list", Type: typ, Value: list}, nil
 }
 
 // loadWithoutRun loads a cell, and the variables and types with the given names.

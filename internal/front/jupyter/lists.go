@@ -3,6 +3,7 @@ package jupyter
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"farm/namespace"
@@ -44,12 +45,45 @@ func (s *scope) join(listType string, parts [][]byte) (list []byte, err error) {
 		return err
 	})
 	if errors.Is(err, namespace.ErrBadValue) {
-		err = fmt.Errorf("%w; both namespaces must declare the types of the list in the same way", err)
+		err = fmt.Errorf("%w; both namespaces must declare the types of the value in the same way", err)
 	}
 	return list, err
 }
 
-// storeParts sets a variable of a namespace to the elements of the parts. It declares the variable, unless that has the type of the list.
+// collect joins a part of each target into a list of the notebook. read returns the part for the target's variable, and
+// the type of its elements.
+func (r *run) collect(targets []string, list, variable string, read func(*scope) (element string, part []byte, err error)) error {
+	elements := make([]string, len(targets))
+	parts := make([][]byte, len(targets))
+	var first *scope
+	err := r.forEach(targets, func(i int) error {
+		from, err := r.scope(targets[i])
+		if err != nil {
+			return err
+		}
+		if i == 0 {
+			first = from
+		}
+		elements[i], parts[i], err = read(from)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if different := slices.Compact(elements); len(different) > 1 {
+		return fmt.Errorf("%s holds the type %s in one namespace, and %s in another", variable, different[0], different[1])
+	}
+	_, declarations, err := r.missingTypes(first, r.name, elements[0], "a cell")
+	if err != nil {
+		return err
+	}
+	if err := r.declareTypes(r.name, declarations); err != nil {
+		return err
+	}
+	return r.storeParts(r.name, list, "[]"+elements[0], parts)
+}
+
+// storeParts sets a variable of a namespace to the elements of the parts.
 func (r *run) storeParts(ns, name, listType string, parts [][]byte) error {
 	before, err := r.scope(ns)
 	if err != nil {
@@ -59,11 +93,16 @@ func (r *run) storeParts(ns, name, listType string, parts [][]byte) error {
 	if err != nil {
 		return err
 	}
+	return r.storeEncoded(before, name, listType, list)
+}
+
+// storeEncoded sets a variable to an encoded value. It declares the variable, unless that has the given type.
+func (r *run) storeEncoded(before *scope, name, typ string, encoded []byte) error {
 	declaration := ""
-	if t := before.typeOf(name); t == nil || before.source(t) != listType {
-		declaration = fmt.Sprintf("var %s %s", name, listType)
+	if t := before.typeOf(name); t == nil || before.source(t) != typ {
+		declaration = fmt.Sprintf("var %s %s", name, typ)
 	}
-	return r.assign(before, name, declaration, func(variable string) error { return r.setList(r.conn.Namespace(ns), variable, list) })
+	return r.assign(before, name, declaration, func(variable string) error { return r.setList(r.conn.Namespace(before.namespace), variable, encoded) })
 }
 
 // setList stores an encoded list. See namespace.Given for this use of SetJSON.

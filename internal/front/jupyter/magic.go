@@ -40,6 +40,8 @@ func magics() []magic {
 		{name: "%%px", usage: "[TARGETS]", does: "run the rest of the cell in many namespaces. TARGETS is their number or a selection such as c{0..3}, and stays for later cells (at first: " + defaultTargets + ")", most: 1, run: (*run).parallel},
 		{name: "%scatter", usage: "LIST [TARGETS]", does: "give each of these namespaces a part of a list", least: 1, most: 2, run: (*run).scatter},
 		{name: "%gather", usage: "LIST [TARGETS]", does: "join their lists into a variable of the notebook", least: 1, most: 2, run: (*run).gather},
+		{name: "%push", usage: "NAME [TARGETS]", does: "give each of these namespaces a copy of a variable", least: 1, most: 2, run: (*run).push},
+		{name: "%pull", usage: "LIST = NAME [TARGETS]", does: "collect a variable from each of them into a list of the notebook", least: 3, most: 4, run: (*run).pull},
 		{name: "%who", does: "list the declarations and variables", run: (*run).who},
 		{name: "%remove", usage: "NAME...", does: "remove variables, declarations or imports that nothing else uses", least: 1, most: -1, run: (*run).remove},
 		{name: "%undo", does: "take back the last cell that changed the namespace; again: go further back", run: (*run).undo, changesHistory: true},

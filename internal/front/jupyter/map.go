@@ -16,6 +16,7 @@ import (
 	"farm/internal/front/console"
 	"farm/internal/work/feature"
 	"farm/internal/work/wording"
+	"farm/namespace"
 	"farm/tasks"
 )
 
@@ -31,6 +32,10 @@ const (
 	// tasksPerSlot is the number of tasks into which %map divides a short list, for each slot of the farm.
 	tasksPerSlot = 8
 )
+
+// errMapNeedsVM is the refusal of a namespace that the program of the job cannot import.
+var errMapNeedsVM = errors.New("%map needs the engine vm, but this namespace uses yaegi: " +
+	"use %scatter, %%px and %gather, or continue in a new namespace with %ns NAME")
 
 // mapping describes one %map.
 type mapping struct {
@@ -66,6 +71,9 @@ func (r *run) mapList(s step) error {
 	note, continued, err := r.chooseJob(m)
 	if err != nil {
 		return err
+	}
+	if engine, _ := namespace.EngineOf(m.scope.items); engine == namespace.EngineYaegi && len(m.inputs) > 0 {
+		return errors.Join(errMapNeedsVM, r.forgetMap(m.result, ""))
 	}
 	if len(m.inputs) == 0 {
 		r.out.progressBar().finish(0)

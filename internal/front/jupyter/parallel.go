@@ -2,16 +2,13 @@ package jupyter
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 
 	"farm/internal/front/assist"
 	"farm/internal/front/console"
-	"farm/namespace"
 	"farm/tasks"
 )
 
@@ -112,7 +109,7 @@ func (r *run) showLabelled(label string, info *tasks.Info) {
 	r.out.display(data)
 }
 
-// scatter runs %scatter. The parts have the type of the list, so the targets must know that type.
+// scatter runs %scatter. The parts have the type of the list.
 func (r *run) scatter(s step) error {
 	name := s.args[0]
 	targets, choice, err := r.findTargets(r.work, r.conn, s.args[1:])
@@ -135,10 +132,7 @@ func (r *run) scatter(s step) error {
 		return err
 	}
 	listType := "[]" + scope.source(element)
-	if err := r.forEach(targets, func(i int) error { return r.checkDeclared(targets[i], name, choice, scope.source(element), parts[i]) }); err != nil {
-		return err
-	}
-	if err := r.noteChange(s, targets, choice); err != nil {
+	if err := r.prepareTargets(s, targets, choice, scope, parts, scope.source(element)); err != nil {
 		return err
 	}
 	if err := r.forEach(targets, func(i int) error { return r.storeParts(targets[i], name, listType, parts[i:i+1]) }); err != nil {
@@ -148,18 +142,6 @@ func (r *run) scatter(s step) error {
 		return err
 	}
 	return r.changeNotes(r.wait, func(n *notes) { n.Scattered[name] = choice })
-}
-
-// checkDeclared returns an error if a target lacks a type or an import that its part of a list needs.
-func (r *run) checkDeclared(target, list, choice, element string, part []byte) error {
-	scope, err := r.scopeAfter(target, "var _ "+element)
-	if _, ok := errors.AsType[*namespace.CompileError](err); ok {
-		return fmt.Errorf("the elements of %s have the type %s, which is unknown here; first declare or import it in a cell that begins with \"%%%%px %s\"", list, element, choice)
-	}
-	if err == nil {
-		_, err = scope.join("[]"+element, [][]byte{part})
-	}
-	return err
 }
 
 // gatherTargets returns the namespaces of a %gather.
@@ -181,28 +163,18 @@ func (r *run) gather(s step) error {
 	if err != nil {
 		return err
 	}
-	listTypes, parts := make([]string, len(targets)), make([][]byte, len(targets))
-	if err := r.forEach(targets, func(i int) error {
-		scope, err := r.scope(targets[i])
+	return r.collect(targets, name, name, func(from *scope) (string, []byte, error) {
+		element, err := from.element(name)
 		if err != nil {
-			return err
+			return "", nil, err
 		}
-		element, err := scope.element(name)
+		if err := r.fetch(from, name); err != nil {
+			return "", nil, err
+		}
+		whole, err := from.split(name, 1)
 		if err != nil {
-			return err
+			return "", nil, err
 		}
-		listTypes[i] = "[]" + scope.source(element)
-		if err := r.fetch(scope, name); err != nil {
-			return err
-		}
-		whole, err := scope.split(name, 1)
-		copy(parts[i:], whole)
-		return err
-	}); err != nil {
-		return err
-	}
-	if different := slices.Compact(listTypes); len(different) > 1 {
-		return fmt.Errorf("%s has the type %s in one namespace, and %s in another", name, different[0], different[1])
-	}
-	return r.storeParts(r.name, name, listTypes[0], parts)
+		return from.source(element), whole[0], nil
+	})
 }

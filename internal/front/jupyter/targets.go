@@ -72,7 +72,7 @@ func (n *notebook) findTargets(ctx context.Context, conn *tasks.Client, args []s
 	return targets, choice, nil
 }
 
-// noteChange notes that %%px or %scatter is about to change the targets of a choice.
+// noteChange notes that %%px, %scatter or %push is about to change the targets of a choice.
 func (r *run) noteChange(s step, targets []string, choice string) error {
 	info, err := r.show(r.work)
 	if err != nil {
