@@ -21,7 +21,7 @@ type filterField struct{ Name, Label, Example, Value string }
 var filterFields = []filterField{
 	{Name: "error", Label: "Error text"}, {Name: "queue", Label: "Queue"}, {Name: "handler", Label: "Handler"},
 	{Name: "since", Label: "Since", Example: "2h"}, {Name: "until", Label: "Until", Example: "2026-01-31T12:00:00Z"},
-	{Name: "ns", Label: "Namespace"}, {Name: "job", Label: "Job"}, {Name: "key", Label: "Key"},
+	{Name: "ns", Label: "Namespace", Example: "a,b or c* or c{0..3}"}, {Name: "job", Label: "Job"}, {Name: "key", Label: "Key"},
 	{Name: "label", Label: "Labels", Example: "gpu=yes,zone=eu"}, {Name: "cause", Label: "Cause", Example: "timeout"},
 	{Name: "waiting", Label: "Waits for"}, {Name: "worker", Label: "Worker"}, {Name: "parent", Label: "Parent task"}, {Name: "by", Label: "Token"},
 }

@@ -15,7 +15,7 @@ import (
 func namespacesPage(ctx context.Context, v *visit) (*screen, error) {
 	find := strings.TrimSpace(v.arg("find"))
 	pattern := cmp.Or(find, "*")
-	if !strings.ContainsAny(pattern, "*?") {
+	if !strings.ContainsAny(pattern, "*?,{") {
 		pattern = "*" + pattern + "*"
 	}
 	first, after := address("namespaces", "find", find), v.arg("after")

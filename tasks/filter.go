@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"time"
 
@@ -13,14 +14,17 @@ import (
 
 // Filter selects tasks. Each field that is not empty is a condition.
 type Filter struct {
-	Namespace, Job string
-	Parent         string // ID of the task that submitted them
-	State          State
-	Queue, Key     string            // changes of a namespace, such as Set, have no queue
-	Handler        string            // name of the handler that they call
-	Labels         map[string]string // labels that they require; they may require others too
-	Limit          int               // most tasks to return; 0 means 100
-	By             string            // ID of their token
+	// Namespace is a name, or from feature level 8 a selection as for Client.Select, with at most 100 patterns. A pattern
+	// also selects the tasks of namespaces that do not exist, but never a task without a namespace.
+	Namespace  string
+	Job        string
+	Parent     string // ID of the task that submitted them
+	State      State
+	Queue, Key string            // changes of a namespace, such as Set, have no queue
+	Handler    string            // name of the handler that they call
+	Labels     map[string]string // labels that they require; they may require others too
+	Limit      int               // most tasks to return; 0 means 100
+	By         string            // ID of their token
 
 	// The following conditions fail with errors.ErrUnsupported if the leader runs an older version
 	// of farm.
@@ -38,7 +42,10 @@ type Filter struct {
 }
 
 // wire returns the request for the filter, without its limit and the conditions that need an index.
-func (f *Filter) wire() (*api.ListTasks, error) {
+func (f *Filter) wire(ctx context.Context, c *Client) (*api.ListTasks, error) {
+	if err := c.checkGroupFilter(ctx, f.Namespace); err != nil {
+		return nil, err
+	}
 	o := taskopts.Values{Labels: f.Labels}
 	if err := o.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)

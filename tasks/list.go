@@ -107,7 +107,7 @@ func (c *Client) listRecords(ctx context.Context, f Filter, brief bool, fn func(
 
 // recordPage makes one request of listRecords.
 func (c *Client) recordPage(ctx context.Context, f Filter, brief bool, from string) (page []*api.Task, next string, err error) {
-	q, err := f.wire()
+	q, err := f.wire(ctx, c)
 	if err != nil {
 		return nil, "", err
 	}

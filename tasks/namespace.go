@@ -14,6 +14,7 @@ import (
 
 	"farm/api"
 	"farm/internal/work/feature"
+	"farm/internal/work/group"
 	"farm/namespace/value"
 )
 
@@ -44,12 +45,12 @@ func (n *Namespace) Stale() *Namespace {
 	return &s
 }
 
-// check refuses an empty name, which would mean a private namespace in a Task.
+// check refuses a group, and an empty name, which would mean a private namespace in a Task.
 func (n *Namespace) check() error {
 	if n.name == "" {
 		return fmt.Errorf("%w: a namespace needs a name", ErrInvalid)
 	}
-	return nil
+	return groupError(group.Refuse(n.name, "this request is for one namespace"))
 }
 
 // Exec executes a cell in the namespace and waits until it has ended. See Client.Run.
@@ -310,7 +311,7 @@ func (n *Namespace) ItemsWith(ctx context.Context, variables ...string) (map[str
 }
 
 // Namespaces returns the namespaces whose names match a pattern with '*' and '?', sorted by name.
-// An empty pattern matches all.
+// An empty pattern matches all. From feature level 8, the pattern can be any selection as for Select.
 func (c *Client) Namespaces(ctx context.Context, pattern string) ([]*NamespaceInfo, error) {
 	var all []*NamespaceInfo
 	for cursor := ""; ; {
@@ -329,6 +330,11 @@ func (c *Client) Namespaces(ctx context.Context, pattern string) ([]*NamespaceIn
 // NamespacePage is like Namespaces, but returns at most 1,000 of them. It continues at a cursor unless that is empty. next is
 // the cursor of the further namespaces, or empty if there are none.
 func (c *Client) NamespacePage(ctx context.Context, pattern, cursor string) (page []*NamespaceInfo, next string, err error) {
+	if !isOnePattern(pattern) { // every node knows those
+		if err := c.checkGroupFilter(ctx, pattern); err != nil {
+			return nil, "", fmt.Errorf("list namespaces: %w", err)
+		}
+	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: &api.ListNamespaces{From: cursor, Pattern: pattern}}}, false)
 	if err != nil {
 		return nil, "", fmt.Errorf("list namespaces: %w", err)

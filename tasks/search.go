@@ -74,7 +74,7 @@ const (
 )
 
 func (c *Client) search(ctx context.Context, f Filter, cursor string, mode searchMode) (*api.TaskList, error) {
-	list, err := f.wire()
+	list, err := f.wire(ctx, c)
 	if err != nil {
 		return nil, err
 	}

@@ -2,15 +2,17 @@ package tasks
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"path"
 	"slices"
-	"strconv"
 	"strings"
+
+	"farm/internal/work/feature"
+	"farm/internal/work/group"
 )
 
 // MaxView is the greatest number of namespaces in a selection.
-const MaxView = 10_000
+const MaxView = group.MaxNames
 
 // Select returns a view of the selected namespaces. A selection is a list of names, patterns and
 // ranges, separated by commas:
@@ -56,90 +58,41 @@ func (c *Client) Select(ctx context.Context, selection string) (*View, error) {
 
 // IsSelection reports whether s is more than the name of one namespace: a list, a pattern or a
 // range.
-func IsSelection(s string) bool { return strings.ContainsAny(s, ",*?[{}") }
+func IsSelection(s string) bool { return group.Is(s) }
 
 // patterns splits a selection into names and patterns, without ranges.
 func patterns(selection string) ([]string, error) {
-	var out []string
-	for part := range strings.SplitSeq(selection, ",") {
-		if part == "" {
-			return nil, fmt.Errorf("%w: %q has an empty name; separate names with single commas", ErrInvalid, selection)
-		}
-		names, err := expand(part)
-		if err != nil {
-			return nil, err
-		}
-		for _, n := range names {
-			if _, err := path.Match(n, ""); err != nil {
-				return nil, fmt.Errorf("%w: %q is not a pattern", ErrInvalid, part)
-			}
-		}
-		out = append(out, names...)
-		if len(out) > MaxView {
-			return nil, fmt.Errorf("%w: %q selects more than %d namespaces", ErrLimit, selection, MaxView)
-		}
-	}
-	return out, nil
+	parts, err := group.Expand(selection)
+	return parts, groupError(err)
 }
 
-// expand returns the names that the ranges of a pattern stand for. The last range varies fastest.
-func expand(pattern string) ([]string, error) {
-	before, rest, found := strings.Cut(pattern, "{")
-	inside, after, closed := strings.Cut(rest, "}")
-	if strings.Contains(before, "}") || found && !closed {
-		return nil, fmt.Errorf("%w: %q has an unmatched brace", ErrInvalid, pattern)
+// groupError adds ErrLimit or ErrInvalid to an error of package group.
+func groupError(err error) error {
+	if err == nil {
+		return nil
 	}
-	if !found {
-		return []string{pattern}, nil
+	if _, ok := errors.AsType[*group.LimitError](err); ok {
+		return fmt.Errorf("%w: %w", ErrLimit, err)
 	}
-	numbers, err := rangeOf(inside)
-	if err != nil {
-		return nil, err
-	}
-	tails, err := expand(after)
-	if err != nil {
-		return nil, err
-	}
-	if len(numbers)*len(tails) > MaxView {
-		return nil, fmt.Errorf("%w: %q selects more than %d namespaces", ErrLimit, pattern, MaxView)
-	}
-	out := make([]string, 0, len(numbers)*len(tails))
-	for _, n := range numbers {
-		for _, t := range tails {
-			out = append(out, before+n+t)
-		}
-	}
-	return out, nil
+	return fmt.Errorf("%w: %w", ErrInvalid, err)
 }
 
-// rangeOf returns the numbers of a range such as "0..3". "00..11" has leading zeros, and "3..0"
-// counts down.
-func rangeOf(s string) ([]string, error) {
-	from, to, ok := strings.Cut(s, "..")
-	a, err1 := strconv.ParseUint(from, 10, 32)
-	b, err2 := strconv.ParseUint(to, 10, 32)
-	if !ok || err1 != nil || err2 != nil {
-		return nil, fmt.Errorf("%w: {%s} is not a range such as {0..3}", ErrInvalid, s)
+// checkGroupFilter returns an error unless the nodes can filter a list by a selection. An older node would take the
+// selection for a name, and answer with an empty list.
+func (c *Client) checkGroupFilter(ctx context.Context, selection string) error {
+	if !IsSelection(selection) {
+		return nil
 	}
-	width := 0
-	if from[0] == '0' && len(from) > 1 || to[0] == '0' && len(to) > 1 {
-		width = max(len(from), len(to))
+	if _, err := group.NewFilter(selection); err != nil {
+		return groupError(err)
 	}
-	if n := max(a, b) - min(a, b) + 1; n > MaxView {
-		return nil, fmt.Errorf("%w: {%s} selects %d namespaces, the limit is %d", ErrLimit, s, n, MaxView)
-	}
-	var out []string
-	for i := a; ; {
-		out = append(out, fmt.Sprintf("%0*d", width, i))
-		switch {
-		case i == b:
-			return out, nil
-		case i < b:
-			i++
-		default:
-			i--
-		}
-	}
+	return c.conn.Require(ctx, feature.GroupFilters)
+}
+
+// isOnePattern reports whether a selection is valid, and has neither a list nor a range.
+func isOnePattern(selection string) bool {
+	parts, err := group.Expand(selection)
+	return err == nil && parts[0] == selection
 }
 
 // compareNumerically compares names with their numbers by value, so that c2 comes before c10. A

@@ -33,8 +33,8 @@ func TestVariables(t *testing.T) {
 	run("get", "--type", "d,c?", "x").check(t, 1, "d: int\n", "farm: get x in c0: not found: namespace c0 has no variable x\n"+
 		"farm: get x in c1: not found: namespace c1 has no variable x\nfarm: 2 of 3 failed\n")
 	run("ns", "history", "d").check(t, 0, "3\t1970-01-01T00:00:02.5Z\t1\ttrue\tt3\n2\t1970-01-01T00:00:01Z\t4\tfalse\tt2\n", "")
-	run("ns", "history", "--json", "d").check(t, 0, `{"version":3,"made":"1970-01-01T00:00:02.5Z","task":"t3","changed":1,"restorable":true}`+"\n"+
-		`{"version":2,"made":"1970-01-01T00:00:01Z","task":"t2","changed":4,"restorable":false}`+"\n", "")
+	run("ns", "history", "--json", "d").check(t, 0, `{"version":3,"made":"1970-01-01T00:00:02.5Z","task":"t3","changed":1,"restorable":true,"namespace":"d"}`+"\n"+
+		`{"version":2,"made":"1970-01-01T00:00:01Z","task":"t2","changed":4,"restorable":false,"namespace":"d"}`+"\n", "")
 	run("ns", "restore", "--version", "3", "d").check(t, 0, "", "")
 	run("ns", "restore", "--version", "2", "d").check(t, 1, "", "farm: restore d: not-found: no longer kept\n")
 	run("ns", "fork", "d", "e").check(t, 0, "", "")

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"farm/api"
+	"farm/internal/work/group"
 	"farm/scheduler"
 )
 
@@ -25,8 +26,8 @@ const (
 // tasks returns the tasks that match a request. Unfinished tasks come first, in the order of
 // submission. Finished tasks follow, the newest first. An error describes a mistake in the
 // request.
-func tasks(s *scheduler.State, q *api.ListTasks) (*api.TaskList, error) {
-	l := lister{q: q, limit: int(q.Limit), list: &api.TaskList{}}
+func tasks(s *scheduler.State, q *api.ListTasks, namespaces *group.Filter) (*api.TaskList, error) {
+	l := lister{q: q, namespaces: namespaces, limit: int(q.Limit), list: &api.TaskList{}}
 	if l.limit == 0 {
 		l.limit = DefaultListed
 	}
@@ -38,10 +39,11 @@ func tasks(s *scheduler.State, q *api.ListTasks) (*api.TaskList, error) {
 
 // lister creates one list of tasks.
 type lister struct {
-	q     *api.ListTasks
-	limit int
-	list  *api.TaskList
-	size  int
+	q          *api.ListTasks
+	namespaces *group.Filter
+	limit      int
+	list       *api.TaskList
+	size       int
 }
 
 // run adds unfinished tasks, unless the request continues a list behind them. Then it adds
@@ -105,7 +107,7 @@ func (l *lister) full() bool { return len(l.list.Tasks) >= l.limit || l.size >= 
 func (l *lister) matches(t *scheduler.TaskRecord) bool {
 	q := l.q
 	switch {
-	case q.State != "" && q.State != t.State.String(), q.Namespace != "" && q.Namespace != t.Namespace, q.Job != "" && q.Job != t.Job,
+	case q.State != "" && q.State != t.State.String(), !l.namespaces.Accepts(t.Namespace), q.Job != "" && q.Job != t.Job,
 		q.Queue != "" && q.Queue != queueOf(t), q.Parent != "" && q.Parent != t.Parent, q.By != "" && q.By != t.By:
 		return false
 	case t.Outdated(): // another task replaced it, because its change no longer fit

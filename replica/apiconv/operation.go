@@ -10,6 +10,7 @@ import (
 	"farm/internal/command/here"
 	"farm/internal/nsimport"
 	"farm/internal/work/feature"
+	"farm/internal/work/group"
 	"farm/internal/work/kinds"
 	"farm/scheduler"
 )
@@ -160,11 +161,15 @@ func ShowKeyHolder(id string) View {
 }
 
 func listTasks(q *api.ListTasks) View {
+	namespaces, invalid := group.NewFilter(q.GetNamespace()) // before the view, which locks the state
 	return func(s *scheduler.State) *api.Reply {
+		if invalid != nil {
+			return Failure(api.Code_INVALID, "%v", invalid)
+		}
 		if q.Limit > MaxListed {
 			return Failure(api.Code_LIMIT, "the request asks for %d tasks, but a list can have at most %d", q.Limit, MaxListed)
 		}
-		list, err := tasks(s, q)
+		list, err := tasks(s, q, namespaces)
 		if err != nil {
 			return Failure(api.Code_INVALID, "%v", err)
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"farm/api"
+	"farm/internal/work/group"
 	"farm/internal/work/wording"
 	"farm/replica/apiconv"
 	"farm/scheduler"
@@ -19,7 +20,8 @@ const MaxFilterBytes = 32 << 10
 // filter has the conditions of a search. A zero field is no condition, except for until.
 type filter struct {
 	token        *scheduler.Token
-	scope        scheduler.Scope
+	scope        scheduler.Scope // without a namespace
+	namespaces   *group.Filter
 	state        scheduler.TaskState
 	retrying     bool
 	cause        string // a kind, or the cause of a group
@@ -36,8 +38,12 @@ func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
 	if n := len(q.Cause) + len(q.Text) + len(strings.Join(l.GetNeeds(), ",")); n > MaxFilterBytes {
 		return nil, fmt.Errorf("the filter has %d bytes, the limit is %d", n, MaxFilterBytes)
 	}
-	f := &filter{token: r.token, cause: cmp.Or(generalize(q.Cause), q.Cause), waiting: q.Waiting, text: strings.ToLower(q.Text), until: math.MaxInt64,
-		scope: scheduler.Scope{By: l.GetBy(), Namespace: l.GetNamespace(), Queue: l.GetQueue(), Needs: slices.Compact(slices.Sorted(slices.Values(l.GetNeeds())))}}
+	namespaces, err := group.NewFilter(l.GetNamespace())
+	if err != nil {
+		return nil, err
+	}
+	f := &filter{token: r.token, namespaces: namespaces, cause: cmp.Or(generalize(q.Cause), q.Cause), waiting: q.Waiting, text: strings.ToLower(q.Text), until: math.MaxInt64,
+		scope: scheduler.Scope{By: l.GetBy(), Queue: l.GetQueue(), Needs: slices.Compact(slices.Sorted(slices.Values(l.GetNeeds())))}}
 	if line := firstLine(q.Cause); line != f.cause {
 		f.details = line
 	}
@@ -76,9 +82,9 @@ func (f *filter) hasTraits(x *traits) bool {
 	return f.hasAllButNamespaces(x) && f.hasNamespaces(x.scope)
 }
 
-// hasNamespaces reports whether a scope has the wanted namespace, and whether the token sees it.
+// hasNamespaces reports whether a scope has a wanted namespace, and whether the token sees it.
 func (f *filter) hasNamespaces(scope scheduler.Scope) bool {
-	return accepts(f.scope.Namespace, scope.Namespace) && (f.token == nil || f.token.Sees(scope))
+	return f.namespaces.Accepts(scope.Namespace) && (f.token == nil || f.token.Sees(scope))
 }
 
 func (f *filter) hasAllButNamespaces(x *traits) bool {

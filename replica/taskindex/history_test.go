@@ -135,7 +135,11 @@ func (h randomHistory) scan(token *scheduler.Token) (out []scannedTask) {
 
 func (t scannedTask) matches(q *api.SearchTasks) bool {
 	l, at := q.List, cmp.Or(t.Finished, t.Submitted)
-	for _, pair := range [][2]string{{l.State, t.State}, {l.Queue, t.Queue}, {l.Key, t.Key}, {l.Job, t.Job}, {l.Namespace, t.Namespace},
+	members := map[string][]string{"a": {"a"}, "*": {"a", "b"}, "b,c{0..3}": {"b"}}
+	if l.Namespace != "" && !slices.Contains(members[l.Namespace], t.Namespace) {
+		return false
+	}
+	for _, pair := range [][2]string{{l.State, t.State}, {l.Queue, t.Queue}, {l.Key, t.Key}, {l.Job, t.Job},
 		{l.Parent, t.Parent}, {q.Worker, t.Worker}, {q.Waiting, t.reason}} {
 		if pair[0] != "" && pair[0] != pair[1] {
 			return false
@@ -155,7 +159,7 @@ func (h randomHistory) compare() {
 			q := &api.SearchTasks{Worker: rarely(h, "w1"), Cause: rarely(h, like.cause, "timeout"), Text: rarely(h, "USER 1", "TOO", "SILENCE"),
 				Waiting: rarely(h, like.reason), Since: rarely(h, at), Until: rarely(h, at, at+1),
 				List: &api.ListTasks{Limit: oneOf[uint32](h, 7, 1000), State: oneOf(h, "", like.State, rarely(h, "running", "queued")), Queue: rarely(h, like.Queue),
-					Key: rarely(h, "k1"), Job: rarely(h, "j1"), Namespace: rarely(h, "a"), Parent: like.Parent, Needs: rarely(h, like.Needs)}}
+					Key: rarely(h, "k1"), Job: rarely(h, "j1"), Namespace: rarely(h, "a", "*", "b,c{0..3}"), Parent: like.Parent, Needs: rarely(h, like.Needs)}}
 			var want []string
 			for _, t := range all {
 				if t.matches(q) {

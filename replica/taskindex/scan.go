@@ -30,7 +30,7 @@ func (r *reader) selectClasses(f *filter) *selection {
 		case !f.hasAllButNamespaces(&c.traits):
 		case c.pooled:
 			sel.add(c)
-			sel.byRow = sel.byRow || f.scope.Namespace != "" || !f.hasNamespaces(c.scope)
+			sel.byRow = sel.byRow || f.namespaces != nil || !f.hasNamespaces(c.scope)
 		case f.hasNamespaces(c.scope):
 			sel.add(c)
 		}

@@ -49,7 +49,7 @@ var gateChoices = map[string]choice{
 	"farm/cmd/farm": {only: []string{
 		"TestBackupOfALocalFarm", "TestCallsOfDeployedMethods", "TestCommandsOnARealFarm", "TestDeploymentsOnARealFarm", "TestDev",
 		"TestFilesOnARealFarm", "TestJobsOnARealFarm",
-		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestValuesOnARealFarm", "TestWorkerMachine",
+		"TestLocalFarmOfOneCommand", "TestSecuredFarm", "TestSettingAgainRepairs", "TestValuesOnARealFarm", "TestVerbsTakeGroups", "TestWorkerMachine",
 	}},
 	"farm/compat": {only: []string{
 		"TestMixedVersions", "TestReleasedAPI", "TestReleasedBackups", "TestReleasedData", "TestSecuredData", "TestStoredChunks",

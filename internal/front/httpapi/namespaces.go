@@ -6,6 +6,7 @@ import (
 
 	"farm/internal/base/sys/budget"
 	"farm/internal/front/view"
+	"farm/internal/work/group"
 	"farm/internal/work/kinds"
 	"farm/internal/work/names"
 	"farm/tasks"
@@ -16,7 +17,7 @@ func execute(c *call) error {
 	if len(c.body) == 0 {
 		return badRequest("the body is empty, but must be the Go source of a cell")
 	}
-	return c.submit(tasks.Task{Namespace: c.r.PathValue("namespace"), Source: string(c.body)})
+	return c.submitInNamespace(tasks.Task{Namespace: c.r.PathValue("namespace"), Source: string(c.body)})
 }
 
 // callMethod calls a deployed method with the body as its input.
@@ -30,6 +31,14 @@ func callMethod(c *call) error {
 		return badRequest("the body must be one JSON value, or an array for several parameters; a text needs quotation marks")
 	default:
 		t.Inputs = []json.RawMessage{c.body}
+	}
+	return c.submitInNamespace(t)
+}
+
+// submitInNamespace submits a task whose namespace is a part of the path.
+func (c *call) submitInNamespace(t tasks.Task) error {
+	if err := group.Refuse(t.Namespace, "the answer is one task: send a request for each namespace"); err != nil {
+		return badRequest("%v", err)
 	}
 	return c.submit(t)
 }

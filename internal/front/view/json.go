@@ -180,6 +180,7 @@ type VersionJSON struct {
 	Task       string `json:"task" about:"task that made the change"`
 	Changed    int    `json:"changed" about:"number of changed and removed items"`
 	Restorable bool   `json:"restorable" about:"whether farm ns restore can bring it back"`
+	Namespace  string `json:"namespace" about:"its namespace"`
 }
 
 // ExportJSON describes the file of an exported namespace.

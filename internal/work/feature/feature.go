@@ -59,8 +59,9 @@ const (
 	OwnAllocations  // a job in Slurm can have a label of its own
 	Deployments     // a program can be deployed, and a method can remove its namespace
 
-	Portions    // the scheduler itself spreads a large change over several log entries
-	OwnBacklogs // full memory stops only the work that adds to a backlog
+	Portions     // the scheduler itself spreads a large change over several log entries
+	OwnBacklogs  // full memory stops only the work that adds to a backlog
+	GroupFilters // nodes filter tasks and namespaces by lists, ranges and patterns
 
 	count
 )
@@ -122,8 +123,9 @@ var table = [count]struct {
 	OwnAllocations:  {level: 7},
 	Deployments:     {7, "deployments need", ""},
 
-	Portions:    {level: 8},
-	OwnBacklogs: {level: 8},
+	Portions:     {level: 8},
+	OwnBacklogs:  {level: 8},
+	GroupFilters: {8, "a filter with a group of namespaces needs", "name one namespace at a time"},
 }
 
 // Level returns the first feature level that has the feature.

@@ -1,11 +1,10 @@
 package service
 
 import (
-	"cmp"
-	"path"
 	"strings"
 
 	"farm/api"
+	"farm/internal/work/group"
 	"farm/replica/internal/route"
 	"farm/scheduler"
 )
@@ -19,11 +18,11 @@ func (n *Service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
 		c.Fail(api.Code_LIMIT, "the request asks for %d namespaces, but a list can have at most %d", q.Limit, MaxNamespacesList)
 		return
 	}
-	if _, err := path.Match(q.Pattern, ""); err != nil {
-		c.Fail(api.Code_INVALID, "%q is not a valid pattern", q.Pattern)
+	l, err := newListing(q, limit, c.Limited)
+	if err != nil {
+		c.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
-	l := newListing(q, limit, c.Limited)
 	answer := func() { n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespaces{Namespaces: l.list}}) }
 	n.store.FSM.View(l.readPage)
 	if l.done {
@@ -48,8 +47,7 @@ const namespacesPerView = MaxNamespacesList + 1
 
 // listing collects the namespaces for one answer.
 type listing struct {
-	pattern string
-	prefix  string           // of all names that match
+	wanted  *group.Filter
 	limited *scheduler.Token // nil if the caller sees all namespaces
 	limit   int
 
@@ -58,12 +56,12 @@ type listing struct {
 	done bool
 }
 
-func newListing(q *api.ListNamespaces, limit int, limited *scheduler.Token) *listing {
-	prefix := q.Pattern
-	if i := strings.IndexAny(prefix, `*?[\`); i >= 0 {
-		prefix = prefix[:i]
+func newListing(q *api.ListNamespaces, limit int, limited *scheduler.Token) (*listing, error) {
+	wanted, err := group.NewFilter(q.Pattern)
+	if err != nil {
+		return nil, err
 	}
-	return &listing{pattern: cmp.Or(q.Pattern, "*"), prefix: prefix, limited: limited, limit: limit, next: max(q.From, prefix), list: &api.NamespaceList{}}
+	return &listing{wanted: wanted, limited: limited, limit: limit, next: max(q.From, wanted.Prefix()), list: &api.NamespaceList{}}, nil
 }
 
 // readPage examines up to namespacesPerView further namespaces.
@@ -88,11 +86,10 @@ func (l *listing) readPage(s *scheduler.State) {
 
 // add adds a namespace to the list if it belongs there. It reports whether later ones can belong there.
 func (l *listing) add(s *scheduler.State, n *scheduler.NamespaceRecord) bool {
-	matches, _ := path.Match(l.pattern, n.Name)
 	switch {
-	case !strings.HasPrefix(n.Name, l.prefix):
+	case !strings.HasPrefix(n.Name, l.wanted.Prefix()):
 		return false
-	case !matches, l.limited != nil && l.limited.CoversNamespace(n.Name).Code != scheduler.OK:
+	case !l.wanted.Accepts(n.Name), l.limited != nil && l.limited.CoversNamespace(n.Name).Code != scheduler.OK:
 	case len(l.list.Namespaces) == l.limit:
 		l.list.More = true
 		return false

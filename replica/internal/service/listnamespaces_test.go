@@ -61,7 +61,11 @@ func TestListReadsPages(t *testing.T) {
 		if c.token != "" {
 			token = &scheduler.Token{Grant: scheduler.Grant{Namespaces: []string{c.token}}}
 		}
-		l, views := newListing(&api.ListNamespaces{Pattern: c.pattern, From: c.from}, c.limit, token), 0
+		l, err := newListing(&api.ListNamespaces{Pattern: c.pattern, From: c.from}, c.limit, token)
+		if err != nil {
+			t.Fatal(err)
+		}
+		views := 0
 		for ; !l.done; views++ {
 			l.readPage(s)
 		}

@@ -68,6 +68,11 @@ func checkRestoreFlags(c *cli.Context) error {
 	if c.String("addr") != "" && !slices.ContainsFunc([]string{"ns", "data", "dir"}, c.IsSet) {
 		return cmdline.UsageErrorf("restore: a backup cannot replace the running farm at %s: create a new farm with --data or --dir, or name a namespace with --ns", c.String("addr"))
 	}
+	for _, flag := range []string{"ns", "as"} {
+		if err := connect.RefuseGroup(c.String(flag), "the command restores one namespace or the whole farm"); err != nil {
+			return err
+		}
+	}
 	if way := c.String("interrupted"); way != "queue" && way != "fail" {
 		return cmdline.UsageErrorf("restore: --interrupted must be queue or fail, not %q", way)
 	}

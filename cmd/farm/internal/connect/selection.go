@@ -2,7 +2,9 @@ package connect
 
 import (
 	"context"
+	"fmt"
 
+	"farm/internal/work/group"
 	"farm/tasks"
 )
 
@@ -18,4 +20,12 @@ func SelectNamespaces(ctx context.Context, conn *Connection, selection string) (
 		return nil, false, err
 	}
 	return v.Names(), tasks.IsSelection(selection), nil
+}
+
+// RefuseGroup returns tasks.ErrInvalid for a list, a pattern or a range. The reason says why the command needs one namespace.
+func RefuseGroup(selection, reason string) error {
+	if err := group.Refuse(selection, reason); err != nil {
+		return fmt.Errorf("%w: %w", tasks.ErrInvalid, err)
+	}
+	return nil
 }

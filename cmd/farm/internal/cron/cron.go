@@ -156,6 +156,9 @@ func (o *cronOptions) validate() error {
 	if len(o.Task.Command) == 0 && (o.Task.Shell || o.Task.Bash || o.Task.Env != nil) {
 		return cmdline.UsageErrorf("cron add: --bash, --shell and --env are for a command: farm cron add NAME SPEC -- COMMAND")
 	}
+	if err := connect.RefuseGroup(o.Task.Namespace, "a schedule submits one task: add a schedule for each namespace"); err != nil {
+		return err
+	}
 	return o.TaskOptions.Validate("cron add")
 }
 

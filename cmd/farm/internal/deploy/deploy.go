@@ -4,6 +4,7 @@ package deploy
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -89,6 +90,9 @@ func forceFlag(to *bool) cli.Flag {
 func (o *options) validate() error {
 	if o.deployment.Pattern == "" {
 		return cmdline.UsageErrorf("deploy: --ns must name the namespaces, as in farm deploy --ns 'acct-*' ./bank")
+	}
+	if strings.ContainsAny(o.deployment.Pattern, ",{") { // the farm would refuse it only after the build
+		return cmdline.UsageErrorf("deploy: a deployment has one pattern such as 'acct-*', and no list or range")
 	}
 	if !work.IsFolder(o.folder) {
 		return cmdline.UsageErrorf("deploy: %s is not the folder of a Go package", o.folder)

@@ -106,6 +106,9 @@ func (o *jobOptions) validate() error {
 	case o.withInputs && o.FoldCall != "" && o.out == "":
 		return cmdline.UsageErrorf("%s: --fold prints only its own value, so --with-inputs needs --out FILE", o.verb)
 	}
+	if err := connect.RefuseGroup(o.FoldNamespace, "a fold combines all results in one"); err != nil {
+		return err
+	}
 	if err := o.requireSlurm(); err != nil {
 		return err
 	}

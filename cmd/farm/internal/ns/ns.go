@@ -36,13 +36,14 @@ func (a *actions) nsCommand() *cli.Command {
 		Subcommands: []*cli.Command{
 			{
 				Name: "list", Aliases: []string{"ls"}, Usage: "list namespaces", UsageText: "farm ns list [flags] [GLOB]", Flags: cmdline.ClientFlags(),
-				Description: "GLOB selects namespaces by their names, for example 'c*'.",
+				Description: "GLOB selects namespaces by their names, for example 'c*'. It may also be a list (a,b) or a range ('c{0..3}').",
 				Action: a.farm.Action(0, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 					return a.runNsLs(ctx, conn, strings.Join(args, ""), c.Bool("json"))
 				}),
 			},
 			{
 				Name: "show", Usage: "show the content of a namespace", UsageText: "farm ns show [flags] NS", Flags: cmdline.ClientFlags(),
+				Description: connect.SelectionHelp + " A line with its name then precedes the content of each namespace.",
 				Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 					return a.runNsShow(ctx, conn, args[0], c.Bool("json"))
 				}),
@@ -82,21 +83,39 @@ func (a *actions) runNsLs(ctx context.Context, conn *connect.Connection, pattern
 	return nil
 }
 
-func (a *actions) runNsShow(ctx context.Context, conn *connect.Connection, name string, asJSON bool) error {
-	n, err := conn.Namespace(name).Show(ctx)
+func (a *actions) runNsShow(ctx context.Context, conn *connect.Connection, selection string, asJSON bool) error {
+	names, many, err := connect.SelectNamespaces(ctx, conn, selection)
 	if err != nil {
 		return err
 	}
-	if asJSON {
-		return a.io.PrintJSON(view.Namespace(n))
+	var deployments []*tasks.DeploymentInfo
+	if !asJSON {
+		deployments, _ = conn.Deployments(ctx) // an older farm refuses the call
 	}
+	return cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, name string) (func() error, error) {
+		n, err := conn.Namespace(name).Show(ctx)
+		return func() error {
+			if asJSON {
+				return a.io.PrintJSON(view.Namespace(n))
+			}
+			if many {
+				fmt.Fprintf(a.io.Out, "%s:\n", name)
+			}
+			a.printNamespace(n, deploymentOf(deployments, name))
+			return nil
+		}, err
+	})
+}
+
+// printNamespace prints the content of a namespace. Its deployment can be nil.
+func (a *actions) printNamespace(n *tasks.NamespaceInfo, deployment *tasks.DeploymentInfo) {
 	engine := ""
 	if n.Engine != "" {
 		engine = ", engine " + namespace.EngineText(n.Engine)
 	}
 	a.io.Message("namespace %s, version %d, %d bytes, %d tasks queued%s", n.Name, n.Version, n.Bytes, n.Queue, engine)
-	if d := deploymentOf(ctx, conn, name); d != nil {
-		a.io.Message("its methods run version %d of the deployment %s", d.Version, d.Pattern)
+	if deployment != nil {
+		a.io.Message("its methods run version %d of the deployment %s", deployment.Version, deployment.Pattern)
 	}
 	for _, d := range n.Declarations {
 		fmt.Fprintln(a.io.Out, console.Visible(view.DeclarationText(d)))
@@ -105,12 +124,10 @@ func (a *actions) runNsShow(ctx context.Context, conn *connect.Connection, name 
 		fmt.Fprintln(a.io.Out)
 	}
 	view.PrintVariables(a.io, n.Variables)
-	return nil
 }
 
-// deploymentOf returns the deployment of a namespace. It returns nil if there is none, or if the farm does not tell.
-func deploymentOf(ctx context.Context, conn *connect.Connection, name string) *tasks.DeploymentInfo {
-	list, _ := conn.Deployments(ctx) // an older farm refuses the call
+// deploymentOf returns the deployment of a namespace, or nil.
+func deploymentOf(list []*tasks.DeploymentInfo, name string) *tasks.DeploymentInfo {
 	for _, d := range list {
 		if matches, _ := path.Match(d.Pattern, name); matches { // names have no special character
 			return d
@@ -123,10 +140,15 @@ func (a *actions) nsForkCommand() *cli.Command {
 	return &cli.Command{
 		Name: "fork", Usage: "copy a namespace", UsageText: "farm ns fork [flags] NS NEW",
 		Description: "NEW receives the committed content of NS, without the effects of running and queued tasks. The command fails if " +
-			"NEW exists.",
+			"NEW exists. NEW may be a list (a,b) or a range ('c{0..3}'), and each of its namespaces then gets a copy.",
 		Flags: cmdline.ClientFlags(),
 		Action: a.farm.Action(2, 2, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
-			return removeFirst(conn.Namespace(args[0]).Fork(ctx, args[1]), args[1])
+			if err := connect.RefuseGroup(args[0], "a copy has one original"); err != nil {
+				return err
+			}
+			return a.forEachNamespace(ctx, conn, args[1], func(ctx context.Context, ns string) error {
+				return removeFirst(conn.Namespace(args[0]).Fork(ctx, ns), ns)
+			})
 		}),
 	}
 }

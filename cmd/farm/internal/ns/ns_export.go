@@ -25,6 +25,9 @@ func (a *actions) nsExportCommand() *cli.Command {
 		Description: "FILE may be - for standard output. An existing FILE must be an export or empty. The file has a checksum; docs/develop/format.md describes the format.",
 		Flags:       cmdline.ClientFlags(),
 		Action: cmdline.Action(2, 2, func(c *cli.Context, args []string) error {
+			if err := connect.RefuseGroup(args[0], "an export holds one: \"farm backup\" saves all"); err != nil {
+				return err
+			}
 			if args[1] == "-" && a.io.OutTerm {
 				return cmdline.UsageErrorf("ns export: a terminal cannot show an export: name a file, or redirect the output")
 			}
@@ -90,7 +93,7 @@ func (c *counter) Write(b []byte) (int, error) {
 func (a *actions) nsImportCommand() *cli.Command {
 	return &cli.Command{
 		Name: "import", Usage: "create a namespace from an exported file", UsageText: "farm ns import [flags] NS FILE",
-		Description: "FILE may be - for standard input. The command fails if NS exists.",
+		Description: "FILE may be - for standard input. The command fails if NS exists. " + connect.SelectionHelp,
 		Flags:       cmdline.ClientFlags(),
 		Action: cmdline.Action(2, 2, func(c *cli.Context, args []string) error {
 			e, err := a.readExport(args[1])
@@ -98,7 +101,9 @@ func (a *actions) nsImportCommand() *cli.Command {
 				return err
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
-				return removeFirst(conn.Namespace(args[0]).Import(ctx, e.Items), args[0])
+				return a.forEachNamespace(ctx, conn, args[0], func(ctx context.Context, ns string) error {
+					return removeFirst(conn.Namespace(ns).Import(ctx, e.Items), ns)
+				})
 			})
 		}),
 	}

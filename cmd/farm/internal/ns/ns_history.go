@@ -8,12 +8,13 @@ import (
 	"farm/cmd/farm/internal/cmdline"
 	"farm/cmd/farm/internal/connect"
 	"farm/internal/front/view"
+	"farm/tasks"
 )
 
 func (a *actions) nsHistoryCommand() *cli.Command {
 	return &cli.Command{
 		Name: "history", Usage: "list the versions to which a namespace can be restored", UsageText: "farm ns history [flags] NS",
-		Description: "Each change of a namespace makes a new version, and farm keeps the last ten. The newest comes first.",
+		Description: "Each change of a namespace makes a new version, and farm keeps the last ten. The newest comes first. " + connect.SelectionHelp + " The last column then names the namespace.",
 		Flags:       cmdline.ClientFlags(),
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			return a.runNsHistory(ctx, conn, args[0], c.Bool("json"))
@@ -21,23 +22,43 @@ func (a *actions) nsHistoryCommand() *cli.Command {
 	}
 }
 
-func (a *actions) runNsHistory(ctx context.Context, conn *connect.Connection, name string, asJSON bool) error {
-	versions, err := conn.Namespace(name).History(ctx)
+func (a *actions) runNsHistory(ctx context.Context, conn *connect.Connection, selection string, asJSON bool) error {
+	names, many, err := connect.SelectNamespaces(ctx, conn, selection)
 	if err != nil {
 		return err
 	}
-	t := a.io.Table("VERSION", "MADE", "CHANGED", "RESTORABLE", "TASK")
-	for _, v := range versions {
-		if asJSON {
-			if err := a.io.PrintJSON(view.VersionJSON{Version: v.Number, Made: view.Time(v.Made), Task: v.Task, Changed: v.Changed, Restorable: v.Restorable}); err != nil {
-				return err
-			}
-			continue
-		}
-		t.Row(v.Number, a.io.TimeText(v.Made), v.Changed, v.Restorable, v.Task)
+	columns := []string{"VERSION", "MADE", "CHANGED", "RESTORABLE", "TASK"}
+	if many {
+		columns = append(columns, "NAMESPACE")
 	}
-	if !asJSON {
+	t := a.io.Table(columns...)
+	hasTable := false
+	err = cmdline.ForEach(ctx, a.io, names, func(ctx context.Context, name string) (func() error, error) {
+		versions, err := conn.Namespace(name).History(ctx)
+		return func() error {
+			if asJSON {
+				return a.printVersionsAsJSON(name, versions)
+			}
+			hasTable = true
+			for _, v := range versions {
+				row := []any{v.Number, a.io.TimeText(v.Made), v.Changed, v.Restorable, v.Task, name}
+				t.Row(row[:len(columns)]...)
+			}
+			return nil
+		}, err
+	})
+	if hasTable {
 		t.Print()
+	}
+	return err
+}
+
+func (a *actions) printVersionsAsJSON(name string, versions []tasks.NamespaceVersion) error {
+	for _, v := range versions {
+		object := view.VersionJSON{Version: v.Number, Made: view.Time(v.Made), Task: v.Task, Changed: v.Changed, Restorable: v.Restorable, Namespace: name}
+		if err := a.io.PrintJSON(object); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -51,6 +72,9 @@ func (a *actions) nsRestoreCommand() *cli.Command {
 		Action: cmdline.Action(1, 1, func(c *cli.Context, args []string) error {
 			if c.Uint64("version") == 0 {
 				return cmdline.UsageErrorf("ns restore: --version is needed: \"farm ns history\" lists the versions")
+			}
+			if err := connect.RefuseGroup(args[0], "each namespace numbers its own versions: restore one at a time"); err != nil {
+				return err
 			}
 			return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 				return conn.Namespace(args[0]).Restore(ctx, c.Uint64("version"))

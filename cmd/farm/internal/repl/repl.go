@@ -51,6 +51,9 @@ func (a *actions) replCommand() *cli.Command {
 			"The history is in $XDG_STATE_HOME/farm/repl_history (default: ~/.local/state/farm/repl_history).",
 		Flags: []cli.Flag{cmdline.AddrFlag(), work.EngineFlag(&engine)},
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, _ *cli.Context, args []string) error {
+			if err := connect.RefuseGroup(args[0], "a prompt belongs to one: \"farm exec\" runs a cell in a group"); err != nil {
+				return err
+			}
 			return a.runRepl(ctx, conn, args[0], engine)
 		}),
 	}

@@ -19,7 +19,7 @@ import (
 // filterFlags returns the flags that select tasks.
 func filterFlags(f *tasks.Filter) []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "ns", Usage: "select only tasks in `NAMESPACE`", Destination: &f.Namespace},
+		&cli.StringFlag{Name: "ns", Usage: "select only tasks in `NAMESPACE`. It may be a list (a,b), a glob ('c*') or a range ('c{0..3}')", Destination: &f.Namespace},
 		&cli.StringFlag{Name: "job", Usage: "select only tasks of `JOB`", Destination: &f.Job},
 		&cli.StringFlag{Name: "parent", Usage: "select only tasks that the task `ID` submitted", Destination: &f.Parent},
 		&cli.GenericFlag{Name: "by", Usage: "select only tasks of the token `ID`", Value: cmdline.Setter(func(text string) error {
