@@ -208,7 +208,7 @@ good, bad := []int{1, 21}, []int{1, -1}`)
 	c.fails("%map outs = nope ins", "no function nope")
 	c.fails("%map outs = convert ins[:10]", "only a name can stand here")
 	c.fails("%map outs = math.Sqrt ins", "only a name can stand here")
-	c.fails("%scatter ins 2", "the type In, which is unknown here", `"%%px 2"`)
+	c.run("%scatter ins 2")
 	c.run("%%px 2\ntype In struct{ N int }")
 	c.run("%scatter ins")
 
