@@ -201,7 +201,8 @@ func TestTimerGoesOnThroughStepsWithoutDelay(t *testing.T) {
 			x := f.Assigned("w")[0]
 			c := success(x, 1)
 			c.Submits[0].Options = between
-			if step == steps || between == nil && step%3 == 0 {
+			isTick := between == nil && step%3 == 0
+			if step == steps || isTick {
 				c.Submits[0].Delay = second
 			}
 			f.must(c)
