@@ -71,12 +71,13 @@ type VariableCheck struct {
 
 	mu          sync.Mutex
 	told, tried map[string]bool // variables and words
+	followed    map[string]bool // the paths that followScripts has tried
 	ofInputs    bool            // the command line is done
 }
 
 // WarnOfVariables checks a command line and the scripts that it names. The result can check the inputs of that command.
 func WarnOfVariables(streams *console.Streams, command []string, s Surroundings) *VariableCheck {
-	c := &VariableCheck{streams: streams, place: s, told: map[string]bool{}, tried: map[string]bool{}}
+	c := &VariableCheck{streams: streams, place: s, told: map[string]bool{}, tried: map[string]bool{}, followed: map[string]bool{}}
 	c.check("the command", command...)
 	c.ofInputs = true
 	return c
@@ -143,29 +144,6 @@ func (c *VariableCheck) warn(source string, mentioned []string) {
 	}
 }
 
-// warnOfAllocation warns of the mentioned variables that tell jobs of sbatch apart, but not inputs.
-func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
-	knowsTask := slices.Contains(mentioned, "FARM_TASK")
-	for _, name := range mentioned {
-		var text string
-		switch _, isSent := c.place.Env[name]; {
-		case isSent, c.told[name]:
-			continue
-		case name == "SLURM_ARRAY_TASK_ID":
-			text = "which farm does not set; give the command the number of its input, for example with --grid i=1..100 and {i}"
-		case knowsTask, c.place.OwnAllocation, c.place.Here: // with Here, the job says what its inputs share
-			continue
-		case name == "SLURM_JOB_ID", name == "SLURM_JOBID":
-			text = "which is the same for all inputs in an allocation; if it is part of the name of a file or folder, " +
-				"the inputs overwrite each other's files, and the results can be wrong: add $FARM_TASK to that name, or use --own-allocation"
-		default:
-			continue
-		}
-		c.told[name] = true
-		c.streams.Message("warning: %s names %s, %s", source, name, text)
-	}
-}
-
 // checkScript checks the small text file or the program that a word names, if there is one.
 func (c *VariableCheck) checkScript(word string) {
 	path := word
@@ -177,6 +155,9 @@ func (c *VariableCheck) checkScript(word string) {
 		return
 	}
 	c.warn(strconv.Quote(word), variablesOfScript(text))
+	if c.place.isBatch() && text != "" {
+		c.followScripts(path, text)
+	}
 }
 
 // readScript returns the content of a small text file, or "".

@@ -78,6 +78,26 @@ func TestVariablesOfScriptsAndInputs(t *testing.T) {
 	}
 }
 
+// With its default, fit.py would compute the same case for each input.
+func TestArrayIndexInFurtherScripts(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write := func(name, text string) {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("fit.py", `case = os.environ.get("SLURM_ARRAY_TASK_ID", 0)`)
+	write("middle.sh", ". ./middle.sh; python3 $SLURM_SUBMIT_DIR/fit.py")
+	for script, want := range map[string]bool{"srun python3 fit.py": true, `. "$(dirname "$0")/middle.sh"`: true, "# fit.py": false} {
+		write("job.sh", script)
+		var messages strings.Builder
+		WarnOfVariables(&console.Streams{Err: &messages}, []string{"./job.sh"}, Surroundings{Slurm: true, Here: true, OwnAllocation: true})
+		if warns := strings.Contains(messages.String(), "names SLURM_ARRAY_TASK_ID"); warns != want {
+			t.Errorf("%q: the messages are %q", script, &messages)
+		}
+	}
+}
+
 func TestAddOwnPaths(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{"scripts/sim.R": "# usage: scripts/sim.R", "data/ref": "", "fit.py": `open("./data/ref")`} {

@@ -1,0 +1,72 @@
+package work
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"farm/internal/command/shell"
+)
+
+// This file checks the scripts of --slurm for the variables with which jobs of sbatch keep their files and their work apart, but
+// inputs cannot. SLURM_JOB_ID must stay the same for all inputs in an allocation, because srun and squeue need it.
+
+// maxFollowedPaths is the number of paths in scripts at which a VariableCheck looks for further scripts.
+const maxFollowedPaths = 2048
+
+// warnOfAllocation warns of the mentioned variables that tell jobs of sbatch apart, but not inputs.
+func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
+	knowsTask := slices.Contains(mentioned, "FARM_TASK")
+	for _, name := range mentioned {
+		var text string
+		switch _, isSent := c.place.Env[name]; {
+		case isSent, c.told[name]:
+			continue
+		case name == "SLURM_ARRAY_TASK_ID":
+			text = "which farm does not set; give the command the number of its input, for example with --grid i=1..100 and {i}"
+		case knowsTask, c.place.OwnAllocation, c.place.Here: // with Here, the job says what its inputs share
+			continue
+		case name == "SLURM_JOB_ID", name == "SLURM_JOBID":
+			text = "which is the same for all inputs in an allocation; if it is part of the name of a file or folder, " +
+				"the inputs overwrite each other's files, and the results can be wrong: add $FARM_TASK to that name, or use --own-allocation"
+		default:
+			continue
+		}
+		c.told[name] = true
+		c.streams.Message("warning: %s names %s, %s", source, name, text)
+	}
+}
+
+// followScripts calls warnOfAllocation for the scripts that a script names, and for the scripts that they name.
+func (c *VariableCheck) followScripts(path, text string) {
+	for _, next := range pathsInScript(path, text) {
+		next = filepath.Clean(next)
+		if c.followed[next] || len(c.followed) >= maxFollowedPaths {
+			continue
+		}
+		c.followed[next] = true
+		if text := readScript(next); text != "" {
+			c.warnOfAllocation(strconv.Quote(next), variablesOfScript(text))
+			if strings.HasPrefix(text, "#!") || strings.Contains(text, "$") { // most other files are data
+				c.followScripts(next, text)
+			}
+		}
+	}
+}
+
+// pathsInScript returns the paths of the files that the script at a path may run.
+func pathsInScript(path, text string) (paths []string) {
+	words := shell.ReadWords(text, map[string]string{"HOME": os.Getenv("HOME"), "PWD": ".", "SLURM_SUBMIT_DIR": "."})
+	for _, w := range words.Known {
+		for _, folder := range w.Folders {
+			paths = append(paths, shell.Join(folder, w.Text))
+		}
+		paths = append(paths, w.Text)
+	}
+	for _, word := range words.Unknown { // as in "$(dirname "$0")/common.sh"
+		paths = append(paths, filepath.Join(filepath.Dir(path), filepath.Base(strings.Trim(word, `"`))))
+	}
+	return paths
+}
