@@ -278,6 +278,8 @@ const (
 	waitingSchedules = 8
 	// pausesInAllAllocations is the level from which machinePause also applies in the allocations of "farm worker --slurm".
 	pausesInAllAllocations = 8
+	// singleAttempts is the level from which a worker with ownAllocationNeed gets nothing in advance.
+	singleAttempts = 8
 )
 
 // RaiseLevel raises the feature level.

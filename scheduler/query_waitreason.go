@@ -52,7 +52,11 @@ func (w WaitReasons) Of(t *TaskRecord) WaitReason {
 	case !t.placing.Joined(), n != nil && len(n.tasks) > 0 && n.tasks[0] != t:
 		return WaitReason{Code: waiting.Turn, Text: "its turn in its namespace"}
 	}
-	return w.ofPlacement(&t.placing, t.Options.queue(), t.Job)
+	reason := w.ofPlacement(&t.placing, t.Options.queue(), t.Job)
+	if reason.Code == waiting.Draining && t.needsOwnAllocation() { // the client of these workers starts further ones
+		return WaitReason{Code: waiting.Busy, Text: "an allocation of its own"}
+	}
+	return reason
 }
 
 func (w WaitReasons) ofPlacement(t *placement.Task, queue, job string) WaitReason {

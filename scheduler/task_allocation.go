@@ -11,6 +11,19 @@ import (
 // so two rules differ from other labels: the subtasks in the job inherit it, and the reuse of results ignores it.
 const allocationNeed = NeedLabel + "slurm-options="
 
+// ownAllocationNeed is the label of --own-allocation. Each of its workers runs one attempt, and drains from the start of it.
+const ownAllocationNeed = NeedLabel + "slurm-allocation=own"
+
+// runsOneAttempt reports whether a worker would return each attempt that it gets in advance.
+func (w *Worker) runsOneAttempt(level uint64) bool {
+	return level >= singleAttempts && w.Slots == 1 && slices.Contains(w.Has, ownAllocationNeed)
+}
+
+// needsOwnAllocation reports whether the task is an input of a job with --own-allocation.
+func (t *TaskRecord) needsOwnAllocation() bool {
+	return t.Namespace == "" && t.Options != nil && slices.Contains(t.Options.Needs, ownAllocationNeed)
+}
+
 func isLabel(need string) bool { return strings.HasPrefix(need, NeedLabel) }
 
 func isAllocationLabel(need string, level uint64) bool {

@@ -164,3 +164,18 @@ func TestJobWithoutLabelsPausesInAnAllocation(t *testing.T) {
 		s.wantState("first", Running)
 	}
 }
+
+func TestInputsWaitForTheirOwnAllocations(t *testing.T) {
+	own := []string{ownAllocationNeed, inAllocation[0]}
+	s := newEndingScene(t, singleAttempts)
+	s.startEnding("w", 60*minute, own)
+	for _, id := range []string{"first", "second"} {
+		s.do(&Submit{ID: id, Kind: Run, Options: &TaskOptions{Needs: own}})
+	}
+	s.do(&DrainWorker{Worker: "w", Drain: true})
+	s.wantState("first", Running)
+	second := s.wantState("second", Queued)
+	if reason := s.WaitReasons().Of(second); second.Attempt != 0 || reason.Stuck {
+		t.Errorf("after %d attempts, the task waits for %+v", second.Attempt, reason)
+	}
+}

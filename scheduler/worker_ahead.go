@@ -51,9 +51,10 @@ func (s *State) isLaden(w *Worker) bool {
 	return hasItsShare || w.bytes >= maxWorkerBytes
 }
 
-// isExcessAdvance reports whether the placement has chosen a laden worker without a free slot.
+// isExcessAdvance reports whether the placement has chosen a worker without a free slot that must get nothing in advance.
 func (s *State) isExcessAdvance(w *Worker) bool {
-	return s.isLaden(w) && w.place.Load() >= int(w.Slots) && w.ahead() > 0
+	hasEnough := s.isLaden(w) || w.runsOneAttempt(s.Level)
+	return hasEnough && w.place.Load() >= int(w.Slots) && w.ahead() > 0
 }
 
 // mayGetInAdvance reports whether a worker can get a task that would share the slot of an earlier one.

@@ -33,7 +33,7 @@ const (
 	// The scheduler knows this name, see its file task_allocation.go.
 	OptionsLabel = label.Allocation
 	// OwnLabel has the value OwnValue with SlurmConfig.OneAttempt. It keeps such a job from the workers of "farm worker --slurm",
-	// and from the reuse of results that come from shared allocations.
+	// and from the reuse of results that come from shared allocations. The scheduler knows this label too.
 	OwnLabel = "slurm-allocation"
 	OwnValue = "own"
 )
