@@ -11,9 +11,9 @@ import (
 	"farm/internal/command/batch"
 )
 
-// startWarned returns a worker whose allocation has --signal=USR1.
-func startWarned(t *testing.T, toScript bool) commandMachine {
-	name, value, _ := strings.Cut(batch.Warning{Signal: int(syscall.SIGUSR1), Lead: time.Hour, ToScript: toScript}.Variable(), "=")
+// startWarned returns a worker whose allocation has --signal.
+func startWarned(t *testing.T, s syscall.Signal, toScript bool) commandMachine {
+	name, value, _ := strings.Cut(batch.Warning{Signal: int(s), Lead: time.Hour, ToScript: toScript}.Variable(), "=")
 	t.Setenv(name, value)
 	return startCommands(t, 0)
 }
@@ -28,7 +28,7 @@ func sendCarrier(t *testing.T) {
 const saver = `trap 'echo saving >&2; read line <&3; echo saved >&2; exit 0' USR1; echo ready >&2; while :; do sleep 0.1; done`
 
 func TestWarningSignalSparesProcessesWithoutHandlers(t *testing.T) {
-	m := startWarned(t, false)
+	m := startWarned(t, syscall.SIGUSR1, false)
 	m.run("plain", `bash -c 'trap true EXIT; echo ready >&2; read line <&3'`, 0)
 	m.run("solver", "("+saver+"); echo copied >&2", 0)
 	sendCarrier(t)
@@ -43,7 +43,7 @@ func TestWarningSignalSparesProcessesWithoutHandlers(t *testing.T) {
 }
 
 func TestWarningSignalReachesTheScript(t *testing.T) {
-	m := startWarned(t, true)
+	m := startWarned(t, syscall.SIGUSR1, true)
 	m.run("without-trap", "pause", 0)
 	sendCarrier(t)
 	m.wantReturns("without-trap")
@@ -51,11 +51,22 @@ func TestWarningSignalReachesTheScript(t *testing.T) {
 
 // The signal kills the script. The solver then needs longer than the processes that a command has left usually get.
 func TestWarningSignalToAllProcessesLeavesTime(t *testing.T) {
-	m := startWarned(t, false)
+	m := startWarned(t, syscall.SIGUSR1, false)
 	m.run("solver", "("+strings.Replace(saver, "read line <&3", "sleep 6", 1)+"); :", 0)
 	for _, p := range handles(t) {
 		_ = p.Signal(syscall.SIGUSR1) // it may have ended
 	}
 	m.awaitText("solver", "saved")
+	m.wantReturns("solver")
+}
+
+// The script can save the state only after the end of its solver, which has no handler.
+func TestWarningSignalTermEndsCommandsAndWorker(t *testing.T) {
+	m := startWarned(t, syscall.SIGTERM, false)
+	m.run("solver", `trap 'echo saving >&2; read line <&3; exit 0' TERM; sh -c 'echo ready >&2; read line <&3'`, 0)
+	sendCarrier(t)
+	m.awaitText("solver", "saving")
+	m.await("the drain", func() bool { return m.draining })
+	m.open("solver")
 	m.wantReturns("solver")
 }

@@ -72,7 +72,7 @@ type Agent struct {
 	loops        sync.WaitGroup // goroutines for which Run waits
 	drainSignal  chan struct{}  // contains a token if the state changed while the agent drains
 	stopping     chan struct{}  // closed when the agent begins to drain
-	lastEnded    chan struct{}  // contains a token when the attempt of Config.IsLast has ended
+	lastEnded    chan struct{}  // contains a token when the last attempt has ended, see StartNoMore
 	// uploadSignals has a channel for each lane. It contains a token if uploads wait there.
 	uploadSignals [attempts.Lanes]chan struct{}
 	largeUpload   chan struct{} // contains a token during an upload of the large lane, also of a checkpoint
@@ -88,7 +88,7 @@ type Agent struct {
 	withheld  int  // slots that executors occupy without an attempt
 	held      int  // running attempts whose code has ended, see Hold
 	resized   bool // the leader has been told another number of slots
-	lastBegun bool // see Config.IsLast
+	lastBegun bool // see StartNoMore
 	isolation string
 	connected bool
 	awaySince time.Time // when the agent lost the leader; zero while it has one

@@ -2,16 +2,21 @@ package agent
 
 import "farm/internal/run/agent/attempts"
 
-// This file has the rules of Config.IsLast. The caller of each function must hold the lock.
+// This file lets an agent end after its last attempts. The caller of each function must hold the lock.
 
 // noteStart refuses all further attempts if the one that starts is the last.
 func (g *Agent) noteStart(a *attempts.Attempt) {
-	if g.cfg.IsLast == nil || !g.cfg.IsLast(a.Assign) {
-		return
+	if g.cfg.IsLast != nil && g.cfg.IsLast(a.Assign) {
+		g.StartNoMore()
 	}
+}
+
+// StartNoMore makes the running attempts the last ones. They have all the time that they need, and Run returns after their end.
+func (g *Agent) StartNoMore() {
 	g.lastBegun, g.tracker.Draining = true, true
 	g.sendDraining()
 	g.ReturnWaiting()
+	g.followLast()
 }
 
 // followLast ends Run when the leader has answered the report of the last attempt. A drain would give a large upload or an

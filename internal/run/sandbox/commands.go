@@ -351,10 +351,8 @@ func (t *Tree) Stop() { t.tell(&t.stopped, order{Stop: true}) }
 // Kill sends SIGKILL to all processes.
 func (t *Tree) Kill() { t.tell(&t.killed, order{Kill: true}) }
 
-// Warn sends a signal to the processes that have a handler for it, or only to the first process. Later calls have no effect.
-func (t *Tree) Warn(s syscall.Signal, onlyFirst bool) {
-	t.tell(&t.warned, order{Warn: s, OnlyFirst: onlyFirst})
-}
+// Warn sends a signal to some of the processes. Later calls have no effect.
+func (t *Tree) Warn(s syscall.Signal, to Audience) { t.tell(&t.warned, order{Warn: s, Audience: to}) }
 
 // Binding returns the CPUs to which one of its processes has bound itself, as last measured.
 func (t *Tree) Binding() Binding {

@@ -108,14 +108,22 @@ func (f descendants) terminate() {
 }
 
 // warn implements family.
-func (f descendants) warn(s syscall.Signal) (found bool) {
+func (f descendants) warn(s syscall.Signal, to Audience) (found bool) {
 	for _, pid := range f.members() {
-		if Signals(procfs.StatusOf(pid).Caught).expects(s) {
+		if to.includes(pid, s) {
 			f.signal(pid, s)
 			found = true
 		}
 	}
 	return found
+}
+
+// includes reports whether a process gets a warning.
+func (a Audience) includes(pid int, s syscall.Signal) bool {
+	if a == AllButSrun {
+		return string(procfs.Read(procfs.Path(pid, "comm"))) != "srun\n"
+	}
+	return Signals(procfs.StatusOf(pid).Caught).expects(s)
 }
 
 // kill kills a descendant with its process group, in which no fork can overtake the signal.

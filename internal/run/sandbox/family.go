@@ -10,8 +10,8 @@ import (
 type family interface {
 	// terminate asks each process once to end.
 	terminate()
-	// warn sends a signal to the processes that have a handler for it, and reports whether there were any.
-	warn(s syscall.Signal) bool
+	// warn sends a signal to an audience other than FirstProcess, and reports whether that has any process.
+	warn(s syscall.Signal, to Audience) bool
 	// killAll sends SIGKILL to the processes that it finds. round counts the earlier calls.
 	killAll(round int)
 	// await reaps a child of this process, and returns its status.

@@ -58,7 +58,7 @@ func (f session) terminate() {
 }
 
 // warn implements family. ps does not show the handlers on all systems.
-func (session) warn(syscall.Signal) bool { return false }
+func (session) warn(syscall.Signal, Audience) bool { return false }
 
 // killAll implements family. It also kills the process groups, in which no fork can overtake the signal.
 func (f session) killAll(int) {

@@ -35,3 +35,13 @@ func (set Signals) expects(s syscall.Signal) bool {
 	onlyCleansUp := set.Has(syscall.SIGVTALRM) && !set.Has(syscall.SIGURG)
 	return set.Has(s) && !onlyCleansUp
 }
+
+// Audience selects the processes of a command that get a warning.
+type Audience int
+
+// The audiences.
+const (
+	WithHandler  Audience = iota // those that have a handler for the signal
+	FirstProcess                 // with or without a handler
+	AllButSrun                   // srun would kill its step at once
+)

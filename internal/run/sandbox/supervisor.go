@@ -23,7 +23,7 @@ type order struct {
 	Run        *run // comes with the descriptors of standard output, standard error and any lock
 	Stop, Kill bool
 	Warn       syscall.Signal // see Tree.Warn
-	OnlyFirst  bool
+	Audience   Audience
 
 	output [2]int
 	lock   int
@@ -251,8 +251,8 @@ func (s *supervisor) run(o order) (goOn bool) {
 // warn carries out an order with Warn, and reports whether a process has got the signal.
 func (r *running) warn(o order) bool {
 	<-r.started
-	if !o.OnlyFirst {
-		return r.family.warn(o.Warn)
+	if o.Audience != FirstProcess {
+		return r.family.warn(o.Warn, o.Audience)
 	}
 	select {
 	case <-r.lingering: // another process can have the ID by now

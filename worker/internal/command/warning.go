@@ -48,11 +48,18 @@ func (e *Executor) warn(ctx context.Context) (err error) {
 		steps, err = otherSteps(ctx, e.allocation.ID())
 	}
 	e.Agent.Lock()
+	if e.warningStops() {
+		e.Agent.StartNoMore()
+	}
 	for x := range e.running {
-		if len(steps) > 0 {
-			x.warned = true // Slurm does not tell which command has started a step
-		} else {
-			x.tree.Warn(syscall.Signal(e.warning.Signal), e.warning.ToScript)
+		x.warned = x.warned || len(steps) > 0 // Slurm does not tell which command has started a step
+		switch s := syscall.Signal(e.warning.Signal); {
+		case e.warning.ToScript:
+			x.tree.Warn(s, sandbox.FirstProcess)
+		case e.warningStops(): // a shell runs its trap only after the end of its child
+			x.tree.Warn(s, sandbox.AllButSrun)
+		case len(steps) == 0:
+			x.tree.Warn(s, sandbox.WithHandler)
 		}
 	}
 	e.Agent.Unlock()
@@ -64,6 +71,11 @@ func (e *Executor) warn(ctx context.Context) (err error) {
 		return fmt.Errorf("scancel: %w: %.300s", err, out)
 	}
 	return nil
+}
+
+// warningStops reports whether the warning asks a shared worker and all its commands to end, as SIGTERM does.
+func (e *Executor) warningStops() bool {
+	return !e.cfg.Whole && sandbox.StopRequests.Has(syscall.Signal(e.warning.Signal))
 }
 
 // otherSteps returns the steps that srun has started in a job, except for the step of this worker.

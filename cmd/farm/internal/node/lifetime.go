@@ -143,6 +143,7 @@ func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, str
 			if err != nil {
 				return fmt.Errorf("worker: %w: %w", tasks.ErrDenied, uplink.Refusal(err))
 			}
+			stop(errors.New("its last attempt has ended")) // an earlier reason stays
 		}
 		if cause := context.Cause(ctx); errors.Is(cause, tasks.ErrUnavailable) {
 			return cause
